@@ -137,7 +137,7 @@ let modules: [Module] = [
     Module("KVLog", .library, ["KVBase", "KVEnvironment"]),
     Module("KVStorage", .library, ["KVBase", "KVEnvironment", "KVLog", "CLibZstd", "CMemory"], collections),
     Module("KVRaft", .library, ["KVBase"], collections),
-    Module("KVSharding", .library, ["KVBase"]),
+    Module("KVController", .library, ["KVBase"]),
     Module("KVService", .library, ["KVBase"]),
     Module(
         "KVReplication",
@@ -149,7 +149,7 @@ let modules: [Module] = [
         "KVNode",
         .library,
         [
-            "KVBase", "KVEnvironment", "KVLog", "KVRaft", "KVStorage", "KVService", "KVReplication", "KVSharding",
+            "KVBase", "KVEnvironment", "KVLog", "KVRaft", "KVStorage", "KVService", "KVReplication", "KVController",
             "KVTelemetry",
         ],
         collections + logging
@@ -213,7 +213,7 @@ let modules: [Module] = [
         "kvnode",
         .executable,
         [
-            "KVBase", "KVEnvironment", "KVPosix", "KVLog", "KVStorage", "KVRaft", "KVSharding", "KVService",
+            "KVBase", "KVEnvironment", "KVPosix", "KVLog", "KVStorage", "KVRaft", "KVController", "KVService",
             "KVReplication",
             "KVNode", "KVListening", "KVPeer", "KVTelemetry", "KVTLS", "KVRESP", "KVHTTP", "KVGRPC", "KVConfiguration",
         ],
@@ -273,7 +273,7 @@ let modules: [Module] = [
         "KVClusterSimulation",
         .library,
         [
-            "KVBase", "KVEnvironment", "KVLog", "KVStorage", "KVRaft", "KVSharding", "KVService", "KVReplication",
+            "KVBase", "KVEnvironment", "KVLog", "KVStorage", "KVRaft", "KVController", "KVService", "KVReplication",
             "KVNode",
             "KVSimulation", "KVLinearizability",
         ],
@@ -293,7 +293,7 @@ let modules: [Module] = [
         "KVFuzzing",
         .library,
         [
-            "KVBase", "KVEnvironment", "KVLog", "KVStorage", "KVRaft", "KVSharding", "KVService", "KVReplication",
+            "KVBase", "KVEnvironment", "KVLog", "KVStorage", "KVRaft", "KVController", "KVService", "KVReplication",
             "KVPeer", "KVRESP", "KVScript", "KVConfiguration", "KVSimulation",
             "KVHTTP", "KVTelemetry", "KVFakeService",
         ],
@@ -327,7 +327,7 @@ let modules: [Module] = [
         ]
     ),
     Module("KVRaftTests", .test, ["KVBase", "KVRaft"]),
-    Module("KVShardingTests", .test, ["KVBase", "KVSharding"]),
+    Module("KVControllerTests", .test, ["KVBase", "KVController"]),
     Module("KVServiceTests", .test, ["KVBase", "KVService"]),
     Module("KVScriptTests", .test, ["KVScript"]),
     Module(
@@ -340,7 +340,7 @@ let modules: [Module] = [
         .test,
         [
             "KVBase", "KVEnvironment", "KVLog", "KVStorage", "KVRaft", "KVService", "KVReplication", "KVNode",
-            "KVSharding",
+            "KVController",
             "KVSimulation",
         ]
     ),
@@ -418,7 +418,7 @@ let settings: [SwiftSetting] =
 
 /// What the tests compute with for minutes, simulated clusters above all: optimized in debug builds too, with all its assertions.
 let computing: Set<String> = [
-    "KVBase", "KVEnvironment", "KVLog", "KVStorage", "KVRaft", "KVSharding", "KVService", "KVReplication", "KVNode",
+    "KVBase", "KVEnvironment", "KVLog", "KVStorage", "KVRaft", "KVController", "KVService", "KVReplication", "KVNode",
     "KVScript", "KVSimulation", "KVLinearizability", "KVClusterSimulation",
 ]
 

@@ -1,8 +1,8 @@
 import KVBase
+import KVController
 import KVRaft
 import KVReplication
 import KVService
-import KVSharding
 import KVStorage
 
 /// Group 0's state: rows of one tablet, the controller's, that of groups and moves, and the users', written whole with each command that

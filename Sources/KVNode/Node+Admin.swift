@@ -1,8 +1,8 @@
 package import KVBase
+import KVController
 import KVRaft
 import KVReplication
 package import KVService
-import KVSharding
 
 // What administrators ask for. A change of members is checked against what this node sees as leader of group 0, and then written down
 // as an aim; see Node+Membership.

@@ -1,8 +1,8 @@
 import KVBase
+import KVController
 import KVRaft
 import KVReplication
 import KVService
-import KVSharding
 
 // Who belongs to the cluster: what group 0 says is carried out here. The leader of group 0 writes down what nodes say of themselves and
 // what is left of those that go; the leader of each group brings its configuration nearer to the aim, one change at a time:

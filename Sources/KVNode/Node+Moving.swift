@@ -1,7 +1,7 @@
 package import KVBase
+import KVController
 package import KVReplication
 package import KVService
-import KVSharding
 import KVStorage
 
 // Groups that are added, and shards that go from one to another: what group 0 says is carried out here, as with members.

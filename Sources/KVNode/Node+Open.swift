@@ -1,9 +1,9 @@
 import KVBase
+import KVController
 import KVEnvironment
 import KVLog
 import KVRaft
 import KVReplication
-import KVSharding
 import KVStorage
 import KVTelemetry
 package import Logging

@@ -1,7 +1,7 @@
 package import KVBase
+import KVController
 import KVReplication
 package import KVService
-import KVSharding
 
 // What administrators ask of groups and shards. As with members, an order is checked here and written down as an aim; see Node+Moving.
 

@@ -1,10 +1,10 @@
 package import KVBase
+import KVController
 import KVEnvironment
 import KVLog
 package import KVRaft
 package import KVReplication
 package import KVService
-import KVSharding
 import KVStorage
 import Logging
 

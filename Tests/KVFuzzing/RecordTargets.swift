@@ -1,6 +1,6 @@
 import KVBase
+import KVController
 import KVService
-import KVSharding
 
 @testable import KVReplication
 @testable import KVStorage

@@ -1,9 +1,9 @@
 import KVBase
+import KVController
 import KVEnvironment
 import KVLog
 import KVRaft
 import KVService
-import KVSharding
 import KVSimulation
 
 @testable import KVReplication

@@ -33,7 +33,7 @@ struct Layer {
             foreign: collections.union(["Glibc"])
         ),
         "KVRaft": Layer(["KVBase"], foreign: collections),
-        "KVSharding": Layer(["KVBase"]),
+        "KVController": Layer(["KVBase"]),
         "KVService": Layer(["KVBase"]),
         "KVReplication": Layer(
             ["KVBase", "KVEnvironment", "KVLog", "KVRaft", "KVStorage", "KVService"],
@@ -41,7 +41,7 @@ struct Layer {
         ),
         "KVNode": Layer(
             [
-                "KVBase", "KVEnvironment", "KVLog", "KVRaft", "KVStorage", "KVService", "KVReplication", "KVSharding",
+                "KVBase", "KVEnvironment", "KVLog", "KVRaft", "KVStorage", "KVService", "KVReplication", "KVController",
                 "KVTelemetry",
             ],
             foreign: collections.union(["Logging"])
@@ -85,7 +85,7 @@ struct Layer {
         "KVConfiguration": Layer(["KVBase", "CLibYAML"], foreign: ["FoundationEssentials"]),
         "kvnode": Layer(
             [
-                "KVBase", "KVEnvironment", "KVPosix", "KVLog", "KVStorage", "KVRaft", "KVSharding", "KVService",
+                "KVBase", "KVEnvironment", "KVPosix", "KVLog", "KVStorage", "KVRaft", "KVController", "KVService",
                 "KVReplication", "KVNode", "KVListening", "KVPeer", "KVTelemetry", "KVTLS", "KVRESP", "KVHTTP",
                 "KVGRPC", "KVConfiguration",
             ],

@@ -1,5 +1,5 @@
 import KVBase
-import KVSharding
+import KVController
 import Testing
 
 /// Groups that are added, and shards that go from one to another.

@@ -1,5 +1,5 @@
 import KVBase
-import KVSharding
+import KVController
 import Testing
 
 /// Members as the controller's aim: added, promoted, replaced, removed.

@@ -1,5 +1,5 @@
 import KVBase
-import KVSharding
+import KVController
 import Testing
 
 private let owner = ShardMap.Owner(group: GroupID(1), epoch: Epoch(1))

@@ -1,5 +1,5 @@
 import KVBase
-import KVSharding
+import KVController
 import Testing
 
 private func plan() throws -> ControllerCommand.Plan {
