@@ -77,7 +77,7 @@ package final class Node: KeyValueService, @unchecked Sendable {
     /// Whether what was taken is answered, or given up, and the groups end.
     private var isClosing = false
     /// Looks for tables that decayed.
-    let checker: TableChecker
+    let checker: SSTableChecker
     /// Snapshots that are held for backups.
     var backups = OpenBackups()
     /// Why no group takes part here any more, where the log lacks what was acknowledged.
@@ -138,7 +138,7 @@ package final class Node: KeyValueService, @unchecked Sendable {
         // Who joins is known to group 0 by its incarnation before it has a replica.
         isFormed = parts.identityStore.identity.isFormed || parts.identityStore.identity.isJoined
         directoryLocks = parts.locks
-        checker = TableChecker(
+        checker = SSTableChecker(
             bytesPerSecond: settings.checkedBytesPerSecond,
             workers: environment.background,
             home: environment.home,

@@ -44,22 +44,22 @@ enum StorageSeeds {
         }
     }
 
-    /// Filter, index, ranges, properties and data, as `TableOfParts` puts them together; offsets then differ, which is as good.
+    /// Filter, index, ranges, properties and data, as `SSTableOfParts` puts them together; offsets then differ, which is as good.
     private static func parts(_ file: [UInt8]) -> [UInt8]? {
         var byType: [UInt8: [[UInt8]]] = [:]
-        var offset = TableFormat.headerSize
-        while offset + TableFormat.blockHeaderSize <= file.count - TableFormat.footerSize {
+        var offset = SSTableFormat.headerSize
+        while offset + SSTableFormat.blockHeaderSize <= file.count - SSTableFormat.footerSize {
             let length = Int(file[offset + 4]) | Int(file[offset + 5]) << 8
-            let start = offset + TableFormat.blockHeaderSize
+            let start = offset + SSTableFormat.blockHeaderSize
             guard start + length <= file.count else { return nil }
             byType[file[offset], default: []].append(Array(file[start..<(start + length)]))
             offset = start + length
         }
-        typealias Types = TableFormat.BlockType
+        typealias Types = SSTableFormat.BlockType
         let first = [Types.filter, Types.index, Types.ranges, Types.meta].map { byType[$0]?.first ?? [] }
         var seed: [UInt8] = []
         for part in first + (byType[Types.data] ?? []).prefix(4) {
-            seed += [TableFormat.Codec.raw, 0, 0]
+            seed += [SSTableFormat.Codec.raw, 0, 0]
             seed.append(piece: part)
         }
         return seed

@@ -71,7 +71,7 @@ enum StorageTargets {
         do throws(StorageError) {
             let file: any File
             do throws(FileError) { file = try disk.open("t/00000001.sst", .read) } catch { return }
-            let reader = try TableReader(file, uid: nil, cache: shared.blockCache, scratches: shared.scratches)
+            let reader = try SSTableReader(file, uid: nil, cache: shared.blockCache, scratches: shared.scratches)
             consume(reader.ranges?.fragments.count)
             var cursor = BlockCursor()
             defer { cursor.destroy() }
@@ -99,7 +99,7 @@ enum StorageTargets {
     /// The input is a table's blocks without their checksums, which are made to fit: what is behind them is read too.
     static func readTableOfParts(_ bytes: UnsafeRawBufferPointer) {
         var input = FuzzInput(bytes)
-        readTable(TableOfParts.make(&input))
+        readTable(SSTableOfParts.make(&input))
     }
 
     // MARK: Manifests
@@ -180,7 +180,7 @@ enum StorageTargets {
 }
 
 /// Puts a table together around blocks of any content.
-enum TableOfParts {
+enum SSTableOfParts {
     /// Pieces: filter, index, ranges, properties, then data blocks; before each, its type and codec and a raw length.
     static func make(_ input: inout FuzzInput) -> [UInt8] {
         let uid: UInt64 = 0x1234_5678_9abc_def0
@@ -198,24 +198,24 @@ enum TableOfParts {
             footer.append(littleEndian: handle.length)
         }
         footer.append(littleEndian: uid)
-        footer.append(littleEndian: UInt32(TableFormat.version))
+        footer.append(littleEndian: UInt32(SSTableFormat.version))
         footer.append(littleEndian: UInt32(4))
         footer.append(littleEndian: UInt32(0))
-        footer.append(littleEndian: TableFormat.footerMagic)
-        let checksum = TableChecksum.ofFooter(footer)
+        footer.append(littleEndian: SSTableFormat.footerMagic)
+        let checksum = SSTableChecksum.ofFooter(footer)
         withUnsafeBytes(of: checksum.littleEndian) { footer.replaceSubrange(52..<56, with: $0) }
         return file + footer
     }
 
     private static func header(_ uid: UInt64) -> [UInt8] {
         var bytes: [UInt8] = []
-        bytes.append(littleEndian: TableFormat.headerMagic)
-        bytes.append(littleEndian: TableFormat.version)
+        bytes.append(littleEndian: SSTableFormat.headerMagic)
+        bytes.append(littleEndian: SSTableFormat.version)
         bytes.append(littleEndian: UInt16(0))
         bytes.append(littleEndian: UInt32(0))
         bytes.append(littleEndian: uid)
         bytes.append(littleEndian: UInt64(0))
-        let checksum = TableChecksum.ofHeader(bytes)
+        let checksum = SSTableChecksum.ofHeader(bytes)
         withUnsafeBytes(of: checksum.littleEndian) { bytes.replaceSubrange(12..<16, with: $0) }
         return bytes
     }
@@ -229,16 +229,16 @@ enum TableOfParts {
         to file: inout [UInt8]
     ) -> BlockHandle {
         let types = [
-            TableFormat.BlockType.filter, TableFormat.BlockType.index, TableFormat.BlockType.ranges,
-            TableFormat.BlockType.meta,
+            SSTableFormat.BlockType.filter, SSTableFormat.BlockType.index, SSTableFormat.BlockType.ranges,
+            SSTableFormat.BlockType.meta,
         ]
-        var block: [UInt8] = [part < types.count ? types[part] : TableFormat.BlockType.data, codec, 0, 0]
+        var block: [UInt8] = [part < types.count ? types[part] : SSTableFormat.BlockType.data, codec, 0, 0]
         block.append(littleEndian: UInt32(payload.count))
         // A raw block whose length is not its payload's is refused at once: most are what they say.
-        block.append(littleEndian: codec == TableFormat.Codec.raw ? UInt32(payload.count) : rawLength)
+        block.append(littleEndian: codec == SSTableFormat.Codec.raw ? UInt32(payload.count) : rawLength)
         let offset = UInt64(file.count)
         let checksum = block.withView { head in
-            payload.withView { TableChecksum.ofBlock(uid: uid, offset: offset, header: head, payload: $0) }
+            payload.withView { SSTableChecksum.ofBlock(uid: uid, offset: offset, header: head, payload: $0) }
         }
         block.append(littleEndian: checksum)
         file += block + payload

@@ -51,14 +51,14 @@ struct BitFlipTests {
         let (disk, harness) = try Self.makeDisk()
         harness.stop()
         disk.crash(.keepAll)
-        let tables = disk.allFiles().filter { TableCheck.isTable($0) }
+        let tables = disk.allFiles().filter { SSTableCheck.isTable($0) }
         #expect(!tables.isEmpty)
         for path in tables {
-            try TableCheck.run(disk, path)
+            try SSTableCheck.run(disk, path)
             for bit in stride(from: 0, to: (disk.content(of: path)?.count ?? 0) * 8, by: 53) {
                 let copy = disk.copy(seed: 1)
                 copy.flipBit(bit, of: path)
-                #expect(throws: StorageError.self, "bit \(bit) of \(path)") { try TableCheck.run(copy, path) }
+                #expect(throws: StorageError.self, "bit \(bit) of \(path)") { try SSTableCheck.run(copy, path) }
             }
         }
     }
@@ -71,7 +71,7 @@ struct BitFlipTests {
         #expect(whole.findings == [])
         #expect(whole.mark == harness.tablet.mark)
         #expect(whole.tableCount > 0 && whole.entryCount > 0)
-        let live = Set(harness.tablet.currentView.version.allFiles.map { TableFormat.name($0.file.metadata.number) })
+        let live = Set(harness.tablet.currentView.version.allFiles.map { SSTableFormat.name($0.file.metadata.number) })
         for path in disk.allFiles() where live.contains(String(path.split(separator: "/").last ?? "")) {
             let bits = (disk.content(of: path)?.count ?? 0) * 8
             for bit in stride(from: 0, to: bits, by: 53) {

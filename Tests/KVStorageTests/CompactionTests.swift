@@ -49,12 +49,12 @@ struct CompactionTests {
     }
 
     private func level(_ smallest: [UInt8], _ largest: [UInt8]) throws -> Level {
-        let environment = TableEnvironment(
+        let environment = SSTableEnvironment(
             fileSystem: SimulatedFileSystem(),
             directory: "t",
             shared: SharedResources(blockCacheBytes: 0)
         )
-        let metadata = TableMetadata(
+        let metadata = SSTableMetadata(
             number: 1,
             uid: 1,
             size: 1,
@@ -67,7 +67,7 @@ struct CompactionTests {
             tombstoneCount: 0,
             rangeCount: 0
         )
-        return Level([TableFile(metadata, environment)])
+        return Level([SSTableFile(metadata, environment)])
     }
 
     @Test func `overlapping range deletions are cut into fragments that keep every sequence`() {
@@ -223,13 +223,13 @@ struct CompactionTests {
     // MARK: Level 0
 
     /// A table of level 0 or another; the greater its number, the newer it is.
-    private func table(_ number: UInt64, _ smallest: UInt8, _ largest: UInt8, deletions: UInt64 = 0) -> TableFile {
-        let environment = TableEnvironment(
+    private func table(_ number: UInt64, _ smallest: UInt8, _ largest: UInt8, deletions: UInt64 = 0) -> SSTableFile {
+        let environment = SSTableEnvironment(
             fileSystem: SimulatedFileSystem(),
             directory: "t",
             shared: SharedResources(blockCacheBytes: 0)
         )
-        let metadata = TableMetadata(
+        let metadata = SSTableMetadata(
             number: number,
             uid: number,
             size: 1000,
@@ -242,11 +242,15 @@ struct CompactionTests {
             tombstoneCount: deletions,
             rangeCount: 0
         )
-        return TableFile(metadata, environment)
+        return SSTableFile(metadata, environment)
     }
 
     /// What is done about four tables of level 0 over `last` in the last level.
-    private func plan(levelZero: [TableFile], last: [TableFile] = [], isForced: Bool = false) throws -> CompactionPlan {
+    private func plan(
+        levelZero: [SSTableFile],
+        last: [SSTableFile] = [],
+        isForced: Bool = false
+    ) throws -> CompactionPlan {
         var options = try TabletHarness(seed: 1).tablet.options
         options.levelZeroCompactAt = 4
         let version = Version.empty.applying(

@@ -85,7 +85,7 @@ struct FrozenFormatTests {
         #expect(report.findings == [])
         #expect(report.tableCount >= 3)
         let codecs = try Self.codecs(of: try disk())
-        #expect(codecs == [TableFormat.Codec.raw, TableFormat.Codec.zstd])
+        #expect(codecs == [SSTableFormat.Codec.raw, SSTableFormat.Codec.zstd])
         let tablet = try open(try disk())
         #expect(tablet.mark.appliedIndex == UInt64(Self.batchCount))
         #expect(tablet.mark.appliedTerm == 7)
@@ -107,7 +107,7 @@ struct FrozenFormatTests {
             let bytes = try disk.readAll("t/" + name)
             let file = try disk.open("t/" + name, .read)
             let shared = SharedResources(blockCacheBytes: 0)
-            let reader = try TableReader(file, uid: nil, cache: shared.blockCache, scratches: shared.scratches)
+            let reader = try SSTableReader(file, uid: nil, cache: shared.blockCache, scratches: shared.scratches)
             for position in 0..<reader.blockCount {
                 codecs.insert(bytes[Int(try reader.handle(at: position).offset) + 1])
             }

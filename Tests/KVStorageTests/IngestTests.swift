@@ -14,9 +14,9 @@ struct IngestTests {
         _ name: String,
         value: UInt8 = 9,
         sequence: UInt64? = nil
-    ) throws -> FinishedTable {
+    ) throws -> FinishedSSTable {
         try harness.disk.createDirectory("in")
-        let writer = try TableFileWriter(
+        let writer = try SSTableFileWriter(
             path: "in/" + name,
             sequence: sequence ?? harness.tablet.lastSequence + 1,
             options: harness.tablet.options
@@ -29,7 +29,7 @@ struct IngestTests {
         return try writer.finish()
     }
 
-    private func ingest(_ harness: TabletHarness, _ tables: [FinishedTable]) -> Result<TabletMark, StorageError>? {
+    private func ingest(_ harness: TabletHarness, _ tables: [FinishedSSTable]) -> Result<TabletMark, StorageError>? {
         let box = MarkBox()
         harness.tablet.ingest(tables, mark: TabletHarness.mark(harness.tablet.mark.appliedIndex + 1)) {
             box.result = $0

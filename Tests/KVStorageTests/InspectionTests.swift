@@ -44,7 +44,7 @@ struct InspectionTests {
         let (disk, _) = try Self.makeClosed()
         let path = try #require(disk.allFiles().first { $0.hasSuffix(".sst") })
         let whole = try #require(disk.content(of: path))
-        let start = whole.count - TableFormat.footerSize
+        let start = whole.count - SSTableFormat.footerSize
         // Properties, index and filter.
         for field in [0, 12, 24] {
             for offset in [UInt64.max, 1 << 63, UInt64(whole.count), UInt64(start) - 3] {
@@ -53,7 +53,7 @@ struct InspectionTests {
                     field..<(field + 8),
                     with: withUnsafeBytes(of: offset.littleEndian) { Array($0) }
                 )
-                footer.store(littleEndian: TableChecksum.ofFooter(footer), at: 52)
+                footer.store(littleEndian: SSTableChecksum.ofFooter(footer), at: 52)
                 disk.setContent(whole[..<start] + footer, of: path)
                 #expect(TabletInspection.verify(disk, "t").findings.contains { path.hasSuffix($0.file) })
             }
@@ -83,7 +83,7 @@ struct InspectionTests {
         for number in [1 << 20, 1 << 20, 7] as [UInt32] { head.append(littleEndian: number) }
         let value = (0..<(4 << 16)).flatMap { _ in head }
         disk.setContent(whole.dropLast(64) + value, of: path)
-        let inspector = try TableInspector(disk, path: path)
+        let inspector = try SSTableInspector(disk, path: path)
         #expect(!inspector.isIndexed && !inspector.blocks.isEmpty)
     }
 
@@ -116,7 +116,7 @@ struct InspectionTests {
             let bit = byte * 8 + (byte + 3) % 8
             disk.flipBit(bit, of: table)
             defer { disk.flipBit(bit, of: table) }
-            let inspector = try TableInspector(disk, path: table)
+            let inspector = try SSTableInspector(disk, path: table)
             _ = inspector.verify()
             #expect(!inspector.findings.isEmpty)
             if inspector.findings.contains(where: { $0.flip == FlippedBit(byte: UInt64(byte), bit: (byte + 3) % 8) }) {
@@ -131,16 +131,16 @@ struct InspectionTests {
     @Test func `without index and footer the blocks are found from the front`() throws {
         let (disk, _) = try Self.makeClosed()
         let table = try #require(disk.allFiles().first { $0.hasSuffix(".sst") })
-        let whole = try TableInspector(disk, path: table)
+        let whole = try SSTableInspector(disk, path: table)
         let content = try #require(disk.content(of: table))
         let size = content.count
         // The footer is zeros, and the second data block is damaged.
         var damaged = content
-        for place in (size - TableFormat.footerSize)..<size { damaged[place] = 0 }
+        for place in (size - SSTableFormat.footerSize)..<size { damaged[place] = 0 }
         let data = whole.blocks.filter { $0.kind == .data }
         damaged[Int(data[1].offset) + 20] ^= 0xff
         disk.setContent(damaged, of: table)
-        let found = try TableInspector(disk, path: table)
+        let found = try SSTableInspector(disk, path: table)
         #expect(!found.isIndexed)
         #expect(found.blocks.map(\.offset) == whole.blocks.map(\.offset).filter { $0 != data[1].offset })
         let entries = found.blocks.filter { $0.kind == .data }.compactMap { found.entries(of: $0)?.count }
@@ -153,15 +153,15 @@ struct InspectionTests {
         let (disk, model) = try Self.makeClosed()
         let manifest = ManifestInspection.read(disk, "t")
         #expect(manifest.findings == [] && manifest.isClosed)
-        let tables = try manifest.tables.map { try TableInspector(disk, path: $0.path, expected: $0) }
-        var merge = TableMerge(tables)
+        let tables = try manifest.tables.map { try SSTableInspector(disk, path: $0.path, expected: $0) }
+        var merge = SSTableMerge(tables)
         var seen: [[UInt8]: [UInt8]] = [:]
         while let key = merge.next() {
             if let entry = key.visible { seen[entry.key] = entry.value }
         }
         #expect(seen == model)
         let middle = try #require(model.keys.sorted { compareKeys($0, $1) < 0 }.dropFirst(20).first)
-        var part = TableMerge(tables, from: middle, to: middle + [0])
+        var part = SSTableMerge(tables, from: middle, to: middle + [0])
         #expect(part.next()?.visible?.value == model[middle])
         #expect(part.next() == nil)
     }
@@ -171,7 +171,7 @@ struct InspectionTests {
         let disk = SimulatedFileSystem(seed: 4)
         let random = SeededRandomness(seed: UInt64(count))
         disk.setContent((0..<count).map { _ in UInt8(truncatingIfNeeded: random.next()) }, of: "1.sst")
-        let inspector = try TableInspector(disk, path: "1.sst")
+        let inspector = try SSTableInspector(disk, path: "1.sst")
         _ = inspector.verify()
         #expect(!inspector.findings.isEmpty)
         disk.setContent((0..<count).map { _ in UInt8(truncatingIfNeeded: random.next()) }, of: "t/CURRENT")
@@ -184,7 +184,7 @@ struct InspectionTests {
         let content = try #require(disk.content(of: table))
         for length in stride(from: 0, to: content.count, by: 41) {
             disk.setContent(Array(content[..<length]), of: "cut.sst")
-            let inspector = try TableInspector(disk, path: "cut.sst")
+            let inspector = try SSTableInspector(disk, path: "cut.sst")
             _ = inspector.verify()
             #expect(!inspector.findings.isEmpty, "\(length) bytes")
         }

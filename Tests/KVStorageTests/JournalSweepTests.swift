@@ -209,7 +209,7 @@ struct JournalSweepTests {
     private func checkFiles(_ harness: TabletHarness, _ context: String) throws {
         let version = harness.tablet.currentView.version
         let expected = Set(
-            version.allFiles.map { TableFormat.name($0.file.metadata.number) }
+            version.allFiles.map { SSTableFormat.name($0.file.metadata.number) }
                 + ["CURRENT", ManifestFormat.name(harness.tablet.manifest.number), "log"]
         )
         let found = Set(try harness.disk.list("t")).filter { !$0.lowercased().contains("ballast") }

@@ -15,7 +15,7 @@ import Testing
         state.mark = TabletMark(appliedIndex: 9)
         for number in UInt64(1)...300 {
             let key = [UInt8](repeating: UInt8(number % 251), count: 64 << 10)
-            let table = TableMetadata(
+            let table = SSTableMetadata(
                 number: number,
                 uid: number,
                 size: 1000,

@@ -331,7 +331,7 @@ private struct ReplaySource {
     private func countKeys(_ directory: String) -> UInt64 {
         var keys: UInt64 = 0
         let tablet = Paths(fileSystem: fileSystem).tablet(directory)
-        var merge = TableMerge(tablet.inspectors)
+        var merge = SSTableMerge(tablet.inspectors)
         while let key = merge.next() {
             if case .user = StoredKey(key.key), let entry = key.visible, !tablet.hasExpired(entry) { keys += 1 }
         }

@@ -30,7 +30,7 @@ extension SSTDump {
     typealias FoundCommand = NodeLogSearch.Command
 
     /// Where the logs are of the nodes whose tablets these are, or whose data directories.
-    func nodeLogs(_ names: [String], _ targets: [TableTarget], _ given: String?) -> [String] {
+    func nodeLogs(_ names: [String], _ targets: [SSTableTarget], _ given: String?) -> [String] {
         if let given { return [Paths.trimmed(given)] }
         var logs: Set<String> = []
         for directory in names.map(Paths.trimmed) + targets.compactMap(\.directory) {
@@ -91,7 +91,7 @@ extension NodeLogSearch {
     }
 
     /// How many commands for the key came to a tablet behind what its tables hold.
-    func newerCount(_ target: TableTarget) -> Int {
+    func newerCount(_ target: SSTableTarget) -> Int {
         guard let directory = target.directory, let applied = target.manifest?.mark.appliedIndex else { return 0 }
         let group = fileName(of: parentDirectory(of: directory))
         return commands.count {

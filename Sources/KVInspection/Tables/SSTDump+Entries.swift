@@ -91,9 +91,9 @@ extension SSTDump {
     }
 
     /// Without the tablets whose shard another group of the same node has taken over since: what they hold is out of date.
-    private func newestOfEachShard(_ targets: [TableTarget]) -> [TableTarget] {
+    private func newestOfEachShard(_ targets: [SSTableTarget]) -> [SSTableTarget] {
         /// The shard within its node, and at which epoch of it: `GroupManifestState.TabletName` in a group's directory.
-        func place(_ target: TableTarget) -> (shard: String, epoch: UInt64)? {
+        func place(_ target: SSTableTarget) -> (shard: String, epoch: UInt64)? {
             guard let directory = target.directory else { return nil }
             let parts = fileName(of: directory).split(separator: "-")
             guard parts.count == 3, let epoch = UInt64(parts[1]) else { return nil }
@@ -105,7 +105,7 @@ extension SSTDump {
     }
 
     /// What to do where the logs of the targets' nodes have entries that the tables lack; nothing where they do not.
-    private func whatLogsHave(beyond targets: [TableTarget]) -> String {
+    private func whatLogsHave(beyond targets: [SSTableTarget]) -> String {
         var logs: [String: OfflineNodeLog] = [:]
         var behind: Set<String> = []
         for target in targets {
@@ -179,10 +179,10 @@ extension SSTDump {
     ) throws(ToolFailure) -> ToolExit {
         let targets = try paths.targets(names)
         let key = try storedKey(text)
-        var best: (entry: InspectedEntry, target: TableTarget)?
+        var best: (entry: InspectedEntry, target: SSTableTarget)?
         var rangeSequence: UInt64 = 0
         for target in targets {
-            var merge = TableMerge(target.inspectors, from: key, to: key + [0])
+            var merge = SSTableMerge(target.inspectors, from: key, to: key + [0])
             if let found = merge.next() {
                 rangeSequence = max(rangeSequence, found.rangeSequence)
                 if let newest = found.entries.first?.entry, newest.sequence > best?.entry.sequence ?? 0 {
@@ -228,7 +228,7 @@ extension SSTDump {
     }
 
     /// What a tablet's own log does to a key, oldest first.
-    func ownLogOperations(_ target: TableTarget, _ key: [UInt8]) -> [(InspectedOperation, String)] {
+    func ownLogOperations(_ target: SSTableTarget, _ key: [UInt8]) -> [(InspectedOperation, String)] {
         guard let directory = target.directory, let manifest = target.manifest else { return [] }
         var found: [(InspectedOperation, String)] = []
         _ = OwnLogInspection.read(fileSystem, tablet: directory, identity: manifest.identity) { batch, record in

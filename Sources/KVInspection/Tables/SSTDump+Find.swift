@@ -15,7 +15,7 @@ extension SSTDump {
     ) throws(ToolFailure) -> ToolExit {
         let targets = try paths.targets(names)
         let key = try storedKey(text)
-        var traces: [(target: TableTarget, lines: [Trace])] = []
+        var traces: [(target: SSTableTarget, lines: [Trace])] = []
         for target in targets {
             let lines = history(target, key) + live(target, key) + ownLog(target, key)
             traces.append((target, lines))
@@ -50,7 +50,7 @@ extension SSTDump {
 
     private func show(_ trace: Trace) { output.row("trace", trace.fields, "  " + trace.text) }
 
-    private func history(_ target: TableTarget, _ key: [UInt8]) -> [Trace] {
+    private func history(_ target: SSTableTarget, _ key: [UInt8]) -> [Trace] {
         var held: Set<UInt64> = []
         var traces: [Trace] = []
         for (number, edit) in (target.manifest?.edits ?? []).enumerated() {
@@ -81,16 +81,16 @@ extension SSTDump {
         return traces
     }
 
-    private func live(_ target: TableTarget, _ key: [UInt8]) -> [Trace] {
+    private func live(_ target: SSTableTarget, _ key: [UInt8]) -> [Trace] {
         target.tables.flatMap { table -> [Trace] in
             guard let inspector = table.inspector, table.expected?.mayHold(key) ?? true else { return [] }
-            return live(TablePlace(table), inspector, key)
+            return live(SSTableLocation(table), inspector, key)
         }
     }
 
-    private func live(_ place: TablePlace, _ inspector: TableInspector, _ key: [UInt8]) -> [Trace] {
+    private func live(_ place: SSTableLocation, _ inspector: SSTableInspector, _ key: [UInt8]) -> [Trace] {
         var traces: [Trace] = []
-        var merge = TableMerge([inspector], from: key, to: key + [0])
+        var merge = SSTableMerge([inspector], from: key, to: key + [0])
         let found = merge.next()?.entries ?? []
         if found.isEmpty {
             let passes = inspector.filterMayContain(key)
@@ -122,7 +122,7 @@ extension SSTDump {
         return traces
     }
 
-    private func ownLog(_ target: TableTarget, _ key: [UInt8]) -> [Trace] {
+    private func ownLog(_ target: SSTableTarget, _ key: [UInt8]) -> [Trace] {
         ownLogOperations(target, key).map { operation, place in
             Trace(
                 fields: [
@@ -151,11 +151,11 @@ extension SSTDump {
 }
 
 /// The table that a trace is about.
-private struct TablePlace {
+private struct SSTableLocation {
     private let path: String
     private let text: String
 
-    init(_ table: TableLook) {
+    init(_ table: SSTableLook) {
         path = table.path
         let name = fileName(of: table.path)
         var text = "table \(name)"

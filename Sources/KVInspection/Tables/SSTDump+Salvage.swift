@@ -25,7 +25,7 @@ extension SSTDump {
                 creates: true
             )
             let mark = tablet.tablet.mark
-            var merge = TableMerge(targets.flatMap(\.inspectors))
+            var merge = SSTableMerge(targets.flatMap(\.inspectors))
             var batch = WriteBatch()
             var bytes = 0
             while let key = merge.next() {

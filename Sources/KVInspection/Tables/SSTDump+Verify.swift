@@ -55,9 +55,9 @@ extension SSTDump {
     /// The tables and tablets that the paths name.
     ///
     /// Of a node's directory these are also tablets that a damaged MANIFEST no longer names; what is missing there, the look at the node tells.
-    private func targets(_ names: [String], below nodes: [String]) throws(ToolFailure) -> [TableTarget] {
+    private func targets(_ names: [String], below nodes: [String]) throws(ToolFailure) -> [SSTableTarget] {
         guard !nodes.isEmpty else { return try paths.targets(names) }
-        var targets: [TableTarget] = []
+        var targets: [SSTableTarget] = []
         for path in names.map(Paths.trimmed) {
             guard nodes.contains(where: { $0 == path || $0.hasPrefix(path + "/") }) else {
                 targets += try paths.targets([path])
@@ -66,7 +66,7 @@ extension SSTDump {
             let found = paths.search(path)
             targets += found.tablets.map { paths.tablet($0) }
             let unreadable = found.failures.filter { $0.failure?.isInputOutput == true }
-            if !unreadable.isEmpty { targets.append(TableTarget(directory: nil, manifest: nil, tables: unreadable)) }
+            if !unreadable.isEmpty { targets.append(SSTableTarget(directory: nil, manifest: nil, tables: unreadable)) }
         }
         return targets
     }

@@ -22,21 +22,21 @@ package struct SSTDump {
     var paths: Paths { Paths(fileSystem: fileSystem) }
 
     /// Writes the verdict over everything that was found, and returns its exit code.
-    func conclude(_ targets: [TableTarget], _ message: String) -> ToolExit {
+    func conclude(_ targets: [SSTableTarget], _ message: String) -> ToolExit {
         conclude(targets.flatMap(\.findings), targets, message)
     }
 
-    func conclude(_ findings: [InspectionFinding], _ targets: [TableTarget], _ message: String) -> ToolExit {
+    func conclude(_ findings: [InspectionFinding], _ targets: [SSTableTarget], _ message: String) -> ToolExit {
         let verdict = Verdict(findings, tornTails: targets.flatMap(\.tornTails), message)
         output.verdict(verdict)
         return verdict.exit
     }
 
-    func finish(_ targets: [TableTarget]) { output.findings(targets.flatMap(\.findings).advised()) }
+    func finish(_ targets: [SSTableTarget]) { output.findings(targets.flatMap(\.findings).advised()) }
 
     /// Reads every byte of the targets' tables.
-    func readAll(_ targets: [TableTarget]) -> TableCounts {
-        var total = TableCounts()
+    func readAll(_ targets: [SSTableTarget]) -> SSTableCounts {
+        var total = SSTableCounts()
         for inspector in targets.flatMap(\.inspectors) {
             let counts = inspector.verify()
             total.blocks += counts.blocks
@@ -80,7 +80,7 @@ package struct SSTDump {
         return exit
     }
 
-    private func tabletSummary(_ directory: String, _ manifest: ManifestReport, _ target: TableTarget) {
+    private func tabletSummary(_ directory: String, _ manifest: ManifestReport, _ target: SSTableTarget) {
         let bytes = manifest.tables.reduce(UInt64(0)) { $0 &+ $1.size }
         let mark = manifest.mark
         output.row(
@@ -256,7 +256,7 @@ package struct SSTDump {
         return exit
     }
 
-    private func statsRow(_ level: Int, _ tables: [TableLook], _ target: TableTarget) -> [JSONValue] {
+    private func statsRow(_ level: Int, _ tables: [SSTableLook], _ target: SSTableTarget) -> [JSONValue] {
         let inspectors = tables.compactMap(\.inspector)
         let bytes = inspectors.reduce(UInt64(0)) { $0 + $1.size }
         let raw = inspectors.reduce(UInt64(0)) { $0 &+ ($1.rawBytes ?? 0) }

@@ -85,7 +85,7 @@ extension GroupReplica {
             let files = try fileSystem.list(directory).map { file in
                 let path = directory + "/" + file
                 // What is wrong with a table is found when it is sent.
-                let uid = TableCheck.isTable(file) ? try? TableCheck.uid(fileSystem, path) : nil
+                let uid = SSTableCheck.isTable(file) ? try? SSTableCheck.uid(fileSystem, path) : nil
                 return SnapshotManifest.File(name: file, size: try fileSystem.size(path), tableUID: uid ?? 0)
             }
             return SnapshotManifest.Part(shard: name.shard, epoch: name.epoch, files: files)

@@ -136,7 +136,7 @@ package final class GroupStore: @unchecked Sendable {
         _ fileSystem: any FileSystem
     ) throws(FileError) {
         // The next snapshot needs tables that the last one brought.
-        let live = Set(state.tablets.map(\.directory) + [ReceivedTables.folderName])
+        let live = Set(state.tablets.map(\.directory) + [ReceivedSSTables.folderName])
         for name in try fileSystem.list(directory) where !name.hasPrefix("MANIFEST") && !live.contains(name) {
             try fileSystem.removeTree(directory + "/" + name)
         }

@@ -62,7 +62,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
     /// Followers of groups that this node leads which need a snapshot and do not get it, and why; until one arrives.
     package var givenUp: [Target: String] { retries.filter(\.value.isAlarming).mapValues(\.reason) }
     /// Tables of snapshots that were not installed here.
-    private var leftTables: [GroupID: LeftTables] = [:]
+    private var leftTables: [GroupID: LeftSSTables] = [:]
     /// What is wrong with the tables of groups that this node leads and nobody else could, and who was to get them.
     private var damages: [GroupID: (text: String, receiver: NodeID)] = [:]
     /// Hears of each follower that joins `givenUp`, and again with each new reason.
@@ -87,7 +87,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
     ///
     /// Tables that arrived are kept for the next one, unless the disk is full.
     package static func isUnderWay(_ name: String, isDiskFull: Bool) -> Bool {
-        (isDiskFull || name != ReceivedTables.folderName)
+        (isDiskFull || name != ReceivedSSTables.folderName)
             && ["incoming-", "outgoing-", "backup-"].contains { name.hasPrefix($0) }
     }
 
@@ -302,14 +302,14 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         receiver.receive(chunk, now: now)
     }
 
-    private func tables(of group: GroupReplica) -> ReceivedTables {
-        ReceivedTables(fileSystem, ofGroupIn: group.store.directory)
+    private func tables(of group: GroupReplica) -> ReceivedSSTables {
+        ReceivedSSTables(fileSystem, ofGroupIn: group.store.directory)
     }
 
     /// Keeps the tables that arrived for the next snapshot.
     private func leave(_ bytes: UInt64, of group: GroupReplica) {
         let now = host.clock.monotonicNanoseconds
-        leftTables[group.id] = LeftTables(bytes: bytes, lastIndex: group.lastIndex, since: now)
+        leftTables[group.id] = LeftSSTables(bytes: bytes, lastIndex: group.lastIndex, since: now)
     }
 
     private func removeTables(of group: GroupReplica) {

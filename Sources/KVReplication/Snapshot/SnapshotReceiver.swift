@@ -49,7 +49,7 @@ final class SnapshotReceiver: @unchecked Sendable {
     ///
     /// SENDABLE: jobs are strictly one after the other, handed over through the home scheduler.
     private final class FileState: @unchecked Sendable {
-        let tables: ReceivedTables
+        let tables: ReceivedSSTables
         var file: (any File)?
         var offset: UInt64 = 0
         var manifest: SnapshotManifest?
@@ -64,7 +64,7 @@ final class SnapshotReceiver: @unchecked Sendable {
         var held: [(table: String, path: String)] = []
         var tableBytes: UInt64 = 0
 
-        init(_ tables: ReceivedTables) { self.tables = tables }
+        init(_ tables: ReceivedSSTables) { self.tables = tables }
     }
 
     init(
@@ -72,7 +72,7 @@ final class SnapshotReceiver: @unchecked Sendable {
         transfer: UInt64,
         sender: NodeID,
         folder: String,
-        tables: ReceivedTables,
+        tables: ReceivedSSTables,
         fileSystem: any FileSystem,
         workers: any WorkerPool,
         home: any Scheduler,
@@ -227,7 +227,7 @@ final class SnapshotReceiver: @unchecked Sendable {
         _ folder: String
     ) throws {
         let path = folder + "/" + file.path
-        guard try TableCheck.uid(fileSystem, path) == file.tableUID else {
+        guard try SSTableCheck.uid(fileSystem, path) == file.tableUID else {
             throw Refusal(reason: "\(file.path) is another table than the manifest says")
         }
         try state.tables.take(path, as: table)
@@ -274,8 +274,8 @@ final class SnapshotReceiver: @unchecked Sendable {
         var all: Set<String> = []
         // An older sender names no tables: then all of them come, and none is kept.
         for (place, uid) in uids.enumerated() where uids.count == files.count && uid != 0 {
-            let name = ReceivedTables.name(uid: uid, size: files[place].size)
-            if TableCheck.isTable(files[place].path), all.insert(name).inserted { names[place] = name }
+            let name = ReceivedSSTables.name(uid: uid, size: files[place].size)
+            if SSTableCheck.isTable(files[place].path), all.insert(name).inserted { names[place] = name }
         }
         let (held, strayBytes) = try state.tables.keep(only: all, strays: strays)
         for (place, file) in files.enumerated() {

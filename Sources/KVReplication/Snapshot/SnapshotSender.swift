@@ -271,7 +271,7 @@ final class SnapshotSender: @unchecked Sendable {
         _ fileSystem: any FileSystem
     ) throws -> [UInt8] {
         // A table whose bits turned over would take the place of a good one.
-        if offset == 0, TableCheck.isTable(path) { try TableCheck.run(fileSystem, path) }
+        if offset == 0, SSTableCheck.isTable(path) { try SSTableCheck.run(fileSystem, path) }
         let file = try fileSystem.open(path, .read)
         defer { file.close() }
         var bytes = [UInt8](repeating: 0, count: count)

@@ -20,8 +20,8 @@ extension CompactionPicker {
         oldestSnapshot: UInt64?,
         countsOverwrites: Bool = false
     ) -> CompactionPlan? {
-        var newer: [TableFile] = []
-        var best: (gain: Double, file: TableFile, level: Int, shadowing: [TableFile])?
+        var newer: [SSTableFile] = []
+        var best: (gain: Double, file: SSTableFile, level: Int, shadowing: [SSTableFile])?
         for (number, level) in version.levels.enumerated() {
             // Tables of level 0 overlap each other, newest first; those of a deeper level do not.
             var before = newer
@@ -48,14 +48,14 @@ extension CompactionPicker {
         )
     }
 
-    private func overlap(_ a: TableFile, _ b: TableFile) -> Bool {
+    private func overlap(_ a: SSTableFile, _ b: SSTableFile) -> Bool {
         a.metadata.overlaps(smallest: b.metadata.smallest, largest: b.metadata.largest)
     }
 
     /// What a table may lose by what is newer, as a share of its entries; nil where nothing is new, or there is no room to write it again.
     private func gain(
-        _ file: TableFile,
-        _ shadowing: [TableFile],
+        _ file: SSTableFile,
+        _ shadowing: [SSTableFile],
         _ judged: [UInt64: UInt64],
         _ bytesMax: UInt64
     ) -> Double? {
@@ -69,7 +69,7 @@ extension CompactionPicker {
     }
 
     /// Makes one table of the newest ones of level 0: deletions on a full disk bring many small ones, for which writers would have to wait.
-    private func planMerge(ofLevelZero files: [TableFile], _ bytesMax: UInt64) -> CompactionPlan? {
+    private func planMerge(ofLevelZero files: [SSTableFile], _ bytesMax: UInt64) -> CompactionPlan? {
         guard files.count >= options.levelZeroCompactAt else { return nil }
         var bytes: UInt64 = 0
         // A large one is not written again and again for the sake of small ones.
@@ -90,7 +90,7 @@ extension CompactionPicker {
     }
 }
 
-extension TableMetadata {
+extension SSTableMetadata {
     /// Whether anything in the table deletes what is in older ones.
     var hasDeletions: Bool { tombstoneCount > 0 || rangeCount > 0 }
 }

@@ -40,7 +40,7 @@ extension CompactionPicker {
     }
 
     /// Whether the deletions in level 0 remove a good part of what the tablet holds.
-    private func isWorthReclaiming(_ files: [TableFile], _ version: Version, _ share: UInt64) -> Bool {
+    private func isWorthReclaiming(_ files: [SSTableFile], _ version: Version, _ share: UInt64) -> Bool {
         guard files.contains(where: { $0.metadata.tombstoneCount > 0 || $0.metadata.rangeCount > 0 }) else {
             return false
         }
@@ -56,7 +56,7 @@ extension CompactionPicker {
     }
 
     /// Whether a good part of a table are deletions.
-    private func isDense(_ file: TableFile, _ share: UInt64) -> Bool {
+    private func isDense(_ file: SSTableFile, _ share: UInt64) -> Bool {
         let metadata = file.metadata
         if metadata.rangeCount > 0 { return true }
         return metadata.tombstoneCount > 0 && metadata.tombstoneCount * share >= metadata.entryCount

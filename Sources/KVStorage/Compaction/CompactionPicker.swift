@@ -3,17 +3,17 @@ struct CompactionPlan {
     let inputLevel: Int
     let outputLevel: Int
     /// Tables of the input level; newest first for level 0.
-    let inputs: [TableFile]
+    let inputs: [SSTableFile]
     /// Tables of the output level that overlap them.
-    let overlapped: [TableFile]
+    let overlapped: [SSTableFile]
     /// Tables one level further down, which bound how far an output may reach.
-    let grandparents: [TableFile]
+    let grandparents: [SSTableFile]
     /// Whether the inputs can change their level without being rewritten.
     let isTrivialMove: Bool
     /// Newer tables, which stay as they are: the one input is written again in its place without what they delete or replace.
     ///
     /// Empty for every other compaction.
-    var shadowing: [TableFile] = []
+    var shadowing: [SSTableFile] = []
 
     /// How much it writes, at most, about.
     var bytesWrittenMax: UInt64 {
@@ -86,7 +86,7 @@ struct CompactionPicker {
         let movable = files.filter { file in
             let metadata = file.metadata
             if !movesDeletions, metadata.tombstoneCount > 0 || metadata.rangeCount > 0 { return false }
-            func overlaps(_ other: TableFile) -> Bool {
+            func overlaps(_ other: SSTableFile) -> Bool {
                 other.metadata.overlaps(smallest: metadata.smallest, largest: metadata.largest)
             }
             return !files.contains { $0.metadata.number != metadata.number && overlaps($0) }
@@ -109,19 +109,19 @@ struct CompactionPicker {
         _ outputLevel: Int,
         _ smallest: [UInt8],
         _ largest: [UInt8]
-    ) -> [TableFile] {
+    ) -> [SSTableFile] {
         guard outputLevel + 1 < Version.levelCount else { return [] }
         return version.levels[outputLevel + 1].overlapping(smallest: smallest, largest: largest)
     }
 
     /// Whether a table over these can be compacted further down one day without too much work.
-    private func isLight(_ grandparents: [TableFile]) -> Bool {
+    private func isLight(_ grandparents: [SSTableFile]) -> Bool {
         grandparents.reduce(0) { $0 + $1.metadata.size } <= 10 * options.tableBytes
     }
 
     private func deeper(_ version: Version, _ level: Int) -> CompactionPlan? {
         let next = version.levels[level + 1]
-        var best: (ratio: Double, file: TableFile)?
+        var best: (ratio: Double, file: SSTableFile)?
         for file in version.levels[level].files {
             let metadata = file.metadata
             var overlap: UInt64 = 0
@@ -138,7 +138,7 @@ struct CompactionPicker {
         return best.map { make(version, level, level + 1, [$0.file]) }
     }
 
-    func make(_ version: Version, _ level: Int, _ outputLevel: Int, _ inputs: [TableFile]) -> CompactionPlan {
+    func make(_ version: Version, _ level: Int, _ outputLevel: Int, _ inputs: [SSTableFile]) -> CompactionPlan {
         var smallest = inputs[0].metadata.smallest
         var largest = inputs[0].metadata.largest
         for file in inputs.dropFirst() {

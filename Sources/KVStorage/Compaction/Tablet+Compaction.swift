@@ -81,10 +81,10 @@ extension Tablet {
         let below = plan.outputLevel == 0 ? nil : Array(version.levels[(plan.outputLevel + 1)...])
         let isBottom = below?.allSatisfy { $0.files.isEmpty } ?? false
         let held = snapshots.sequences
-        var tables: [TableMetadata] = []
+        var tables: [SSTableMetadata] = []
         if !RangeTombstoneSet(newer).deletesAll(of: file.metadata, held) {
             options.shared.reserve?.lend(file.metadata.size + file.metadata.size / 8)
-            let runs = (plan.shadowing + [file]).map { TableRun(Level([$0]), 0..<1, fillCache: false) }
+            let runs = (plan.shadowing + [file]).map { SSTableRun(Level([$0]), 0..<1, fillCache: false) }
             var writing = makeWriting(plan, job, isBottom: isBottom)
             writing.lastRunOnly = own ?? RangeTombstoneSet([])
             // Tables of level 0 are whole memtables: their sequences must not be those of several.
@@ -112,8 +112,8 @@ extension Tablet {
         scheduleWork()
     }
 
-    private func makeWriting(_ plan: CompactionPlan, _ job: UInt64, isBottom: Bool) -> TableWriting {
-        TableWriting(
+    private func makeWriting(_ plan: CompactionPlan, _ job: UInt64, isBottom: Bool) -> SSTableWriting {
+        SSTableWriting(
             environment: environment,
             options: options,
             level: plan.outputLevel,
@@ -131,15 +131,15 @@ extension Tablet {
         _ plan: CompactionPlan,
         _ version: Version,
         _ job: UInt64
-    ) throws(StorageError) -> [TableMetadata] {
-        var runs: [TableRun] = []
+    ) throws(StorageError) -> [SSTableMetadata] {
+        var runs: [SSTableRun] = []
         if plan.inputLevel == 0 {
-            for file in plan.inputs { runs.append(TableRun(Level([file]), 0..<1, fillCache: false)) }
+            for file in plan.inputs { runs.append(SSTableRun(Level([file]), 0..<1, fillCache: false)) }
         } else {
-            runs.append(TableRun(Level(plan.inputs), 0..<plan.inputs.count, fillCache: false))
+            runs.append(SSTableRun(Level(plan.inputs), 0..<plan.inputs.count, fillCache: false))
         }
         if !plan.overlapped.isEmpty {
-            runs.append(TableRun(Level(plan.overlapped), 0..<plan.overlapped.count, fillCache: false))
+            runs.append(SSTableRun(Level(plan.overlapped), 0..<plan.overlapped.count, fillCache: false))
         }
         var tombstones: [RangeTombstone] = []
         for file in plan.inputs + plan.overlapped where file.metadata.rangeCount > 0 {
@@ -177,11 +177,11 @@ extension Tablet {
         )
     }
 
-    private func install(_ plan: CompactionPlan, _ tables: [TableMetadata]) {
+    private func install(_ plan: CompactionPlan, _ tables: [SSTableMetadata]) {
         var edit = VersionEdit()
         edit.removed = (plan.inputs + plan.overlapped).map(\.metadata.number)
         edit.added = tables.map { VersionEdit.Added(level: plan.outputLevel, table: $0) }
-        let added = tables.map { (level: plan.outputLevel, file: TableFile($0, environment)) }
+        let added = tables.map { (level: plan.outputLevel, file: SSTableFile($0, environment)) }
         let read = (plan.inputs + plan.overlapped).reduce(0) { $0 + $1.metadata.size }
         let written = tables.reduce(0) { $0 + $1.size }
         install(

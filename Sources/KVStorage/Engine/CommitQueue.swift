@@ -102,7 +102,7 @@ package final class CommitQueue: @unchecked Sendable {
     /// Takes finished tables in (`Tablet.ingest`) and returns the applied index that they took.
     ///
     /// Any thread; sleeps until they are in.
-    package func ingest(_ tables: [FinishedTable]) throws(StorageError) -> LogIndex {
+    package func ingest(_ tables: [FinishedSSTable]) throws(StorageError) -> LogIndex {
         let outcome = IngestOutcome()
         try asWriter { (tablet) throws(StorageError) in
             let mark = TabletMark(appliedIndex: tablet.mark.appliedIndex + 1)

@@ -6,7 +6,7 @@ package final class SharedResources: Sendable {
     /// The blocks in memory.
     package let blockCache: BlockCache
     /// The open tables.
-    package let tableCache: TableCache
+    package let tableCache: SSTableCache
     /// How many bytes all memtables may take before the larger ones are sealed early.
     package let memtableBytesMax: Int
     /// Room on the disk for what makes room there; nil: none is kept.
@@ -31,7 +31,7 @@ package final class SharedResources: Sendable {
         reserve: DiskReserve? = nil
     ) {
         blockCache = BlockCache(bytesMax: blockCacheBytes)
-        tableCache = TableCache(openMax: tablesOpenMax, bytesMax: max(Self.tableBytesMin, blockCacheBytes / 2))
+        tableCache = SSTableCache(openMax: tablesOpenMax, bytesMax: max(Self.tableBytesMin, blockCacheBytes / 2))
         self.memtableBytesMax = memtableBytesMax
         self.reserve = reserve
     }

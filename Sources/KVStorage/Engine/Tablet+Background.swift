@@ -163,7 +163,7 @@ extension Tablet {
         let obsolete = environment.obsolete.takeAll()
         if obsolete.isEmpty { return }
         for file in obsolete {
-            let path = environment.directory + "/" + TableFormat.name(file.number)
+            let path = environment.directory + "/" + SSTableFormat.name(file.number)
             if options.shared.reserve?.keep(path) != true { environment.removeTable(file.number) }
         }
         options.shared.forgetBlocks(of: Set(obsolete.map(\.uid)))

@@ -12,7 +12,7 @@ extension Tablet {
         }
         // Held until here, so that no compaction removes the file meanwhile.
         guard let next else { return nil }
-        do throws(StorageError) { try TableCheck.run(options.fileSystem, next.path) } catch { noteReadError(error) }
+        do throws(StorageError) { try SSTableCheck.run(options.fileSystem, next.path) } catch { noteReadError(error) }
         return (next.metadata.number, next.metadata.size)
     }
 }

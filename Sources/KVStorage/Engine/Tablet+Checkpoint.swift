@@ -70,7 +70,7 @@ extension Tablet {
                 try fileSystem.removeTree(directory)
                 try fileSystem.createDirectory(directory)
                 for (_, file) in flushed.version.allFiles {
-                    try fileSystem.shareFile(file.path, to: directory + "/" + TableFormat.name(file.metadata.number))
+                    try fileSystem.shareFile(file.path, to: directory + "/" + SSTableFormat.name(file.metadata.number))
                 }
             } catch { throw .file(error) }
             var edit = VersionEdit()

@@ -32,8 +32,8 @@ extension Tablet {
     /// What a new MANIFEST takes, about.
     private static let roomForManifest: UInt64 = 16 << 10
 
-    private func writeLevelZero(_ memtable: Memtable, _ job: UInt64) throws(StorageError) -> [TableMetadata] {
-        let writing = TableWriting(
+    private func writeLevelZero(_ memtable: Memtable, _ job: UInt64) throws(StorageError) -> [SSTableMetadata] {
+        let writing = SSTableWriting(
             environment: environment,
             options: options,
             level: 0,
@@ -57,7 +57,7 @@ extension Tablet {
         return try writing.run(MergeCursor(memtables: [memtable], runs: [], newestOnly: newestOnly), rules)
     }
 
-    private func install(_ memtable: Memtable, _ tables: [TableMetadata]) {
+    private func install(_ memtable: Memtable, _ tables: [SSTableMetadata]) {
         var edit = VersionEdit()
         edit.added = tables.map { VersionEdit.Added(level: 0, table: $0) }
         edit.mark = memtable.mark
@@ -66,7 +66,7 @@ extension Tablet {
         let bytes = tables.reduce(0) { $0 + $1.size }
         let install = PendingInstall(
             edit: edit,
-            added: tables.map { (0, TableFile($0, environment)) },
+            added: tables.map { (0, SSTableFile($0, environment)) },
             memtable: memtable
         ) { result in
             self.flushInstalled(result, bytes: bytes, mark: memtable.mark)

@@ -17,12 +17,12 @@ extension Tablet {
     ///
     /// The originals stay. Home scheduler only.
     /// - Parameters:
-    ///   - tables: Made by `TableFileWriter` with the sequence after the tablet's last; they may not overlap each other.
+    ///   - tables: Made by `SSTableFileWriter` with the sequence after the tablet's last; they may not overlap each other.
     ///   - mark: The tablet's mark from then on.
     ///   - completion: Called with `invalidIngest` where a table does not fit (the tablet was written to since it was
     ///     begun, or tables overlap), with `file`, `corruption`, `closed`, `readOnly`, `memtablesFull` or `ingesting`.
     package func ingest(
-        _ tables: [FinishedTable],
+        _ tables: [FinishedSSTable],
         mark: TabletMark,
         _ completion: @escaping @Sendable (Result<TabletMark, StorageError>) -> Void
     ) {
@@ -64,7 +64,7 @@ extension Tablet {
         active.adopt(mark: taken.mark, lastSequence: taken.lastSequence)
     }
 
-    private func checkFit(_ tables: [FinishedTable]) throws(StorageError) {
+    private func checkFit(_ tables: [FinishedSSTable]) throws(StorageError) {
         guard !tables.isEmpty else { throw .invalidIngest("there are no tables") }
         let last = visible.load(ordering: .relaxed)
         for table in tables where table.metadata.sequenceMin != last + 1 || table.metadata.sequenceMax != last + 1 {
@@ -79,16 +79,16 @@ extension Tablet {
     }
 
     private func takeIn(
-        _ tables: [FinishedTable],
+        _ tables: [FinishedSSTable],
         _ mark: TabletMark,
         _ completion: @escaping @Sendable (Result<TabletMark, StorageError>) -> Void
     ) throws(StorageError) {
-        var files: [TableFile] = []
+        var files: [SSTableFile] = []
         do throws(StorageError) {
             for table in tables {
                 var metadata = table.metadata
                 metadata.number = makeFileNumber()
-                let file = TableFile(metadata, environment)
+                let file = SSTableFile(metadata, environment)
                 do throws(FileError) { try options.fileSystem.shareFile(table.path, to: file.path) } catch {
                     throw .file(error)
                 }
@@ -128,11 +128,11 @@ extension Tablet {
     }
 
     /// Reads every byte of a table and holds it against its metadata.
-    private func check(_ file: TableFile) throws(StorageError) {
-        let expected = InspectedTable(VersionEdit.Added(level: 0, table: file.metadata), in: options.directory)
-        let inspector: TableInspector
+    private func check(_ file: SSTableFile) throws(StorageError) {
+        let expected = InspectedSSTable(VersionEdit.Added(level: 0, table: file.metadata), in: options.directory)
+        let inspector: SSTableInspector
         do throws(FileError) {
-            inspector = try TableInspector(options.fileSystem, path: file.path, expected: expected)
+            inspector = try SSTableInspector(options.fileSystem, path: file.path, expected: expected)
         } catch { throw .file(error) }
         _ = inspector.verify()
         guard let finding = inspector.findings.first else { return }
@@ -164,7 +164,7 @@ extension Tablet {
 
 extension Version {
     /// The deepest level to which tables may go that are newer than everything here: nothing at or above it overlaps them.
-    func deepestFree(for tables: [TableMetadata]) -> Int {
+    func deepestFree(for tables: [SSTableMetadata]) -> Int {
         func overlaps(_ level: Level) -> Bool {
             tables.contains { !level.overlapping(smallest: $0.smallest, largest: $0.largest).isEmpty }
         }

@@ -52,12 +52,12 @@ extension Tablet {
         manifestNumber: UInt64,
         oldManifest: UInt64?
     ) throws(StorageError) -> Tablet {
-        let environment = TableEnvironment(
+        let environment = SSTableEnvironment(
             fileSystem: options.fileSystem,
             directory: options.directory,
             shared: options.shared
         )
-        let tables = contents.tables.values.map { (level: $0.level, file: TableFile($0.table, environment)) }
+        let tables = contents.tables.values.map { (level: $0.level, file: SSTableFile($0.table, environment)) }
         let version = Version.empty.applying(removed: [], added: tables)
         if let violation = version.invariantViolation() {
             throw .corruption(
@@ -121,7 +121,7 @@ extension Tablet {
     ///
     /// A failure is nobody's business: the next open tries again.
     private static func removeUnlisted(_ options: TabletOptions, _ version: Version, _ manifestNumber: UInt64) {
-        let live = Set(version.allFiles.map { TableFormat.name($0.file.metadata.number) })
+        let live = Set(version.allFiles.map { SSTableFormat.name($0.file.metadata.number) })
         guard let names = try? options.fileSystem.list(options.directory) else { return }
         for name in names where !live.contains(name) {
             let isTable = name.hasSuffix(".sst")

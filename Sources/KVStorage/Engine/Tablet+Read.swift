@@ -152,7 +152,7 @@ extension Tablet {
         }
         guard now >= first + Self.readRefusalMax else { return false }
         // The first may have been passing, and so may this one.
-        do throws(StorageError) { try TableCheck.run(options.fileSystem, error.path) } catch { return true }
+        do throws(StorageError) { try SSTableCheck.run(options.fileSystem, error.path) } catch { return true }
         background.withLock { $0.readRefusals[error.path] = nil }
         return false
     }

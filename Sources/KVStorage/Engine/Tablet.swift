@@ -20,7 +20,7 @@ import Synchronization
 // install turn; everything else is in a mutex or atomic.
 package final class Tablet: @unchecked Sendable {
     let options: TabletOptions
-    let environment: TableEnvironment
+    let environment: SSTableEnvironment
     let picker: CompactionPicker
     let snapshots = SnapshotRegistry()
     let visible: Atomic<UInt64>
@@ -60,7 +60,7 @@ package final class Tablet: @unchecked Sendable {
 
     init(
         options: TabletOptions,
-        environment: TableEnvironment,
+        environment: SSTableEnvironment,
         manifest: ManifestStore,
         state: BackgroundState,
         active: Memtable,
@@ -235,7 +235,7 @@ struct FlushedState: Sendable {
 /// An edit on its way into the manifest.
 struct PendingInstall: Sendable {
     let edit: VersionEdit
-    let added: [(level: Int, file: TableFile)]
+    let added: [(level: Int, file: SSTableFile)]
     /// The memtable whose content the edit makes durable.
     let memtable: Memtable?
     /// What readers see once the edit counts, where that is more than before.

@@ -10,7 +10,7 @@ struct BlockScanner {
     private let uid: UInt64
     /// Where the blocks end at the latest.
     private let end: UInt64
-    private var offset = UInt64(TableFormat.headerSize)
+    private var offset = UInt64(SSTableFormat.headerSize)
     private var window: [UInt8] = []
     private var windowStart: UInt64 = 0
 
@@ -22,14 +22,14 @@ struct BlockScanner {
     init(file: any File, uid: UInt64, size: UInt64) {
         self.file = file
         self.uid = uid
-        end = size - UInt64(TableFormat.footerSize)
+        end = size - UInt64(SSTableFormat.footerSize)
         patience = 16 * size + 256 << 20
     }
 
     /// The next block; nil where none follows, or the disk cannot be read, or too much was tried.
     mutating func next() -> (InspectedBlock.Kind, BlockHandle)? {
-        while patience > 0, offset + UInt64(TableFormat.blockHeaderSize) <= end {
-            if let header = bytes(at: offset, TableFormat.blockHeaderSize), let found = block(header) {
+        while patience > 0, offset + UInt64(SSTableFormat.blockHeaderSize) <= end {
+            if let header = bytes(at: offset, SSTableFormat.blockHeaderSize), let found = block(header) {
                 offset += UInt64(found.1.length)
                 return found
             }
@@ -39,20 +39,20 @@ struct BlockScanner {
     }
 
     private mutating func block(_ header: [UInt8]) -> (InspectedBlock.Kind, BlockHandle)? {
-        guard let kind = InspectedBlock.Kind(rawValue: header[0]), header[1] <= TableFormat.Codec.zstd,
+        guard let kind = InspectedBlock.Kind(rawValue: header[0]), header[1] <= SSTableFormat.Codec.zstd,
             header[2] == 0, header[3] == 0
         else { return nil }
         let stored = (0..<4).reduce(UInt64(0)) { $0 | UInt64(header[4 + $1]) << UInt64($1 * 8) }
-        let length = stored + UInt64(TableFormat.blockHeaderSize)
+        let length = stored + UInt64(SSTableFormat.blockHeaderSize)
         guard length <= end - offset, length <= UInt64(UInt32.max), let all = bytes(at: offset, Int(length)) else {
             return nil
         }
         let checksum = all.withView { bytes in
-            TableChecksum.ofBlock(
+            SSTableChecksum.ofBlock(
                 uid: uid,
                 offset: offset,
                 header: bytes,
-                payload: ByteView(bytes.base + TableFormat.blockHeaderSize, Int(stored))
+                payload: ByteView(bytes.base + SSTableFormat.blockHeaderSize, Int(stored))
             )
         }
         guard checksum == (0..<4).reduce(UInt32(0), { $0 | UInt32(header[12 + $1]) << UInt32($1 * 8) }) else {

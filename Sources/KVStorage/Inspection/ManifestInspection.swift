@@ -3,12 +3,12 @@ package import KVEnvironment
 package import KVLog
 
 /// A table as a manifest names it.
-package struct InspectedTable: Equatable, Sendable {
+package struct InspectedSSTable: Equatable, Sendable {
     /// Its level.
     package let level: Int
     /// Its path.
     package let path: String
-    let metadata: TableMetadata
+    let metadata: SSTableMetadata
 
     /// Its number.
     package var number: UInt64 { metadata.number }
@@ -33,12 +33,12 @@ package struct InspectedTable: Equatable, Sendable {
     /// How many range deletions it has.
     package var rangeCount: UInt64 { metadata.rangeCount }
     /// The file's name.
-    package var name: String { TableFormat.name(metadata.number) }
+    package var name: String { SSTableFormat.name(metadata.number) }
 
     init(_ added: VersionEdit.Added, in directory: String) {
         level = added.level
         metadata = added.table
-        path = directory + "/" + TableFormat.name(added.table.number)
+        path = directory + "/" + SSTableFormat.name(added.table.number)
     }
 
     /// Whether it may hold `key`.
@@ -54,7 +54,7 @@ package struct InspectedEdit: Equatable, Sendable {
     /// Whether it holds the whole state.
     package var isSnapshot: Bool
     /// The tables that came.
-    package var added: [InspectedTable]
+    package var added: [InspectedSSTable]
     /// The numbers of the tables that went.
     package var removed: [UInt64]
     /// How far the data went from then on.
@@ -76,7 +76,7 @@ package struct ManifestReport: Equatable, Sendable {
     /// Every edit that reads, in order.
     package var edits: [InspectedEdit] = []
     /// The live tables, by level and key (level 0 newest first).
-    package var tables: [InspectedTable] = []
+    package var tables: [InspectedSSTable] = []
     /// How far the data goes.
     package var mark = TabletMark()
     /// The last sequence in tables.
@@ -211,7 +211,7 @@ package enum ManifestInspection {
                 InspectionFinding(file: path, offset: file.size, length: 0, what: problem, part: "the end")
             )
         }
-        report.tables = state.tables.values.map { InspectedTable($0, in: directory) }.sorted {
+        report.tables = state.tables.values.map { InspectedSSTable($0, in: directory) }.sorted {
             if $0.level != $1.level { return $0.level < $1.level }
             if $0.level == 0 { return $0.sequenceMax > $1.sequenceMax }
             return compareKeys($0.smallest, $1.smallest) < 0
@@ -239,7 +239,7 @@ package enum ManifestInspection {
             InspectedEdit(
                 offset: record.place.offset,
                 isSnapshot: edit.isSnapshot,
-                added: edit.added.map { InspectedTable($0, in: directory) },
+                added: edit.added.map { InspectedSSTable($0, in: directory) },
                 removed: edit.removed,
                 mark: edit.mark,
                 lastSequence: edit.lastSequence,

@@ -20,14 +20,14 @@ package enum TabletInspection {
         if let place = manifest.tornTail { report.tornTails.append("\(place)") }
         if let path = manifest.path, let size = try? fileSystem.size(path) { report.byteCount += size }
         for table in manifest.tables { verify(table, manifest, fileSystem, &report) }
-        let environment = TableEnvironment(
+        let environment = SSTableEnvironment(
             fileSystem: fileSystem,
             directory: directory,
             shared: SharedResources(blockCacheBytes: 0, tablesOpenMax: 8)
         )
         let version = Version.empty.applying(
             removed: [],
-            added: manifest.tables.map { ($0.level, TableFile($0.metadata, environment)) }
+            added: manifest.tables.map { ($0.level, SSTableFile($0.metadata, environment)) }
         )
         if let violation = version.invariantViolation() {
             report.findings.append(InspectionFinding(file: directory, offset: 0, length: 0, what: violation))
@@ -50,14 +50,14 @@ package enum TabletInspection {
     }
 
     private static func verify(
-        _ table: InspectedTable,
+        _ table: InspectedSSTable,
         _ manifest: ManifestReport,
         _ fileSystem: any FileSystem,
         _ report: inout InspectionReport
     ) {
-        let inspector: TableInspector
+        let inspector: SSTableInspector
         do throws(FileError) {
-            inspector = try TableInspector(fileSystem, path: table.path, expected: table)
+            inspector = try SSTableInspector(fileSystem, path: table.path, expected: table)
         } catch {
             var finding =
                 error.reason == .notFound
@@ -110,7 +110,7 @@ package enum TabletInspection {
 
 extension ManifestReport {
     /// What is lost with a table that it names and that cannot be read.
-    package func loss(of table: InspectedTable) -> String {
+    package func loss(of table: InspectedSSTable) -> String {
         let entries = "up to \(table.entryCount) entries"
         return findings.isEmpty ? entries : entries + ", unless an edit that does not read took the table out"
     }

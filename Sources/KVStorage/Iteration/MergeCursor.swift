@@ -14,7 +14,7 @@ final class MergeCursor {
         /// Where only newest versions are wanted, that of the node's key.
         var anchor: UInt32 = 0
         var block: BlockCursor
-        var run: Unmanaged<TableRun>?
+        var run: Unmanaged<SSTableRun>?
     }
 
     private struct Head {
@@ -34,7 +34,7 @@ final class MergeCursor {
     /// `losers[0]` is the winner; `losers[1 ..< count]` the loser of each inner node.
     private let losers: UnsafeMutablePointer<Int32>
     private let memtables: [Memtable]
-    private let runs: [TableRun]
+    private let runs: [SSTableRun]
     private let turnKey = GrowBuffer(capacity: 0)
     private var direction = Direction.forward
 
@@ -44,7 +44,7 @@ final class MergeCursor {
     ///   - memtables: The memtables, newest first.
     ///   - runs: The table runs, newest first.
     ///   - newestOnly: Whether older versions in the same memtable are passed over unseen; then it goes forward only.
-    init(memtables: [Memtable], runs: [TableRun], newestOnly: Bool = false) {
+    init(memtables: [Memtable], runs: [SSTableRun], newestOnly: Bool = false) {
         self.newestOnly = newestOnly
         self.memtables = memtables
         self.runs = runs

@@ -85,7 +85,7 @@ final class RangeTombstoneSet: Sendable {
     ///   - table: An older table.
     ///   - snapshots: What readers are pinned at.
     /// - Returns: true where nobody reads anything of the table any more.
-    func deletesAll(of table: TableMetadata, _ snapshots: [UInt64]) -> Bool {
+    func deletesAll(of table: SSTableMetadata, _ snapshots: [UInt64]) -> Bool {
         guard let oldest = fragments.indices.first(where: { compareKeys(fragments[$0].end, table.smallest) > 0 })
         else { return false }
         var covered = table.smallest

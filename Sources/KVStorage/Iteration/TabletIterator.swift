@@ -22,7 +22,7 @@ package final class TabletIterator: @unchecked Sendable {
         self.view = view
         self.snapshot = snapshot
         self.tablet = tablet
-        var runs: [TableRun] = []
+        var runs: [SSTableRun] = []
         var tombstones: [RangeTombstone] = []
         var memtables: [Memtable] = []
         for memtable in view.memtables {
@@ -42,10 +42,10 @@ package final class TabletIterator: @unchecked Sendable {
             }
             if number == 0 {
                 for position in chosen where Self.mayHold(level, position, lower, upper) {
-                    runs.append(TableRun(level, position..<(position + 1), fillCache: fillCache))
+                    runs.append(SSTableRun(level, position..<(position + 1), fillCache: fillCache))
                 }
             } else {
-                runs.append(TableRun(level, chosen, fillCache: fillCache))
+                runs.append(SSTableRun(level, chosen, fillCache: fillCache))
             }
         }
         let relevant = tombstones.isEmpty ? [] : tombstones.filter { $0.sequence <= sequence }

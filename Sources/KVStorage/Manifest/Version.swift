@@ -17,7 +17,7 @@ final class Version: Sendable {
     static let empty = Version((0..<levelCount).map { _ in Level([]) })
 
     /// This version after `removed` tables went and `added` came.
-    func applying(removed: Set<UInt64>, added: [(level: Int, file: TableFile)]) -> Version {
+    func applying(removed: Set<UInt64>, added: [(level: Int, file: SSTableFile)]) -> Version {
         var next: [Level] = []
         for (number, level) in levels.enumerated() {
             let coming = added.filter { $0.level == number }.map(\.file)
@@ -37,7 +37,7 @@ final class Version: Sendable {
     }
 
     /// Every table, with its level.
-    var allFiles: [(level: Int, file: TableFile)] {
+    var allFiles: [(level: Int, file: SSTableFile)] {
         levels.enumerated().flatMap { number, level in level.files.map { (number, $0) } }
     }
 
@@ -57,7 +57,7 @@ final class Version: Sendable {
     }
 }
 
-extension TableMetadata {
+extension SSTableMetadata {
     /// Whether every key of the table is before `key`.
     func endsBefore(_ key: [UInt8]) -> Bool {
         let order = compareKeys(largest, key)
@@ -81,7 +81,7 @@ extension TableMetadata {
 /// SAFETY: `memory` is filled in the initializer and freed in `deinit`.
 // SENDABLE: immutable after the initializer.
 final class Level: @unchecked Sendable {
-    let files: [TableFile]
+    let files: [SSTableFile]
     let bytes: UInt64
     /// Whether a table has range deletions.
     let hasRanges: Bool
@@ -89,7 +89,7 @@ final class Level: @unchecked Sendable {
     /// Per file: u32 offset and length of smallest, of largest, and whether largest is exclusive.
     private static let stride = 20
 
-    init(_ files: [TableFile]) {
+    init(_ files: [SSTableFile]) {
         self.files = files
         bytes = files.reduce(0) { $0 + $1.metadata.size }
         hasRanges = files.contains { $0.metadata.rangeCount > 0 }
@@ -152,7 +152,7 @@ final class Level: @unchecked Sendable {
     }
 
     /// The positions of the tables that overlap the bounds, both inclusive.
-    func overlapping(smallest: [UInt8], largest: [UInt8]) -> [TableFile] {
+    func overlapping(smallest: [UInt8], largest: [UInt8]) -> [SSTableFile] {
         files.filter { $0.metadata.overlaps(smallest: smallest, largest: largest) }
     }
 }

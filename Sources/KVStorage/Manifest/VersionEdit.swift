@@ -5,7 +5,7 @@ import KVBase
 struct VersionEdit: Equatable, Sendable {
     struct Added: Equatable, Sendable {
         var level: Int
-        var table: TableMetadata
+        var table: SSTableMetadata
     }
 
     /// The whole state follows: what came before is forgotten.
@@ -151,7 +151,7 @@ extension VersionEdit.Added {
 
     init(decoding bytes: UnsafeRawBufferPointer) throws(DecodingError) {
         typealias Tag = ManifestFormat.Table
-        var table = TableMetadata(
+        var table = SSTableMetadata(
             number: 0,
             uid: 0,
             size: 0,

@@ -55,14 +55,14 @@ struct BlockLayout {
     /// The layout of `bytes`, or nil where they are not a block of entries.
     @inline(__always)
     init?(_ bytes: ByteView) {
-        guard bytes.count >= 2 * TableFormat.restartSize else { return nil }
+        guard bytes.count >= 2 * SSTableFormat.restartSize else { return nil }
         let count = Int(
             UInt32(littleEndian: bytes.base.loadUnaligned(fromByteOffset: bytes.count &- 4, as: UInt32.self))
         )
-        guard count >= 1, count <= (bytes.count &- 4) / TableFormat.restartSize else { return nil }
+        guard count >= 1, count <= (bytes.count &- 4) / SSTableFormat.restartSize else { return nil }
         base = bytes.base
         restartCount = count
-        limit = bytes.count &- 4 &- count &* TableFormat.restartSize
+        limit = bytes.count &- 4 &- count &* SSTableFormat.restartSize
     }
 
     /// Where restart `index` points; a corrupt one is past `limit`, which entry parsing refuses.

@@ -19,7 +19,7 @@ final class BlockBuilder {
     var isEmpty: Bool { entryCount == 0 }
 
     /// The size of the block if it ended now.
-    var rawSize: Int { buffer.count + (restarts.count + 1) * TableFormat.restartSize }
+    var rawSize: Int { buffer.count + (restarts.count + 1) * SSTableFormat.restartSize }
 
     /// Appends an entry.
     ///

@@ -73,7 +73,7 @@ final class Transfer: @unchecked Sendable {
             transfer: number,
             sender: NodeID(1),
             folder: "/in",
-            tables: ReceivedTables(disk, ofGroupIn: "/group"),
+            tables: ReceivedSSTables(disk, ofGroupIn: "/group"),
             fileSystem: disk,
             workers: pool,
             home: home,

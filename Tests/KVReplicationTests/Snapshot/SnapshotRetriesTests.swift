@@ -52,7 +52,7 @@ struct SnapshotRetriesTests {
     }
 
     @Test func `tables are kept until the replica follows the log again, the disk is full or an hour has passed`() {
-        let left = LeftTables(bytes: 10, lastIndex: 50, since: seconds(10))
+        let left = LeftSSTables(bytes: 10, lastIndex: 50, since: seconds(10))
         #expect(left.areUseful(appliedIndex: 50, isDiskFull: false, now: seconds(3_609)))
         #expect(!left.areUseful(appliedIndex: 51, isDiskFull: false, now: seconds(20)))
         #expect(!left.areUseful(appliedIndex: 50, isDiskFull: true, now: seconds(20)))

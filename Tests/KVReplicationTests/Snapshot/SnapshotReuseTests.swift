@@ -118,7 +118,7 @@ private final class Source {
         transfer.arrives = { $0 < 30 }
         transfer.begin(try source.snapshot("/out1"), in: "/out1")
         transfer.world.runUntilIdle()
-        let tables = ReceivedTables(transfer.disk, ofGroupIn: "/group")
+        let tables = ReceivedSSTables(transfer.disk, ofGroupIn: "/group")
         #expect(try tables.bytes() > 0)
         // The same keys in tables of its own.
         source.tablet.compactAll { _ in }

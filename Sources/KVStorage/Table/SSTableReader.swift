@@ -8,11 +8,11 @@ import KVEnvironment
 ///
 /// Every block is checked against its checksum, seeded with the table's uid and the block's offset, before a byte of
 /// it is used.
-final class TableReader: Sendable {
+final class SSTableReader: Sendable {
     let path: String
     let uid: UInt64
     let size: UInt64
-    let properties: TableProperties
+    let properties: SSTableProperties
     let ranges: RangeTombstoneSet?
     private let file: any File
     private let cache: BlockCache
@@ -39,20 +39,20 @@ final class TableReader: Sendable {
         let size: UInt64
         do throws(FileError) { size = try file.size() } catch { throw .file(error) }
         self.size = size
-        let footer = try TableFooter(file, size: size)
+        let footer = try SSTableFooter(file, size: size)
         uid = footer.uid
-        try TableFooter.checkHeader(file, uid: footer.uid)
+        try SSTableFooter.checkHeader(file, uid: footer.uid)
         if let expected, expected != footer.uid {
             throw .corruption(
                 file: file.path,
-                offset: size - UInt64(TableFormat.footerSize),
-                length: UInt64(TableFormat.footerSize),
+                offset: size - UInt64(SSTableFormat.footerSize),
+                length: UInt64(SSTableFormat.footerSize),
                 what: "uid \(hexadecimal(footer.uid)), the manifest says \(hexadecimal(expected))"
             )
         }
         let blocks = BlockFile(file: file, uid: footer.uid, size: size, scratches: scratches)
-        index = try blocks.read(footer.index, type: TableFormat.BlockType.index)
-        filter = try blocks.read(footer.filter, type: TableFormat.BlockType.filter)
+        index = try blocks.read(footer.index, type: SSTableFormat.BlockType.index)
+        filter = try blocks.read(footer.filter, type: SSTableFormat.BlockType.filter)
         guard filter.count >= BloomFilter.trailerBytes else { throw blocks.corrupt(footer.filter, "filter too short") }
         let trailer = filter.count - BloomFilter.trailerBytes
         filterLines = UInt32(littleEndian: filter.base.loadUnaligned(fromByteOffset: trailer, as: UInt32.self))
@@ -66,13 +66,13 @@ final class TableReader: Sendable {
             throw blocks.corrupt(footer.index, "not a block of index entries")
         }
         self.fences = fences
-        let meta = try blocks.read(footer.meta, type: TableFormat.BlockType.meta)
-        do throws(DecodingError) { properties = try TableProperties(decoding: meta.view.buffer) } catch {
+        let meta = try blocks.read(footer.meta, type: SSTableFormat.BlockType.meta)
+        do throws(DecodingError) { properties = try SSTableProperties(decoding: meta.view.buffer) } catch {
             throw blocks.corrupt(footer.meta, "properties: \(error)")
         }
         if let handle = properties.ranges {
-            let block = try blocks.read(handle, type: TableFormat.BlockType.ranges)
-            do throws(DecodingError) { ranges = try TableProperties.decodeRanges(block.view.buffer) } catch {
+            let block = try blocks.read(handle, type: SSTableFormat.BlockType.ranges)
+            do throws(DecodingError) { ranges = try SSTableProperties.decodeRanges(block.view.buffer) } catch {
                 throw blocks.corrupt(handle, "range deletions: \(error)")
             }
         } else {
@@ -141,7 +141,7 @@ final class TableReader: Sendable {
 
     private func readBlock(_ handle: BlockHandle) throws(StorageError) -> Block {
         let blocks = BlockFile(file: file, uid: uid, size: size, scratches: scratches)
-        return try blocks.read(handle, type: TableFormat.BlockType.data)
+        return try blocks.read(handle, type: SSTableFormat.BlockType.data)
     }
 
     /// The block that holds `key` if any does.
@@ -211,7 +211,7 @@ struct BlockFile {
 
     func read(_ handle: BlockHandle, type: UInt8) throws(StorageError) -> Block {
         let length = Int(handle.length)
-        guard length >= TableFormat.blockHeaderSize, handle.offset >= UInt64(TableFormat.headerSize),
+        guard length >= SSTableFormat.blockHeaderSize, handle.offset >= UInt64(SSTableFormat.headerSize),
             handle.offset <= size, UInt64(length) <= size - handle.offset
         else { throw corrupt(handle, "block outside its file of \(size) bytes") }
         let scratch = scratches.take()
@@ -231,9 +231,9 @@ struct BlockFile {
     )
         throws(StorageError) -> Block
     {
-        let payload = ByteView(bytes.base + TableFormat.blockHeaderSize, bytes.count - TableFormat.blockHeaderSize)
+        let payload = ByteView(bytes.base + SSTableFormat.blockHeaderSize, bytes.count - SSTableFormat.blockHeaderSize)
         let expected = UInt32(littleEndian: bytes.base.loadUnaligned(fromByteOffset: 12, as: UInt32.self))
-        let found = TableChecksum.ofBlock(uid: uid, offset: handle.offset, header: bytes, payload: payload)
+        let found = SSTableChecksum.ofBlock(uid: uid, offset: handle.offset, header: bytes, payload: payload)
         guard expected == found else {
             throw corrupt(
                 handle,
@@ -252,9 +252,9 @@ struct BlockFile {
         }
         return try Block.make(count: rawLength) { (memory) throws(StorageError) in
             switch codec {
-            case TableFormat.Codec.raw where rawLength == payload.count:
+            case SSTableFormat.Codec.raw where rawLength == payload.count:
                 memory.copyMemory(from: payload.base, byteCount: rawLength)
-            case TableFormat.Codec.zstd where scratch.decompress(payload, into: memory, count: rawLength):
+            case SSTableFormat.Codec.zstd where scratch.decompress(payload, into: memory, count: rawLength):
                 break
             default:
                 throw corrupt(handle, "block of codec \(codec) does not make \(rawLength) bytes")
@@ -295,7 +295,7 @@ extension File {
 }
 
 /// The last 64 bytes of a table.
-struct TableFooter {
+struct SSTableFooter {
     let meta: BlockHandle
     let index: BlockHandle
     let filter: BlockHandle
@@ -303,20 +303,20 @@ struct TableFooter {
     let blockCount: UInt32
 
     init(_ file: any File, size: UInt64) throws(StorageError) {
-        guard size >= UInt64(TableFormat.headerSize + TableFormat.footerSize) else {
+        guard size >= UInt64(SSTableFormat.headerSize + SSTableFormat.footerSize) else {
             throw .corruption(file: file.path, offset: 0, length: size, what: "too short for a table")
         }
-        let offset = size - UInt64(TableFormat.footerSize)
-        let bytes = try Self.read(file, offset, TableFormat.footerSize)
+        let offset = size - UInt64(SSTableFormat.footerSize)
+        let bytes = try Self.read(file, offset, SSTableFormat.footerSize)
         func corrupt(_ what: String) -> StorageError {
-            .corruption(file: file.path, offset: offset, length: UInt64(TableFormat.footerSize), what: what)
+            .corruption(file: file.path, offset: offset, length: UInt64(SSTableFormat.footerSize), what: what)
         }
         do throws(DecodingError) {
             let numbers = try Self.parse(bytes)
-            guard numbers.magic == TableFormat.footerMagic else {
+            guard numbers.magic == SSTableFormat.footerMagic else {
                 throw DecodingError.invalid(offset: 56, what: "footer magic \(hexadecimal(numbers.magic))")
             }
-            guard numbers.crc == TableChecksum.ofFooter(bytes) else {
+            guard numbers.crc == SSTableChecksum.ofFooter(bytes) else {
                 throw DecodingError.invalid(offset: 52, what: "footer checksum")
             }
             meta = numbers.handles[0]
@@ -324,7 +324,7 @@ struct TableFooter {
             filter = numbers.handles[2]
             uid = numbers.uid
             blockCount = numbers.blockCount
-            guard numbers.version == UInt32(TableFormat.version) else {
+            guard numbers.version == UInt32(SSTableFormat.version) else {
                 throw DecodingError.invalid(offset: 44, what: "format version \(numbers.version)")
             }
             guard [meta, index, filter].allSatisfy({ $0.isInside(offset) }) else {
@@ -335,19 +335,19 @@ struct TableFooter {
 
     /// Checks the first 32 bytes.
     static func checkHeader(_ file: any File, uid: UInt64) throws(StorageError) {
-        let bytes = try read(file, 0, TableFormat.headerSize)
+        let bytes = try read(file, 0, SSTableFormat.headerSize)
         let isGood = bytes.withUnsafeBytes { raw in
-            UInt64(littleEndian: raw.loadUnaligned(fromByteOffset: 0, as: UInt64.self)) == TableFormat.headerMagic
-                && UInt16(littleEndian: raw.loadUnaligned(fromByteOffset: 8, as: UInt16.self)) == TableFormat.version
+            UInt64(littleEndian: raw.loadUnaligned(fromByteOffset: 0, as: UInt64.self)) == SSTableFormat.headerMagic
+                && UInt16(littleEndian: raw.loadUnaligned(fromByteOffset: 8, as: UInt16.self)) == SSTableFormat.version
                 && UInt32(littleEndian: raw.loadUnaligned(fromByteOffset: 12, as: UInt32.self))
-                    == TableChecksum.ofHeader(bytes)
+                    == SSTableChecksum.ofHeader(bytes)
                 && UInt64(littleEndian: raw.loadUnaligned(fromByteOffset: 16, as: UInt64.self)) == uid
         }
         guard isGood else {
             throw .corruption(
                 file: file.path,
                 offset: 0,
-                length: UInt64(TableFormat.headerSize),
+                length: UInt64(SSTableFormat.headerSize),
                 what: "header does not match the footer"
             )
         }

@@ -6,7 +6,7 @@ import Testing
 
 @testable import KVStorage
 
-struct TableTests {
+struct SSTableTests {
     private let disk = SimulatedFileSystem(seed: 1)
 
     private func build(
@@ -14,11 +14,11 @@ struct TableTests {
         blockBytes: Int = 128,
         codec: BlockCodec = .zstd(level: 1),
         ranges: [RangeTombstone] = []
-    ) throws -> (TableReader, TableMetadata) {
+    ) throws -> (SSTableReader, SSTableMetadata) {
         let file = try disk.open("a.sst", .createNew)
-        let builder = try TableBuilder(
+        let builder = try SSTableBuilder(
             file,
-            TableBuilder.Settings(
+            SSTableBuilder.Settings(
                 number: 1,
                 uid: 0x1234,
                 createdMilliseconds: 5,
@@ -40,7 +40,7 @@ struct TableTests {
         }
         for range in ranges { builder.addRange(range) }
         let metadata = try builder.finish()
-        let reader = try TableReader(
+        let reader = try SSTableReader(
             try disk.open("a.sst", .read),
             uid: 0x1234,
             cache: BlockCache(bytesMax: 1 << 20),
@@ -49,7 +49,7 @@ struct TableTests {
         return (reader, metadata)
     }
 
-    private func find(_ reader: TableReader, _ key: [UInt8], _ sequence: UInt64 = .max >> 8) throws -> [UInt8]? {
+    private func find(_ reader: SSTableReader, _ key: [UInt8], _ sequence: UInt64 = .max >> 8) throws -> [UInt8]? {
         try key.withView { (view) throws(StorageError) -> [UInt8]? in
             switch try reader.find(view, hashKey(view), EntryTag.seek(sequence), memoryOnly: false) {
             case .found(_, let value, let pin): withExtendedLifetime(pin) { value.array }
@@ -123,7 +123,7 @@ struct TableTests {
     @Test func `a table that stands where another should is refused`() throws {
         _ = try build([([2], 1, [1])])
         #expect(throws: StorageError.self) {
-            try TableReader(
+            try SSTableReader(
                 try disk.open("a.sst", .read),
                 uid: 0x9999,
                 cache: BlockCache(bytesMax: 1 << 20),
@@ -286,7 +286,7 @@ struct BlockPipelineTests {
 
     private static func table(_ codec: BlockCodec, helpers: (any WorkerPool)?) throws -> [UInt8] {
         let disk = SimulatedFileSystem(seed: 1)
-        let settings = TableBuilder.Settings(
+        let settings = SSTableBuilder.Settings(
             number: 1,
             uid: 0x1234,
             createdMilliseconds: 5,
@@ -297,7 +297,7 @@ struct BlockPipelineTests {
             reason: .flush,
             job: 9
         )
-        let builder = try TableBuilder(try disk.open("a.sst", .createNew), settings, Compressor(), helpers: helpers)
+        let builder = try SSTableBuilder(try disk.open("a.sst", .createNew), settings, Compressor(), helpers: helpers)
         let random = SeededRandomness(seed: 5)
         for number in 0..<12_000 {
             let key = Array("key:\(100_000 + number)".utf8)
@@ -333,7 +333,7 @@ struct FilterTests {
         let disk = SimulatedFileSystem(seed: 1)
         let cache = BlockCache(bytesMax: 1 << 20)
         let file = try disk.open("a.sst", .createNew)
-        let settings = TableBuilder.Settings(
+        let settings = SSTableBuilder.Settings(
             number: 1,
             uid: 0x1234,
             createdMilliseconds: 5,
@@ -345,14 +345,14 @@ struct FilterTests {
             job: 9
         )
         func key(_ number: Int) -> [UInt8] { withUnsafeBytes(of: number.bigEndian) { Array($0) } }
-        let builder = try TableBuilder(file, settings, Compressor())
+        let builder = try SSTableBuilder(file, settings, Compressor())
         for number in 0..<2000 {
             try key(2 * number).withView { (key) throws(StorageError) in
                 try builder.add(key, EntryTag.make(1, EntryKind.put), key)
             }
         }
         _ = try builder.finish()
-        let reader = try TableReader(
+        let reader = try SSTableReader(
             try disk.open("a.sst", .read),
             uid: 0x1234,
             cache: cache,

@@ -1,7 +1,7 @@
 package import KVEnvironment
 
 /// Holds a table's bytes against their checksums, without a look at what they say.
-package enum TableCheck {
+package enum SSTableCheck {
     /// Whether a file of a tablet is a table, by its name.
     package static func isTable(_ name: String) -> Bool { name.hasSuffix(".sst") }
 
@@ -13,9 +13,9 @@ package enum TableCheck {
         let file: any File
         do throws(FileError) { file = try fileSystem.open(path, .read) } catch { throw .file(error) }
         defer { file.close() }
-        let header = try TableFooter.read(file, 0, TableFormat.headerSize)
+        let header = try SSTableFooter.read(file, 0, SSTableFormat.headerSize)
         let uid = header[16..<24].reversed().reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
-        try TableFooter.checkHeader(file, uid: uid)
+        try SSTableFooter.checkHeader(file, uid: uid)
         return uid
     }
 
@@ -31,22 +31,24 @@ package enum TableCheck {
             size = try file.size()
         } catch { throw .file(error) }
         defer { file.close() }
-        let footer = try TableFooter(file, size: size)
-        try TableFooter.checkHeader(file, uid: footer.uid)
-        let end = size - UInt64(TableFormat.footerSize)
-        var offset = UInt64(TableFormat.headerSize)
+        let footer = try SSTableFooter(file, size: size)
+        try SSTableFooter.checkHeader(file, uid: footer.uid)
+        let end = size - UInt64(SSTableFormat.footerSize)
+        var offset = UInt64(SSTableFormat.headerSize)
         while offset < end {
             func corrupt(_ what: String) -> StorageError {
                 .corruption(file: path, offset: offset, length: end - offset, what: what)
             }
-            let headerBytes = UInt64(TableFormat.blockHeaderSize)
+            let headerBytes = UInt64(SSTableFormat.blockHeaderSize)
             guard headerBytes <= end - offset else { throw corrupt("\(end - offset) bytes behind the last block") }
-            let header = try TableFooter.read(file, offset, TableFormat.blockHeaderSize)
+            let header = try SSTableFooter.read(file, offset, SSTableFormat.blockHeaderSize)
             let stored = header[4..<8].reversed().reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
             guard stored <= end - offset - headerBytes else { throw corrupt("a block longer than the table") }
-            let payload = try TableFooter.read(file, offset + headerBytes, Int(stored))
+            let payload = try SSTableFooter.read(file, offset + headerBytes, Int(stored))
             let found = header.withView { header in
-                payload.withView { TableChecksum.ofBlock(uid: footer.uid, offset: offset, header: header, payload: $0) }
+                payload.withView {
+                    SSTableChecksum.ofBlock(uid: footer.uid, offset: offset, header: header, payload: $0)
+                }
             }
             guard found == header[12..<16].reversed().reduce(UInt32(0), { $0 << 8 | UInt32($1) }) else {
                 throw corrupt("block checksum")

@@ -1,5 +1,5 @@
 /// What the data blocks of a table added up to.
-package struct TableCounts: Equatable, Sendable {
+package struct SSTableCounts: Equatable, Sendable {
     /// Data blocks that read.
     package var blocks = 0
     /// Entries in them.
@@ -11,13 +11,13 @@ package struct TableCounts: Equatable, Sendable {
     package init() {}
 }
 
-extension TableInspector {
+extension SSTableInspector {
     /// Reads every data block: checksums, the order of the entries, the index and the filter that lead to each, the bounds that
     /// properties and manifest give, and the counts.
     ///
     /// What is wrong comes into `findings`.
-    package func verify() -> TableCounts {
-        var counts = TableCounts()
+    package func verify() -> SSTableCounts {
+        var counts = SSTableCounts()
         var last: InspectedEntry?
         var lostBlocks = 0
         for block in blocks where block.kind == .data {
@@ -47,7 +47,7 @@ extension TableInspector {
         return counts
     }
 
-    private func noteLosses(_ stated: UInt64?, _ counts: TableCounts, _ lostBlocks: Int) {
+    private func noteLosses(_ stated: UInt64?, _ counts: SSTableCounts, _ lostBlocks: Int) {
         guard lostBlocks > 0, let stated, stated >= counts.entries else { return }
         setLost("\(stated - counts.entries) entries in \(lostBlocks) data blocks of this table do not read")
     }
@@ -96,7 +96,7 @@ extension TableInspector {
     /// What the table says of itself, by name; empty where the properties do not read.
     package var propertyRows: [(name: String, value: PropertyValue)] {
         guard let properties else { return [] }
-        let reason = TableReason(rawValue: properties.reason).map { "\($0)" } ?? "reason \(properties.reason)"
+        let reason = SSTableReason(rawValue: properties.reason).map { "\($0)" } ?? "reason \(properties.reason)"
         let codec = properties.codecLevel == 0 ? "none" : "zstd \(Int64(clamping: properties.codecLevel) - 100)"
         return [
             ("entries", .number(properties.entryCount)), ("keys", .number(properties.keyCount)),

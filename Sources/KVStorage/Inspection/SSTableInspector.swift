@@ -71,7 +71,7 @@ package struct InspectedBlock: Equatable, Sendable {
 ///    blocks are looked for from the front: each describes itself. 3. `verify` reads every byte that is left.
 ///
 /// Changes nothing. Not thread-safe.
-package final class TableInspector {
+package final class SSTableInspector {
     /// The file.
     package let path: String
     /// Its size in bytes.
@@ -92,8 +92,8 @@ package final class TableInspector {
     package private(set) var knowsRanges = false
 
     let file: any File
-    let expected: InspectedTable?
-    private(set) var properties: TableProperties?
+    let expected: InspectedSSTable?
+    private(set) var properties: SSTableProperties?
     private(set) var filter: BloomView?
     private let scratches = ReadScratchPool()
 
@@ -102,7 +102,7 @@ package final class TableInspector {
     package init(
         _ fileSystem: any FileSystem,
         path: String,
-        expected: InspectedTable? = nil
+        expected: InspectedSSTable? = nil
     ) throws(FileError) {
         self.path = path
         self.expected = expected
@@ -121,11 +121,11 @@ package final class TableInspector {
     // MARK: Header and footer
 
     private func readEnds() {
-        guard size >= UInt64(TableFormat.headerSize + TableFormat.footerSize) else {
+        guard size >= UInt64(SSTableFormat.headerSize + SSTableFormat.footerSize) else {
             add(
                 0,
                 size,
-                "\(size) bytes are too short for a table, which has \(TableFormat.headerSize + TableFormat.footerSize) at least",
+                "\(size) bytes are too short for a table, which has \(SSTableFormat.headerSize + SSTableFormat.footerSize) at least",
                 part: "file"
             )
             return
@@ -135,8 +135,8 @@ package final class TableInspector {
         uid = footer?.uid ?? uid ?? expected?.metadata.uid
         if let uid, let expected, expected.metadata.uid != uid {
             add(
-                size - UInt64(TableFormat.footerSize),
-                UInt64(TableFormat.footerSize),
+                size - UInt64(SSTableFormat.footerSize),
+                UInt64(SSTableFormat.footerSize),
                 "uid \(hexadecimal(uid)), the manifest says \(hexadecimal(expected.metadata.uid)): the file of another table",
                 part: "footer"
             )
@@ -150,15 +150,15 @@ package final class TableInspector {
         checkLayout(footer)
     }
 
-    private func readFooter() -> TableFooter? {
-        let offset = size - UInt64(TableFormat.footerSize)
-        do throws(StorageError) { return try TableFooter(file, size: size) } catch {
+    private func readFooter() -> SSTableFooter? {
+        let offset = size - UInt64(SSTableFormat.footerSize)
+        do throws(StorageError) { return try SSTableFooter(file, size: size) } catch {
             var finding = InspectionFinding(error, path)
             finding.part = "footer"
-            if let bytes = read(offset, TableFormat.footerSize) {
+            if let bytes = read(offset, SSTableFormat.footerSize) {
                 finding.flip = flip(offset, bytes) { bytes in
-                    number(bytes, 56, 8) == TableFormat.footerMagic
-                        && UInt32(truncatingIfNeeded: number(bytes, 52, 4)) == TableChecksum.ofFooter(bytes)
+                    number(bytes, 56, 8) == SSTableFormat.footerMagic
+                        && UInt32(truncatingIfNeeded: number(bytes, 52, 4)) == SSTableChecksum.ofFooter(bytes)
                 }
             }
             findings.append(finding)
@@ -167,18 +167,18 @@ package final class TableInspector {
     }
 
     private func readHeader(_ footerUID: UInt64?) {
-        guard let bytes = read(0, TableFormat.headerSize) else { return }
+        guard let bytes = read(0, SSTableFormat.headerSize) else { return }
         let magic = number(bytes, 0, 8)
         let stored = UInt32(truncatingIfNeeded: number(bytes, 12, 4))
-        let found = TableChecksum.ofHeader(bytes)
+        let found = SSTableChecksum.ofHeader(bytes)
         let headerUID = number(bytes, 16, 8)
         var problem: String?
-        if magic != TableFormat.headerMagic {
-            problem = "magic \(hexadecimal(magic)), expected \(hexadecimal(TableFormat.headerMagic))"
+        if magic != SSTableFormat.headerMagic {
+            problem = "magic \(hexadecimal(magic)), expected \(hexadecimal(SSTableFormat.headerMagic))"
         } else if stored != found {
             problem = "header checksum \(hexadecimal(UInt64(found))), stored \(hexadecimal(UInt64(stored)))"
-        } else if number(bytes, 8, 2) != UInt64(TableFormat.version) {
-            problem = "format version \(number(bytes, 8, 2)); this program reads version \(TableFormat.version)"
+        } else if number(bytes, 8, 2) != UInt64(SSTableFormat.version) {
+            problem = "format version \(number(bytes, 8, 2)); this program reads version \(SSTableFormat.version)"
         } else if let footerUID, footerUID != headerUID {
             problem = "uid \(hexadecimal(headerUID)), the footer says \(hexadecimal(footerUID))"
         }
@@ -190,13 +190,13 @@ package final class TableInspector {
         var finding = InspectionFinding(
             file: path,
             offset: 0,
-            length: UInt64(TableFormat.headerSize),
+            length: UInt64(SSTableFormat.headerSize),
             what: problem,
             part: "header"
         )
         finding.flip = flip(0, bytes) { bytes in
-            number(bytes, 0, 8) == TableFormat.headerMagic
-                && UInt32(truncatingIfNeeded: number(bytes, 12, 4)) == TableChecksum.ofHeader(bytes)
+            number(bytes, 0, 8) == SSTableFormat.headerMagic
+                && UInt32(truncatingIfNeeded: number(bytes, 12, 4)) == SSTableChecksum.ofHeader(bytes)
         }
         findings.append(finding)
     }
@@ -215,7 +215,7 @@ package final class TableInspector {
     // MARK: Index, filter, properties
 
     /// Whether the index reads, so that `blocks` is complete.
-    private func readIndex(_ footer: TableFooter) -> Bool {
+    private func readIndex(_ footer: SSTableFooter) -> Bool {
         let index = InspectedBlock(kind: .index, number: 0, offset: footer.index.offset, length: footer.index.length)
         let filterBlock = InspectedBlock(
             kind: .filter,
@@ -268,7 +268,7 @@ package final class TableInspector {
 
     private func readMeta(_ block: InspectedBlock) {
         guard let raw = content(of: block) else { return }
-        do throws(DecodingError) { properties = try TableProperties(decoding: raw.view.buffer) } catch {
+        do throws(DecodingError) { properties = try SSTableProperties(decoding: raw.view.buffer) } catch {
             add(block, "properties: \(error)")
         }
     }
@@ -276,7 +276,7 @@ package final class TableInspector {
     private func readRanges(_ block: InspectedBlock) {
         guard let raw = content(of: block) else { return }
         do throws(DecodingError) {
-            ranges = try TableProperties.decodeRanges(raw.view.buffer).tombstones.map {
+            ranges = try SSTableProperties.decodeRanges(raw.view.buffer).tombstones.map {
                 InspectedRange(start: $0.start, end: $0.end, sequence: $0.sequence)
             }
             knowsRanges = true
@@ -307,8 +307,8 @@ package final class TableInspector {
     }
 
     /// Blocks stand one behind the other from the header to the footer.
-    private func checkLayout(_ footer: TableFooter?) {
-        var next = UInt64(TableFormat.headerSize)
+    private func checkLayout(_ footer: SSTableFooter?) {
+        var next = UInt64(SSTableFormat.headerSize)
         for block in blocks {
             if block.offset != next {
                 let (low, high) = (min(next, block.offset), max(next, block.offset))
@@ -316,13 +316,13 @@ package final class TableInspector {
             }
             next = block.offset + UInt64(block.length)
         }
-        let end = size - UInt64(TableFormat.footerSize)
+        let end = size - UInt64(SSTableFormat.footerSize)
         if next != end {
             let (low, high) = (min(next, end), max(next, end))
             add(low, high - low, "the blocks end at \(next), the footer begins at \(end)")
         }
         if isIndexed, let footer, Int(footer.blockCount) != blocks.count {
-            add(end, UInt64(TableFormat.footerSize), "\(blocks.count) blocks, the footer says \(footer.blockCount)")
+            add(end, UInt64(SSTableFormat.footerSize), "\(blocks.count) blocks, the footer says \(footer.blockCount)")
         }
     }
 
@@ -347,14 +347,17 @@ package final class TableInspector {
 
     private func flip(of block: InspectedBlock, _ uid: UInt64) -> FlippedBit? {
         guard UInt64(block.length) <= size, let bytes = read(block.offset, Int(block.length)),
-            bytes.count > TableFormat.blockHeaderSize
+            bytes.count > SSTableFormat.blockHeaderSize
         else { return nil }
         let found = bytes.withView { bytes in
-            TableChecksum.ofBlock(
+            SSTableChecksum.ofBlock(
                 uid: uid,
                 offset: block.offset,
                 header: bytes,
-                payload: ByteView(bytes.base + TableFormat.blockHeaderSize, bytes.count - TableFormat.blockHeaderSize)
+                payload: ByteView(
+                    bytes.base + SSTableFormat.blockHeaderSize,
+                    bytes.count - SSTableFormat.blockHeaderSize
+                )
             )
         }
         let difference = found ^ UInt32(truncatingIfNeeded: number(bytes, 12, 4))

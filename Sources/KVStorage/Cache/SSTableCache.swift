@@ -3,10 +3,10 @@ import Synchronization
 
 /// The open tables of all tablets of a node, bounded in number and in the bytes of their indexes and filters.
 ///
-/// Each `TableFile` has a slot with its reader; this keeps the slots in a ring and, when too many are open, takes the reader
+/// Each `SSTableFile` has a slot with its reader; this keeps the slots in a ring and, when too many are open, takes the reader
 /// from those that were not used since the hand last passed (the clock algorithm: a use costs one relaxed store, no lock).
 /// Any thread.
-package final class TableCache: Sendable {
+package final class SSTableCache: Sendable {
     /// How many tables may be open.
     package let openMax: Int
     /// How many bytes their indexes and filters may take.
@@ -76,7 +76,7 @@ package final class TableCache: Sendable {
 /// The table and the cache both hold it. A weak reference from the cache to the table would do, but every later count of
 /// references to the table would take several times as long.
 final class ReaderSlot: Sendable {
-    private let reader = Mutex<TableReader?>(nil)
+    private let reader = Mutex<SSTableReader?>(nil)
     private let used = Atomic<Bool>(false)
     private let abandoned = Atomic<Bool>(false)
 
@@ -87,16 +87,16 @@ final class ReaderSlot: Sendable {
 
     /// The reader where the table is open; notes that it was used.
     @inline(__always)
-    func use() -> TableReader? {
+    func use() -> SSTableReader? {
         guard let present = reader.withLock({ $0 }) else { return nil }
         if !used.load(ordering: .relaxed) { used.store(true, ordering: .relaxed) }
         return present
     }
 
     /// Keeps a new reader unless there is one; returns the one that is kept.
-    func keep(_ opened: TableReader) -> TableReader {
+    func keep(_ opened: SSTableReader) -> SSTableReader {
         used.store(true, ordering: .relaxed)
-        return reader.withLock { slot -> TableReader in
+        return reader.withLock { slot -> SSTableReader in
             if let other = slot { return other }
             slot = opened
             return opened
@@ -107,7 +107,7 @@ final class ReaderSlot: Sendable {
 
     func close() {
         // Whoever reads at this moment holds the reader; the file closes after.
-        let closed = reader.withLock { slot -> TableReader? in
+        let closed = reader.withLock { slot -> SSTableReader? in
             defer { slot = nil }
             return slot
         }
@@ -125,17 +125,17 @@ final class ReaderSlot: Sendable {
 ///
 /// Versions, jobs and cursors hold it; when the last lets go of a table that the manifest no longer names, its number
 /// goes to `obsolete` and a background job removes the file.
-final class TableFile: Sendable {
-    let metadata: TableMetadata
+final class SSTableFile: Sendable {
+    let metadata: SSTableMetadata
     let path: String
-    private let environment: TableEnvironment
+    private let environment: SSTableEnvironment
     private let slot = ReaderSlot()
     private let obsolete = Atomic<Bool>(false)
 
-    init(_ metadata: TableMetadata, _ environment: TableEnvironment) {
+    init(_ metadata: SSTableMetadata, _ environment: SSTableEnvironment) {
         self.metadata = metadata
         self.environment = environment
-        path = environment.directory + "/" + TableFormat.name(metadata.number)
+        path = environment.directory + "/" + SSTableFormat.name(metadata.number)
     }
 
     deinit {
@@ -148,18 +148,18 @@ final class TableFile: Sendable {
 
     /// The reader, opened if need be; nil where it is not open and `memoryOnly`.
     @inline(__always)
-    func open(memoryOnly: Bool = false) throws(StorageError) -> TableReader? {
+    func open(memoryOnly: Bool = false) throws(StorageError) -> SSTableReader? {
         if let present = slot.use() { return present }
         return memoryOnly ? nil : try openNow()
     }
 
     /// The reader, opened if need be.
-    func openReader() throws(StorageError) -> TableReader {
+    func openReader() throws(StorageError) -> SSTableReader {
         if let present = slot.use() { return present }
         return try openNow()
     }
 
-    private func openNow() throws(StorageError) -> TableReader {
+    private func openNow() throws(StorageError) -> SSTableReader {
         let file: any File
         do throws(FileError) { file = try environment.fileSystem.open(path, .read) } catch {
             if error.reason == .notFound {
@@ -167,7 +167,7 @@ final class TableFile: Sendable {
             }
             throw .file(error)
         }
-        let opened = try TableReader(
+        let opened = try SSTableReader(
             file,
             uid: metadata.uid,
             cache: environment.shared.blockCache,
@@ -188,7 +188,7 @@ final class TableFile: Sendable {
 }
 
 /// What the tables of one tablet share.
-final class TableEnvironment: Sendable {
+final class SSTableEnvironment: Sendable {
     let fileSystem: any FileSystem
     let directory: String
     let shared: SharedResources
@@ -205,7 +205,7 @@ final class TableEnvironment: Sendable {
 final class ObsoleteFiles: Sendable {
     private let files = Mutex<[(number: UInt64, uid: UInt64)]>([])
 
-    func add(_ metadata: TableMetadata) { files.withLock { $0.append((metadata.number, metadata.uid)) } }
+    func add(_ metadata: SSTableMetadata) { files.withLock { $0.append((metadata.number, metadata.uid)) } }
 
     var hasAny: Bool { files.withLock { !$0.isEmpty } }
 

@@ -11,7 +11,7 @@ import KVStorage
 /// the last snapshot that was offered.
 ///
 /// Worker threads.
-struct ReceivedTables: Sendable {
+struct ReceivedSSTables: Sendable {
     /// The name of their folder in a group's directory.
     static let folderName = "incoming-tables"
 

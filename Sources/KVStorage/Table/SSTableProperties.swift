@@ -1,7 +1,7 @@
 import KVBase
 
 /// What a table says of itself in its meta block.
-struct TableProperties: Equatable, Sendable {
+struct SSTableProperties: Equatable, Sendable {
     var entryCount: UInt64 = 0
     var keyCount: UInt64 = 0
     var tombstoneCount: UInt64 = 0
@@ -21,7 +21,7 @@ struct TableProperties: Equatable, Sendable {
     var rangeCount: UInt64 = 0
 
     init(decoding bytes: UnsafeRawBufferPointer) throws(DecodingError) {
-        typealias Property = TableFormat.Property
+        typealias Property = SSTableFormat.Property
         var reader = ByteReader(bytes)
         var rangesOffset: UInt64 = 0
         var rangesLength: UInt64 = 0

@@ -2,14 +2,14 @@
 /// that lives in the merge's memory.
 ///
 /// Called once a block, not once an entry.
-final class TableRun {
+final class SSTableRun {
     private let level: Level
     private let first: Int
     private let end: Int
     private let fillCache: Bool
     /// The table and the block in it that the cursor is on.
     private var position: Int
-    private var reader: TableReader?
+    private var reader: SSTableReader?
     private var blockIndex = 0
     private var blockCount = 0
     private var pin: Block?

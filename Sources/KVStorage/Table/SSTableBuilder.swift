@@ -2,7 +2,7 @@ import KVBase
 import KVEnvironment
 
 /// What is known of a table once it is written; a manifest edit stores it.
-struct TableMetadata: Equatable, Sendable {
+struct SSTableMetadata: Equatable, Sendable {
     var number: UInt64
     var uid: UInt64
     var size: UInt64
@@ -22,7 +22,7 @@ struct TableMetadata: Equatable, Sendable {
 /// 1. Header. 2. Data blocks as entries come, each ended at a key boundary once it is full. 3. Filter, index, range
 ///    deletions, properties. 4. Footer, then one sync. The name is not durable before the caller synchronizes the
 ///    directory.
-final class TableBuilder {
+final class SSTableBuilder {
     struct Settings {
         var number: UInt64
         var uid: UInt64
@@ -31,7 +31,7 @@ final class TableBuilder {
         var restartInterval: Int
         var codec: BlockCodec
         var level: Int
-        var reason: TableReason
+        var reason: SSTableReason
         var job: UInt64
     }
 
@@ -112,17 +112,17 @@ final class TableBuilder {
     }
 
     /// Writes what is left and returns after the file's bytes are on stable storage.
-    func finish() throws(StorageError) -> TableMetadata {
+    func finish() throws(StorageError) -> SSTableMetadata {
         precondition(!isEmpty, "table \(settings.number) without entries")
         let lastKey = data.last.array
         if !data.isEmpty { try finishDataBlock(before: nil) }
         while let piece = pipeline?.next(isLast: true) { try write(piece) }
-        dataBytes = output.offset - UInt64(TableFormat.headerSize)
+        dataBytes = output.offset - UInt64(SSTableFormat.headerSize)
 
         scratch.removeAll()
         BloomFilter.build(hashes, into: scratch)
-        let filterHandle = try writeBlock(TableFormat.BlockType.filter, scratch.view, .none)
-        let indexHandle = try writeBlock(TableFormat.BlockType.index, index.finish(), settings.codec)
+        let filterHandle = try writeBlock(SSTableFormat.BlockType.filter, scratch.view, .none)
+        let indexHandle = try writeBlock(SSTableFormat.BlockType.index, index.finish(), settings.codec)
         let rangesHandle = ranges.isEmpty ? nil : try writeRanges()
         let metadata = makeMetadata(lastKey: lastKey)
         let metaHandle = try writeMeta(metadata, rangesHandle)
@@ -133,7 +133,7 @@ final class TableBuilder {
         return result
     }
 
-    private func makeMetadata(lastKey: [UInt8]) -> TableMetadata {
+    private func makeMetadata(lastKey: [UInt8]) -> SSTableMetadata {
         var smallest = firstKey.view.array
         var largest = lastKey
         var isExclusive = false
@@ -144,7 +144,7 @@ final class TableBuilder {
                 isExclusive = true
             }
         }
-        return TableMetadata(
+        return SSTableMetadata(
             number: settings.number,
             uid: settings.uid,
             size: 0,
@@ -161,13 +161,13 @@ final class TableBuilder {
 
     private func writeHeader() throws(StorageError) {
         var bytes: [UInt8] = []
-        bytes.append(littleEndian: TableFormat.headerMagic)
-        bytes.append(littleEndian: TableFormat.version)
+        bytes.append(littleEndian: SSTableFormat.headerMagic)
+        bytes.append(littleEndian: SSTableFormat.version)
         bytes.append(littleEndian: UInt16(0))
         bytes.append(littleEndian: UInt32(0))
         bytes.append(littleEndian: settings.uid)
         bytes.append(littleEndian: settings.createdMilliseconds)
-        bytes.store(littleEndian: TableChecksum.ofHeader(bytes), at: 12)
+        bytes.store(littleEndian: SSTableChecksum.ofHeader(bytes), at: 12)
         try output.append(bytes)
     }
 
@@ -192,7 +192,7 @@ final class TableBuilder {
     }
 
     private func writeData(_ raw: ByteView, compressed: ByteView?, separator: ByteView) throws(StorageError) {
-        let handle = try writeBlock(TableFormat.BlockType.data, raw, compressed: compressed)
+        let handle = try writeBlock(SSTableFormat.BlockType.data, raw, compressed: compressed)
         let handleBytes = handle.encoded
         handleBytes.withView { index.add(separator, 0, $0, shared: 0) }
     }
@@ -206,11 +206,11 @@ final class TableBuilder {
         }
         scratch.removeAll()
         bytes.withView { scratch.append($0) }
-        return try writeBlock(TableFormat.BlockType.ranges, scratch.view, settings.codec)
+        return try writeBlock(SSTableFormat.BlockType.ranges, scratch.view, settings.codec)
     }
 
-    private func writeMeta(_ metadata: TableMetadata, _ ranges: BlockHandle?) throws(StorageError) -> BlockHandle {
-        typealias Property = TableFormat.Property
+    private func writeMeta(_ metadata: SSTableMetadata, _ ranges: BlockHandle?) throws(StorageError) -> BlockHandle {
+        typealias Property = SSTableFormat.Property
         var bytes: [UInt8] = []
         TagLength.append(Property.entryCount, entryCount, to: &bytes)
         TagLength.append(Property.keyCount, UInt64(hashes.count), to: &bytes)
@@ -224,7 +224,7 @@ final class TableBuilder {
         TagLength.append(Property.reason, settings.reason.rawValue, to: &bytes)
         TagLength.append(Property.job, settings.job, to: &bytes)
         TagLength.append(Property.codecLevel, settings.codec.storedLevel, to: &bytes)
-        TagLength.append(Property.engineVersion, UInt64(TableFormat.version), to: &bytes)
+        TagLength.append(Property.engineVersion, UInt64(SSTableFormat.version), to: &bytes)
         TagLength.append(Property.smallest, metadata.smallest, to: &bytes)
         TagLength.append(Property.largest, metadata.largest, to: &bytes)
         TagLength.append(Property.largestIsExclusive, metadata.largestIsExclusive ? 1 : 0, to: &bytes)
@@ -235,7 +235,7 @@ final class TableBuilder {
         }
         scratch.removeAll()
         bytes.withView { scratch.append($0) }
-        return try writeBlock(TableFormat.BlockType.meta, scratch.view, .none)
+        return try writeBlock(SSTableFormat.BlockType.meta, scratch.view, .none)
     }
 
     private func writeBlock(_ type: UInt8, _ raw: ByteView, _ codec: BlockCodec) throws(StorageError) -> BlockHandle {
@@ -249,11 +249,11 @@ final class TableBuilder {
     ) throws(StorageError) -> BlockHandle {
         let payload = compressed ?? raw
         let offset = output.offset
-        try withUnsafeTemporaryAllocation(byteCount: TableFormat.blockHeaderSize, alignment: 8) {
+        try withUnsafeTemporaryAllocation(byteCount: SSTableFormat.blockHeaderSize, alignment: 8) {
             (header) throws(StorageError) in
             header.storeBytes(of: type, toByteOffset: 0, as: UInt8.self)
             header.storeBytes(
-                of: compressed == nil ? TableFormat.Codec.raw : TableFormat.Codec.zstd,
+                of: compressed == nil ? SSTableFormat.Codec.raw : SSTableFormat.Codec.zstd,
                 toByteOffset: 1,
                 as: UInt8.self
             )
@@ -261,13 +261,13 @@ final class TableBuilder {
             header.storeBytes(of: UInt32(payload.count).littleEndian, toByteOffset: 4, as: UInt32.self)
             header.storeBytes(of: UInt32(raw.count).littleEndian, toByteOffset: 8, as: UInt32.self)
             let head = ByteView(UnsafeRawBufferPointer(header))
-            let crc = TableChecksum.ofBlock(uid: settings.uid, offset: offset, header: head, payload: payload)
+            let crc = SSTableChecksum.ofBlock(uid: settings.uid, offset: offset, header: head, payload: payload)
             header.storeBytes(of: crc.littleEndian, toByteOffset: 12, as: UInt32.self)
             try output.append(head)
         }
         try output.append(payload)
         blockCount += 1
-        return BlockHandle(offset: offset, length: UInt32(TableFormat.blockHeaderSize + payload.count))
+        return BlockHandle(offset: offset, length: UInt32(SSTableFormat.blockHeaderSize + payload.count))
     }
 
     private func writeFooter(meta: BlockHandle, index: BlockHandle, filter: BlockHandle) throws(StorageError) {
@@ -277,11 +277,11 @@ final class TableBuilder {
             bytes.append(littleEndian: handle.length)
         }
         bytes.append(littleEndian: settings.uid)
-        bytes.append(littleEndian: UInt32(TableFormat.version))
+        bytes.append(littleEndian: UInt32(SSTableFormat.version))
         bytes.append(littleEndian: blockCount)
         bytes.append(littleEndian: UInt32(0))
-        bytes.append(littleEndian: TableFormat.footerMagic)
-        bytes.store(littleEndian: TableChecksum.ofFooter(bytes), at: 52)
+        bytes.append(littleEndian: SSTableFormat.footerMagic)
+        bytes.store(littleEndian: SSTableChecksum.ofFooter(bytes), at: 52)
         try output.append(bytes)
     }
 }
@@ -299,7 +299,7 @@ extension BlockHandle {
         var position = 0
         let offset = readVarint(bytes.base, &position, bytes.count)
         let length = readVarint(bytes.base, &position, bytes.count)
-        guard position == bytes.count, length >= UInt64(TableFormat.blockHeaderSize), length <= UInt64(UInt32.max)
+        guard position == bytes.count, length >= UInt64(SSTableFormat.blockHeaderSize), length <= UInt64(UInt32.max)
         else {
             return nil
         }
@@ -309,7 +309,7 @@ extension BlockHandle {
 
 /// The checksums of a table: each covers the file's uid, and a block's its offset too, so that a block that was
 /// written to the wrong place, or is a leftover of another file, fails.
-enum TableChecksum {
+enum SSTableChecksum {
     static func ofBlock(uid: UInt64, offset: UInt64, header: ByteView, payload: ByteView) -> UInt32 {
         let seed = CRC32C.checksum(of: offset, seed: CRC32C.checksum(of: uid))
         let head = CRC32C.checksum(ByteView(header.base, 12).buffer, seed: seed)

@@ -1,7 +1,7 @@
 import KVBase
 
 /// Tables of a snapshot that was not installed, and how long they are worth their room.
-struct LeftTables {
+struct LeftSSTables {
     /// How many bytes they take.
     let bytes: UInt64
     /// Where the replica's log ended when they were left.

@@ -1,14 +1,14 @@
 import KVEnvironment
 
 /// A table that was written outside of any tablet, ready to be taken in by one.
-package struct FinishedTable: Sendable, Equatable {
+package struct FinishedSSTable: Sendable, Equatable {
     /// Where it lies.
     package let path: String
     /// How many entries it has.
     package var entryCount: UInt64 { metadata.entryCount }
     /// How many bytes it has.
     package var size: UInt64 { metadata.size }
-    let metadata: TableMetadata
+    let metadata: SSTableMetadata
 }
 
 /// Writes a table outside of any tablet, for `Tablet.ingest`: keys in rising order, each once.
@@ -16,11 +16,11 @@ package struct FinishedTable: Sendable, Equatable {
 /// Every entry takes the same sequence: the one after the last of the tablet that is to take it in.
 ///
 /// One thread at a time.
-package final class TableFileWriter {
+package final class SSTableFileWriter {
     private let fileSystem: any FileSystem
     private let path: String
     private let file: any File
-    private let builder: TableBuilder
+    private let builder: SSTableBuilder
     private let sequence: UInt64
     private var lastKey: [UInt8]?
 
@@ -37,7 +37,7 @@ package final class TableFileWriter {
         self.path = path
         self.sequence = sequence
         do throws(FileError) { file = try options.fileSystem.open(path, .createNew) } catch { throw .file(error) }
-        let settings = TableBuilder.Settings(
+        let settings = SSTableBuilder.Settings(
             number: 0,
             uid: options.randomness.next(),
             createdMilliseconds: options.clock.wallMilliseconds,
@@ -48,7 +48,7 @@ package final class TableFileWriter {
             reason: .ingest,
             job: 0
         )
-        builder = try TableBuilder(file, settings, Compressor())
+        builder = try SSTableBuilder(file, settings, Compressor())
     }
 
     /// How large the table is so far, roughly: end it at `TabletOptions.tableBytes`.
@@ -75,9 +75,9 @@ package final class TableFileWriter {
     ///
     /// - Precondition: it has an entry.
     /// - Throws: `file`.
-    package func finish() throws(StorageError) -> FinishedTable {
+    package func finish() throws(StorageError) -> FinishedSSTable {
         defer { file.close() }
-        return FinishedTable(path: path, metadata: try builder.finish())
+        return FinishedSSTable(path: path, metadata: try builder.finish())
     }
 
     /// Gives up and removes the file.

@@ -1,5 +1,5 @@
 /// The numbers of a table file; pictured in docs/formats/sstable.md.
-enum TableFormat {
+enum SSTableFormat {
     static let headerMagic: UInt64 = 0x3154_5353_5645_564b
     static let footerMagic: UInt64 = 0x3146_5353_5645_564b
     static let version: UInt16 = 1
@@ -68,7 +68,7 @@ struct BlockHandle: Equatable, Sendable {
 }
 
 /// Why a table was written; stored as a number in its properties.
-enum TableReason: UInt64, Sendable {
+enum SSTableReason: UInt64, Sendable {
     case flush = 1
     case compaction = 2
     case ingest = 3

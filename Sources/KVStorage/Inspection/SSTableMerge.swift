@@ -23,13 +23,13 @@ package struct MergedKey: Equatable, Sendable {
 
 /// Walks the keys of many tables in order, a block of each in memory at a time; blocks that do not read are left out and are
 /// findings of their table.
-package struct TableMerge {
+package struct SSTableMerge {
     private var cursors: [Cursor]
     private let ranges: RangeTombstoneSet
     private let upper: [UInt8]?
 
     private struct Cursor {
-        let table: TableInspector
+        let table: SSTableInspector
         var blocks: ArraySlice<InspectedBlock>
         var entries: ArraySlice<InspectedEntry> = []
 
@@ -45,7 +45,7 @@ package struct TableMerge {
 
     /// A merge of these tables' keys from `lower`, inclusive, to `upper`, exclusive; `more` are range deletions from elsewhere.
     package init(
-        _ tables: [TableInspector],
+        _ tables: [SSTableInspector],
         from lower: [UInt8]? = nil,
         to upper: [UInt8]? = nil,
         ranges more: [InspectedRange] = []

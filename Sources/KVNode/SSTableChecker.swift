@@ -11,7 +11,7 @@ import KVStorage
 /// 3. After the last table it rests, so that a node with little data is not always at it.
 ///
 /// SENDABLE: touched on the home scheduler only.
-final class TableChecker: @unchecked Sendable {
+final class SSTableChecker: @unchecked Sendable {
     /// How long it waits after the start, and after each pass over all tables.
     private static let restNanoseconds: UInt64 = 300_000_000_000
 

@@ -4,12 +4,12 @@ import KVReplication
 import KVStorage
 
 /// A table as a command looks at it.
-struct TableLook {
+struct SSTableLook {
     let path: String
     /// Nil where it cannot be opened.
-    let inspector: TableInspector?
+    let inspector: SSTableInspector?
     /// What the manifest says of it; nil where no manifest names it.
-    let expected: InspectedTable?
+    let expected: InspectedSSTable?
     /// Whether the manifest names it; nil where there is no manifest, or a damaged one that does not name it as far as it reads.
     let isLive: Bool?
     var failure: InspectionFinding?
@@ -30,16 +30,16 @@ struct TableLook {
 }
 
 /// What a command was pointed at: tables by themselves, or whole tablets.
-struct TableTarget {
+struct SSTableTarget {
     /// The tablet's directory; nil for a table by itself.
     let directory: String?
     /// The tablet's manifest; nil for a table by itself.
     let manifest: ManifestReport?
-    let tables: [TableLook]
+    let tables: [SSTableLook]
 
     var findings: [InspectionFinding] { (manifest?.findings ?? []) + tables.flatMap(\.findings) }
     var tornTails: [String] { manifest?.tornTail.map { ["\($0)"] } ?? [] }
-    var inspectors: [TableInspector] { tables.compactMap(\.inspector) }
+    var inspectors: [SSTableInspector] { tables.compactMap(\.inspector) }
 
     /// Whether readers take the entry for absent: it expired by the last time that the tablet's tables know of.
     ///
@@ -63,11 +63,11 @@ struct Paths {
     }
 
     /// The tables and tablets that the paths name.
-    func targets(_ paths: [String]) throws(ToolFailure) -> [TableTarget] {
+    func targets(_ paths: [String]) throws(ToolFailure) -> [SSTableTarget] {
         guard !paths.isEmpty else {
             throw ToolFailure(.usage, "name a table file, a tablet's directory, or one above it")
         }
-        var targets: [TableTarget] = []
+        var targets: [SSTableTarget] = []
         var known: Set<String> = []
         for path in paths.map(Self.trimmed) {
             try check(path)
@@ -80,7 +80,7 @@ struct Paths {
                 }
                 targets += found.tablets.filter { known.insert($0).inserted }.map { tablet($0) }
                 if !found.failures.isEmpty {
-                    targets.append(TableTarget(directory: nil, manifest: nil, tables: found.failures))
+                    targets.append(SSTableTarget(directory: nil, manifest: nil, tables: found.failures))
                 }
             } else {
                 targets.append(table(path))
@@ -120,13 +120,13 @@ struct Paths {
     }
 
     /// The tablets in `directory` or below it, and what kept others from being found.
-    func search(_ directory: String) -> (tablets: [String], failures: [TableLook]) {
-        var failures: [TableLook] = []
+    func search(_ directory: String) -> (tablets: [String], failures: [SSTableLook]) {
+        var failures: [SSTableLook] = []
         let found = tablets(in: directory, depth: 0, &failures)
         return (found, failures + missingTablets(in: directory))
     }
 
-    private func tablets(in directory: String, depth: Int, _ failures: inout [TableLook]) -> [String] {
+    private func tablets(in directory: String, depth: Int, _ failures: inout [SSTableLook]) -> [String] {
         if ManifestInspection.isTablet(fileSystem, directory) { return [directory] }
         guard depth < Self.depthMax else { return [] }
         let names: [String]
@@ -135,7 +135,7 @@ struct Paths {
             if error.reason == .permission || error.reason == .inputOutput {
                 let failure = InspectionFinding(unreadable: directory, "\(error): tablets may be in it")
                 failures.append(
-                    TableLook(path: directory, inspector: nil, expected: nil, isLive: nil, failure: failure)
+                    SSTableLook(path: directory, inspector: nil, expected: nil, isLive: nil, failure: failure)
                 )
             }
             return []
@@ -144,23 +144,23 @@ struct Paths {
     }
 
     /// The tablets that the groups of a node name and that are not there.
-    private func missingTablets(in data: String) -> [TableLook] {
+    private func missingTablets(in data: String) -> [SSTableLook] {
         guard isDataDirectory(data) else { return [] }
         // What cannot be listed was told above.
         let groups = ((try? fileSystem.list(data + "/groups")) ?? []).map { data + "/groups/" + $0 }
-        return groups.flatMap { group -> [TableLook] in
+        return groups.flatMap { group -> [SSTableLook] in
             // Before the first cut the log holds all of a tablet, which may not be made yet.
             guard fileSystem.exists(group + "/MANIFEST"),
                 let state = GroupManifestInspection.read(fileSystem, group).state, state.cutIndex > 0
             else { return [] }
             return state.tablets.map { group + "/" + $0.directory }.filter { !fileSystem.exists($0) }.map { path in
                 let failure = InspectionFinding(file: path, offset: 0, length: 0, what: "the tablet is missing")
-                return TableLook(path: path, inspector: nil, expected: nil, isLive: true, failure: failure)
+                return SSTableLook(path: path, inspector: nil, expected: nil, isLive: true, failure: failure)
             }
         }
     }
 
-    func tablet(_ directory: String) -> TableTarget {
+    func tablet(_ directory: String) -> SSTableTarget {
         let manifest = ManifestInspection.read(fileSystem, directory)
         var tables = manifest.tables.map { look($0.path, $0, isLive: true, manifest) }
         if !manifest.findings.isEmpty {
@@ -170,37 +170,37 @@ struct Paths {
                 tables.append(look(directory + "/" + name, nil, isLive: nil, manifest))
             }
         }
-        return TableTarget(directory: directory, manifest: manifest, tables: tables)
+        return SSTableTarget(directory: directory, manifest: manifest, tables: tables)
     }
 
-    private func table(_ path: String) -> TableTarget {
+    private func table(_ path: String) -> SSTableTarget {
         let directory = parentDirectory(of: path)
         let manifest = ManifestInspection.read(fileSystem, directory)
         guard manifest.path != nil, !manifest.edits.isEmpty else {
-            return TableTarget(directory: nil, manifest: nil, tables: [look(path, nil, isLive: nil, manifest)])
+            return SSTableTarget(directory: nil, manifest: nil, tables: [look(path, nil, isLive: nil, manifest)])
         }
         let name = fileName(of: path)
         let known = manifest.tables.first { $0.name == name }
         let isLive: Bool? = known == nil && !manifest.findings.isEmpty ? nil : known != nil
-        return TableTarget(directory: nil, manifest: nil, tables: [look(path, known, isLive: isLive, manifest)])
+        return SSTableTarget(directory: nil, manifest: nil, tables: [look(path, known, isLive: isLive, manifest)])
     }
 
     private func look(
         _ path: String,
-        _ expected: InspectedTable?,
+        _ expected: InspectedSSTable?,
         isLive: Bool?,
         _ manifest: ManifestReport
-    ) -> TableLook {
+    ) -> SSTableLook {
         do throws(FileError) {
-            let inspector = try TableInspector(fileSystem, path: path, expected: expected)
-            return TableLook(path: path, inspector: inspector, expected: expected, isLive: isLive)
+            let inspector = try SSTableInspector(fileSystem, path: path, expected: expected)
+            return SSTableLook(path: path, inspector: inspector, expected: expected, isLive: isLive)
         } catch {
             var finding = InspectionFinding(unreadable: path, "\(error)")
             if error.reason == .notFound, let expected {
                 finding = InspectionFinding(file: path, offset: 0, length: expected.size, what: "the file is missing")
                 finding.lost = manifest.loss(of: expected)
             }
-            return TableLook(path: path, inspector: nil, expected: expected, isLive: isLive, failure: finding)
+            return SSTableLook(path: path, inspector: nil, expected: expected, isLive: isLive, failure: finding)
         }
     }
 }

@@ -4,16 +4,16 @@ import KVEnvironment
 ///
 /// Outputs are cut only between keys, so that all versions of a key stay in one table, and range deletions are
 /// clipped to the output they fall into: the outputs are disjoint.
-struct TableWriting {
-    let environment: TableEnvironment
+struct SSTableWriting {
+    let environment: SSTableEnvironment
     let options: TabletOptions
     let level: Int
-    let reason: TableReason
+    let reason: SSTableReason
     let job: UInt64
     let codec: BlockCodec
     /// A table is ended once it is this large; nil: never.
     var tableBytesMax: UInt64?
-    let grandparents: [TableFile]
+    let grandparents: [SSTableFile]
     let makeNumber: () -> UInt64
     /// Set where only the entries of the merge's last run are written, with these range deletions; the others say what to leave out.
     var lastRunOnly: RangeTombstoneSet?
@@ -25,7 +25,7 @@ struct TableWriting {
     /// Writes the tables and synchronizes each, then the directory.
     ///
     /// On failure the files made are removed.
-    func run(_ merge: MergeCursor, _ rules: DropRules) throws(StorageError) -> [TableMetadata] {
+    func run(_ merge: MergeCursor, _ rules: DropRules) throws(StorageError) -> [SSTableMetadata] {
         var made: [UInt64] = []
         do throws(StorageError) {
             let tables = try write(merge, rules, &made)
@@ -46,15 +46,15 @@ struct TableWriting {
         _ rules: DropRules,
         _ made: inout [UInt64]
     )
-        throws(StorageError) -> [TableMetadata]
+        throws(StorageError) -> [SSTableMetadata]
     {
         var rules = rules
         var ranges =
             lastRunOnly.map { DropRules(snapshots: rules.snapshots, ranges: $0, below: rules.below).keptRanges()[...] }
             ?? rules.keptRanges()[...]
         let compressor = Compressor()
-        var tables: [TableMetadata] = []
-        var builder: TableBuilder?
+        var tables: [SSTableMetadata] = []
+        var builder: SSTableBuilder?
         var grandparent = 0
         var grandparentBytes: UInt64 = 0
         var sinceCheck = 0
@@ -109,7 +109,7 @@ struct TableWriting {
     }
 
     /// Moves the range deletions before `key` into the table that ends there, cutting the one that spans it.
-    private func clip(_ ranges: inout ArraySlice<RangeTombstone>, before key: [UInt8], into builder: TableBuilder) {
+    private func clip(_ ranges: inout ArraySlice<RangeTombstone>, before key: [UInt8], into builder: SSTableBuilder) {
         var rest: [RangeTombstone] = []
         for range in ranges {
             if compareKeys(range.end, key) <= 0 {
@@ -124,15 +124,15 @@ struct TableWriting {
         ranges = rest[...]
     }
 
-    private func makeBuilder(_ compressor: Compressor, _ made: inout [UInt64]) throws(StorageError) -> TableBuilder {
+    private func makeBuilder(_ compressor: Compressor, _ made: inout [UInt64]) throws(StorageError) -> SSTableBuilder {
         let number = makeNumber()
-        let path = environment.directory + "/" + TableFormat.name(number)
+        let path = environment.directory + "/" + SSTableFormat.name(number)
         let file: any File
         do throws(FileError) {
             file = try environment.fileSystem.open(path, .createNew)
         } catch { throw .file(error) }
         made.append(number)
-        let settings = TableBuilder.Settings(
+        let settings = SSTableBuilder.Settings(
             number: number,
             uid: options.randomness.next(),
             createdMilliseconds: options.clock.wallMilliseconds,
@@ -143,15 +143,15 @@ struct TableWriting {
             reason: reason,
             job: job
         )
-        return try TableBuilder(file, settings, compressor, helpers: helpers)
+        return try SSTableBuilder(file, settings, compressor, helpers: helpers)
     }
 }
 
-extension TableEnvironment {
+extension SSTableEnvironment {
     /// Removes a table's file.
     ///
     /// A failure is nobody's business: the next open removes what the manifest does not name.
     func removeTable(_ number: UInt64) {
-        try? fileSystem.remove(directory + "/" + TableFormat.name(number))
+        try? fileSystem.remove(directory + "/" + SSTableFormat.name(number))
     }
 }
