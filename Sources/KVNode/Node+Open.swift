@@ -91,8 +91,6 @@ struct NodeOpener {
     let log: Logger
 
     private var fileSystem: any FileSystem { environment.fileSystem }
-    /// The first entry that may be the one that the planted bug loses.
-    private static let lostEntry: LogIndex = 100
 
     func open() throws -> NodeParts {
         let directory = settings.dataDirectory
@@ -252,10 +250,7 @@ struct NodeOpener {
     /// The state machine of a group that can own shards.
     private func makeMachine(_ tablets: [HostedTablet]) -> ShardGroupMachine {
         let shards = ShardGroupMachine(tablets, readers: environment.readers, home: environment.home)
-        shards.losesEntry = settings.plantedBugs.contains(.losesAnEntry) ? Self.lostEntry : 0
-        if settings.plantedBugs.contains(.expiresByLocalClock) { shards.localClock = environment.clock }
-        shards.dropsSessions = settings.plantedBugs.contains(.snapshotDropsSessions)
-        shards.writesFrozen = settings.plantedBugs.contains(.writesFrozenShard)
+        shards.plant(settings.plantedBugs, localClock: environment.clock)
         return shards
     }
 
@@ -430,7 +425,7 @@ struct NodeOpener {
         options.retainedNanoseconds = settings.group.retainedLogNanoseconds
         options.queueBytesMax = settings.group.uncommittedBytesMax * 2
         options.clock = environment.clock
-        options.acknowledgeBeforeSync = settings.plantedBugs.contains(.acknowledgeBeforeSync)
+        options.plantedBugs = settings.plantedBugs
         var bytes: [UInt8] = []
         bytes.append(littleEndian: identity.logCluster.high)
         bytes.append(littleEndian: identity.logCluster.low)
@@ -586,7 +581,7 @@ struct NodeOpener {
                 of: settings.group.tickNanoseconds
             )
         }
-        raft.plantedBugs = settings.group.raftBugs
+        raft.plantedBugs = settings.plantedBugs
         return raft
     }
 }

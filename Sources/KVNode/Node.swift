@@ -185,8 +185,6 @@ package final class Node: KeyValueService, @unchecked Sendable {
                 openTablet: group.openTablet,
                 observer: self
             )
-            replica.skipsMoveCheck = settings.plantedBugs.contains(.skipsMoveCheck)
-            replica.losesLastWrites = settings.plantedBugs.contains(.moveLosesLastWrites)
             groups[group.id] = replica
             sortedGroups.append(replica)
             snapshots.host(replica)

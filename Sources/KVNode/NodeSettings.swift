@@ -63,7 +63,7 @@ package struct NodeSettings: Sendable {
     /// Addresses for clients that this node announces, by edge.
     package var addresses: [String: String]
     /// Bugs that a test switched on; empty in production.
-    package var plantedBugs: PlantedNodeBugs
+    package var plantedBugs: PlantedBugs { group.plantedBugs }
     /// How fast tables are read to find damage, in bytes a second; 0 for never.
     package var checkedBytesPerSecond: UInt64 = 4 << 20
     /// The program's version, for `status`.
@@ -95,7 +95,6 @@ package struct NodeSettings: Sendable {
         leaderWaitersMax = 10_000
         proxiedRequestsMax = 100_000
         slowRequestNanoseconds = 0
-        plantedBugs = []
         addresses = [:]
         softwareVersion = "0"
         demandsAuthentication = false
@@ -120,31 +119,4 @@ package struct NodeSettings: Sendable {
         for byte in bytes { hash = (hash ^ UInt64(byte)) &* 0x0000_0100_0000_01b3 }
         return hash
     }
-}
-
-/// Errors that tests plant in a node to see that the simulation finds them; empty in production.
-package struct PlantedNodeBugs: OptionSet, Sendable {
-    /// The bits.
-    package let rawValue: UInt32
-    /// The bugs of these bits.
-    package init(rawValue: UInt32) { self.rawValue = rawValue }
-
-    /// The log says that entries are durable before they are synced.
-    package static let acknowledgeBeforeSync = PlantedNodeBugs(rawValue: 1 << 0)
-    /// A voter that lost its data is taken back as if it had not.
-    package static let wipedVoter = PlantedNodeBugs(rawValue: 1 << 1)
-    /// After a restart everything that is committed counts as applied, whatever the tablets hold.
-    package static let appliedIndexApart = PlantedNodeBugs(rawValue: 1 << 2)
-    /// An installed snapshot loses the rows of sessions.
-    package static let snapshotDropsSessions = PlantedNodeBugs(rawValue: 1 << 3)
-    /// One entry is not applied, and nobody is told.
-    package static let losesAnEntry = PlantedNodeBugs(rawValue: 1 << 4)
-    /// What is expired is judged by each replica's own clock when it applies an entry.
-    package static let expiresByLocalClock = PlantedNodeBugs(rawValue: 1 << 5)
-    /// A shard that was frozen since it leaves is written on.
-    package static let writesFrozenShard = PlantedNodeBugs(rawValue: 1 << 6)
-    /// A shard is taken over as it is found, frozen or not, without a look at its hash.
-    package static let skipsMoveCheck = PlantedNodeBugs(rawValue: 1 << 7)
-    /// Of a shard that is taken over, the last writes and removals are lost.
-    package static let moveLosesLastWrites = PlantedNodeBugs(rawValue: 1 << 8)
 }

@@ -68,34 +68,3 @@ package struct RaftSettings: Sendable {
         UInt64(max(0, ticks - 2)) * tickNanoseconds * 4 / 5
     }
 }
-
-/// Errors that tests plant to see that they are found; empty in production.
-package struct PlantedBugs: OptionSet, Sendable {
-    /// The bits.
-    package let rawValue: UInt32
-    /// The bugs of these bits.
-    package init(rawValue: UInt32) { self.rawValue = rawValue }
-
-    /// Committed entries are applied before the own log holds them durably.
-    package static let appliedAheadOfOwnLog = PlantedBugs(rawValue: 1 << 0)
-    /// A vote is told before it is durable.
-    package static let voteNotSynced = PlantedBugs(rawValue: 1 << 1)
-    /// Entries of earlier terms are committed by counting who holds them (Raft 5.4.2).
-    package static let commitOldTermByCounting = PlantedBugs(rawValue: 1 << 2)
-    /// A follower does not compare the entry before an append.
-    package static let skipPreviousEntryCheck = PlantedBugs(rawValue: 1 << 3)
-    /// A report that entries are durable counts for entries that were rewritten since.
-    package static let stalePersistedAckAccepted = PlantedBugs(rawValue: 1 << 4)
-    /// Entries are acknowledged, and the leader counts itself, before they are durable.
-    package static let acknowledgeBeforeSync = PlantedBugs(rawValue: 1 << 5)
-    /// A change that needs a joint step takes effect in one.
-    package static let skipsJoint = PlantedBugs(rawValue: 1 << 6)
-    /// A leader serves reads without asking whether it still is one.
-    package static let readsWithoutRound = PlantedBugs(rawValue: 1 << 7)
-    /// A follower serves reads at what it applied, without asking its leader.
-    package static let followerReadsWithoutIndex = PlantedBugs(rawValue: 1 << 8)
-    /// A lease counts from when the followers' answers arrive.
-    package static let leaseFromReceiveTime = PlantedBugs(rawValue: 1 << 9)
-    /// Who counts for a commit is as it was before a replica was removed.
-    package static let removedStillCounted = PlantedBugs(rawValue: 1 << 10)
-}

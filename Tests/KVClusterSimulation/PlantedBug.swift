@@ -1,6 +1,4 @@
 import KVBase
-import KVNode
-import KVRaft
 
 /// Bugs that can be switched on in the code that ships, one guarded line each, to see that the simulation finds them.
 package enum PlantedBug: String, CaseIterable, Sendable {
@@ -46,21 +44,21 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     /// Switches the bug on, and the faults that it takes to show.
     package func plant(in options: inout SimulationOptions) {
         switch self {
-        case .acknowledgeBeforeSync: options.raftBugs.insert(.acknowledgeBeforeSync)
-        case .appliedAheadOfOwnLog: options.raftBugs.insert(.appliedAheadOfOwnLog)
+        case .acknowledgeBeforeSync: options.bugs.insert(.acknowledgeBeforeSync)
+        case .appliedAheadOfOwnLog: options.bugs.insert(.appliedAheadOfOwnLog)
         case .wipedVoter:
             options.bugs.insert(.wipedVoter)
             options.faults.insert(.wipe)
-        case .voteNotSynced: options.raftBugs.insert(.voteNotSynced)
-        case .commitOldTerm: options.raftBugs.insert(.commitOldTermByCounting)
-        case .skipPreviousEntryCheck: options.raftBugs.insert(.skipPreviousEntryCheck)
+        case .voteNotSynced: options.bugs.insert(.voteNotSynced)
+        case .commitOldTerm: options.bugs.insert(.commitOldTermByCounting)
+        case .skipPreviousEntryCheck: options.bugs.insert(.skipPreviousEntryCheck)
         case .skipsJoint:
-            options.raftBugs.insert(.skipsJoint)
+            options.bugs.insert(.skipsJoint)
             options.faults.insert(.membership)
             options.operations = max(options.operations, 1_000)
         case .readsWithoutRound:
             // Only a leader that is cut off shows it, to who reads what another wrote meanwhile: long runs of that alone.
-            options.raftBugs.insert(.readsWithoutRound)
+            options.bugs.insert(.readsWithoutRound)
             options.faults = [.partition, .clock]
             options.clients = 12
             options.keys = 3
@@ -68,7 +66,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .leaseFromReceiveTime:
             // Only a leader that others have replaced shows it, to who reads by lease what another wrote meanwhile. Such reads are over
             // soon, and an election takes its time.
-            options.raftBugs.insert(.leaseFromReceiveTime)
+            options.bugs.insert(.leaseFromReceiveTime)
             options.leases = true
             options.faults = [.clock, .lag]
             options.clients = 24
@@ -80,7 +78,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
             options.bugs.insert(.losesAnEntry)
             options.buggyNode = NodeID(2)
         case .removedStillCounted:
-            options.raftBugs.insert(.removedStillCounted)
+            options.bugs.insert(.removedStillCounted)
             options.faults.insert(.membership)
             options.operations = max(options.operations, 1_000)
         case .writesFrozenShard:
@@ -93,7 +91,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
             options.bugs.insert(.moveLosesLastWrites)
             options.faults.insert(.moves)
         case .expiresByLocalClock: options.bugs.insert(.expiresByLocalClock)
-        case .stalePersistedAck: options.raftBugs.insert(.stalePersistedAckAccepted)
+        case .stalePersistedAck: options.bugs.insert(.stalePersistedAckAccepted)
         }
     }
 }

@@ -108,13 +108,12 @@ final class SimulatedCluster: @unchecked Sendable {
         if let bytes = options.snapshotLogBytesMax { settings.group.snapshotLogBytesMax = bytes }
         if let ticks = options.electionTicks { settings.group.electionTicks = ticks }
         if let wait = options.leaderWaitNanoseconds { settings.leaderWaitNanoseconds = wait }
-        settings.group.raftBugs = options.raftBugs
         settings.group.leases = options.leases
         settings.tablet.memtableBytes = 8 * 1024
         if let bytes = options.tableBytes { settings.tablet.tableBytes = bytes }
         settings.blockCacheBytes = 256 * 1024
         if options.faults.contains(.moves) { settings.featureLevel = 2 }
-        if options.buggyNode.map({ $0 == id }) ?? true { settings.plantedBugs = options.bugs }
+        if options.buggyNode.map({ $0 == id }) ?? true { settings.group.plantedBugs = options.bugs }
         return settings
     }
 

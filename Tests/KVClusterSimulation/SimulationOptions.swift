@@ -1,6 +1,4 @@
 package import KVBase
-package import KVNode
-package import KVRaft
 
 /// What a simulated run does.
 package struct SimulationOptions: Sendable {
@@ -90,14 +88,12 @@ package struct SimulationOptions: Sendable {
     /// What goes wrong.
     package var faults: Faults = .standard
     /// Bugs switched on, to see that they are found.
-    package var bugs: PlantedNodeBugs = []
+    package var bugs: PlantedBugs = []
     /// Only this node has `bugs`; nil for all.
     package var buggyNode: NodeID?
     /// A replica that differs from the others is to be found and rebuilt: no violation in itself, and what clients read from it
     /// meanwhile is not judged.
     package var expectsRebuild = false
-    /// Bugs of the consensus core switched on.
-    package var raftBugs: PlantedBugs = []
     /// Whether leaders serve half of the reads by lease.
     package var leases = false
     /// After how many ticks without a leader a replica campaigns, at least; nil for the default.

@@ -1,5 +1,5 @@
 package import KVBase
-package import KVEnvironment
+import KVEnvironment
 package import KVRaft
 package import KVService
 package import KVStorage
@@ -32,8 +32,8 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
     /// The highest time of an applied entry; what stale reads go by.
     package private(set) var loggedTime: UInt64
 
-    /// A planted bug: what is expired is judged by this clock and not by the entry's time.
-    package var localClock: (any Clock)?
+    /// Replaces the time of entries under `PlantedBugs.expiresByLocalClock`; nil otherwise.
+    var localClock: (any Clock)?
 
     /// By the shard's number; nil where the group does not have the shard.
     private var machines: [ShardStateMachine<Store>?]

@@ -49,8 +49,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     var fetched = FetchedRows()
     /// How large an arena is kept for the next entry.
     private static var arenaBytesKept: Int { 1 << 20 }
-    /// A planted bug: a shard that leaves is written on.
-    package var writesFrozen = false
+    var plantedBugs: PlantedBugs = []
     var replies: [StagedReply] = []
     /// Why replies of this entry failed.
     var faults: [ServiceError] = []
@@ -197,7 +196,8 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     }
 
     private func isServed(_ command: EntryCommand) -> Bool {
-        (command.epoch == mark.epoch && !mark.flags.contains(.frozen)) || (writesFrozen && !isReleased)
+        (command.epoch == mark.epoch && !mark.flags.contains(.frozen))
+            || (plantedBugs.contains(.writesFrozenShard) && !isReleased)
     }
 
     private func prepare(_ request: Request, _ command: EntryCommand, wantsReply: Bool) throws(ApplyError) {

@@ -52,7 +52,10 @@ extension GroupReplica {
         case .gone(let reason): quarantine("shard \(arrival.shard) is not to be had on this node: \(reason)")
         case .ready(let frozen):
             let mark = frozen.tablet.mark
-            guard (mark.revision == revision && mark.chainedHash == chainedHash) || skipsMoveCheck else {
+            guard
+                (mark.revision == revision && mark.chainedHash == chainedHash)
+                    || settings.plantedBugs.contains(.skipsMoveCheck)
+            else {
                 quarantine("group \(group) on this node has another shard \(arrival.shard) than the others")
                 return false
             }
@@ -92,7 +95,7 @@ extension GroupReplica {
                 }
                 home.execute { [weak self] in self?.adopted(opened, resume) }
             }
-            if losesLastWrites {
+            if settings.plantedBugs.contains(.moveLosesLastWrites) {
                 frozen.tablet.checkpoint(frozen.tablet.ticketOfTables, into: path, as: mark, finish)
             } else {
                 frozen.tablet.checkpoint(into: path, as: mark, finish)

@@ -73,10 +73,6 @@ package final class GroupReplica: @unchecked Sendable {
     var ordered: [ShardID: LogIndex] = [:]
     /// The highest index at which a majority is known to hold what this replica holds.
     package internal(set) var verifiedIndex: LogIndex = 0
-    /// A planted bug: what comes from another group is not compared with what a majority had.
-    package var skipsMoveCheck = false
-    /// A planted bug: of what comes from another group, what was not in tables yet is lost.
-    package var losesLastWrites = false
     var logWritesInFlight = 0
     /// The commit index at the last tick.
     var commitAtLastTick: LogIndex = 0

@@ -1,4 +1,4 @@
-package import KVRaft
+package import KVBase
 
 /// The bounds and times of a group's replica.
 package struct GroupSettings: Sendable {
@@ -53,8 +53,8 @@ package struct GroupSettings: Sendable {
     /// For how long another node may say nothing before it counts as gone: a second at least, so that a short pause of either is none.
     package var silenceNanoseconds: UInt64 { max(1_000_000_000, 2 * UInt64(electionTicks) * tickNanoseconds) }
 
-    /// Bugs of the consensus core that a test switched on.
-    package var raftBugs: PlantedBugs = []
+    /// Bugs that a test switched on; empty in production.
+    package var plantedBugs: PlantedBugs = []
 
     /// The defaults.
     package init() {}

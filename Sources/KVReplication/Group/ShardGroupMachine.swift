@@ -13,15 +13,10 @@ package final class ShardGroupMachine: GroupStateMachine {
     private var applier: EntryApplier<Tablet>
     private let readers: any WorkerPool
     private let home: any Scheduler
-    /// A planted bug: the first commands from this entry on that nobody waits for here are lost; 0 for none.
-    package var losesEntry: LogIndex = 0
-    /// A planted bug: what is expired is judged by this clock.
-    package var localClock: (any Clock)? {
-        didSet { applier.localClock = localClock }
-    }
-    /// A planted bug: a snapshot's sessions are lost.
-    package var dropsSessions = false
+    private var plantedBugs: PlantedBugs = []
 
+    /// The first entry that `PlantedBugs.losesAnEntry` may skip.
+    private static let lostEntryMin: LogIndex = 100
     /// How long an entry waits for memtables to be flushed before it is tried again.
     static let stallNanoseconds: UInt64 = 5_000_000
 
@@ -39,10 +34,12 @@ package final class ShardGroupMachine: GroupStateMachine {
 
     package func replace(_ tablets: [HostedTablet]) {
         self.tablets = tablets
-        if dropsSessions { for hosted in tablets { Self.dropSessions(of: hosted.tablet) } }
+        if plantedBugs.contains(.snapshotDropsSessions) {
+            for hosted in tablets { Self.dropSessions(of: hosted.tablet) }
+        }
+        let localClock = applier.localClock
         applier = Self.applier(over: tablets)
-        applier.localClock = localClock
-        for machine in applier.shards { machine.writesFrozen = writesFrozen }
+        plant(plantedBugs, localClock: localClock)
     }
 
     private static func dropSessions(of tablet: Tablet) {
@@ -52,9 +49,11 @@ package final class ShardGroupMachine: GroupStateMachine {
         try? tablet.write(batch, mark: tablet.mark)
     }
 
-    /// A planted bug: shards that leave are written on.
-    package var writesFrozen = false {
-        didSet { for machine in applier.shards { machine.writesFrozen = writesFrozen } }
+    /// Switches on the bugs that a test planted; one of them judges expiry by `localClock`.
+    package func plant(_ bugs: PlantedBugs, localClock: (any Clock)?) {
+        plantedBugs = bugs
+        if plantedBugs.contains(.expiresByLocalClock) { applier.localClock = localClock }
+        for machine in applier.shards { machine.plantedBugs = bugs }
     }
 
     /// Puts a tablet that came from another group in the place of what the group had of the shard.
@@ -68,7 +67,7 @@ package final class ShardGroupMachine: GroupStateMachine {
             tablets.insert(arrived, at: place)
         }
         let machine = ShardStateMachine(shard: arrived.shard, store: arrived.tablet, epoch: arrived.epoch)
-        machine.writesFrozen = writesFrozen
+        machine.plantedBugs = plantedBugs
         applier.take(machine)
     }
 
@@ -96,8 +95,8 @@ package final class ShardGroupMachine: GroupStateMachine {
         wantsReplies: Bool,
         reply: (Int, borrowing Reply) -> Void
     ) throws -> ApplyOutcome {
-        if losesEntry > 0, entry.index >= losesEntry, !wantsReplies {
-            losesEntry = 0
+        if plantedBugs.contains(.losesAnEntry), entry.index >= Self.lostEntryMin, !wantsReplies {
+            plantedBugs.remove(.losesAnEntry)
             return .done
         }
         switch try applier.apply(entry, wantsReplies: wantsReplies) {

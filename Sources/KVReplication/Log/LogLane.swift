@@ -288,7 +288,7 @@ final class LogLane: @unchecked Sendable {
             return
         }
         do throws(LogError) {
-            if options.acknowledgeBeforeSync && !batch.done.isEmpty {
+            if options.plantedBugs.contains(.logCompletesBeforeSync) && !batch.done.isEmpty {
                 // The planted bug: the owner hears of it before it is durable.
                 try writer.flush()
                 batch.isSynced = true

@@ -29,10 +29,8 @@ package struct NodeLogOptions: Sendable {
     package var retryNanoseconds: UInt64 = 500_000_000
     /// By what the time of writes and syncs is taken; without one it counts as none.
     package var clock: (any Clock)?
-    /// A planted bug for the simulator's own test: completions run before the sync.
-    ///
-    /// Never on in a server.
-    package var acknowledgeBeforeSync = false
+    /// Bugs that a test switched on; empty in production.
+    package var plantedBugs: PlantedBugs = []
 
     /// The defaults.
     package init() {}

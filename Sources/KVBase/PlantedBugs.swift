@@ -1,0 +1,62 @@
+/// Bugs that tests switch on, to prove that the simulator finds them.
+///
+/// The set is empty by default, and no setting or flag of the server can fill it. Each bug is guarded by
+/// `plantedBugs.contains(…)`; `scripts/mutate` skips the lines that say so.
+package struct PlantedBugs: OptionSet, Sendable {
+    /// One bit for each bug.
+    package let rawValue: UInt32
+    /// The bugs of these bits.
+    package init(rawValue: UInt32) { self.rawValue = rawValue }
+
+    // MARK: Consensus
+
+    /// Committed entries are applied before they are durable in the replica's own log.
+    package static let appliedAheadOfOwnLog = PlantedBugs(rawValue: 1 << 0)
+    /// A vote is sent before it is durable.
+    package static let voteNotSynced = PlantedBugs(rawValue: 1 << 1)
+    /// Entries of earlier terms are committed by counting their replicas (Raft 5.4.2).
+    package static let commitOldTermByCounting = PlantedBugs(rawValue: 1 << 2)
+    /// A follower does not compare the entry before an append.
+    package static let skipPreviousEntryCheck = PlantedBugs(rawValue: 1 << 3)
+    /// A report that entries are durable counts for entries that were rewritten since.
+    package static let stalePersistedAckAccepted = PlantedBugs(rawValue: 1 << 4)
+    /// Entries are acknowledged, and the leader counts itself, before they are durable.
+    package static let acknowledgeBeforeSync = PlantedBugs(rawValue: 1 << 5)
+    /// A membership change that needs a joint step takes effect without one.
+    package static let skipsJoint = PlantedBugs(rawValue: 1 << 6)
+    /// A leader serves reads without confirming that it still leads.
+    package static let readsWithoutRound = PlantedBugs(rawValue: 1 << 7)
+    /// A follower serves reads at its applied index, without asking its leader.
+    package static let followerReadsWithoutIndex = PlantedBugs(rawValue: 1 << 8)
+    /// A lease counts from the arrival of the followers' answers.
+    package static let leaseFromReceiveTime = PlantedBugs(rawValue: 1 << 9)
+    /// A removed replica still counts for a commit.
+    package static let removedStillCounted = PlantedBugs(rawValue: 1 << 10)
+
+    // MARK: Log and identity
+
+    /// The node's log reports entries as durable before they are synced.
+    package static let logCompletesBeforeSync = PlantedBugs(rawValue: 1 << 11)
+    /// A voter that lost its data is accepted again.
+    package static let wipedVoter = PlantedBugs(rawValue: 1 << 12)
+    /// After a restart, every committed entry counts as applied, whatever the tablets hold.
+    package static let appliedIndexApart = PlantedBugs(rawValue: 1 << 13)
+
+    // MARK: Applying entries
+
+    /// An installed snapshot loses the rows of sessions.
+    package static let snapshotDropsSessions = PlantedBugs(rawValue: 1 << 14)
+    /// One entry is silently skipped.
+    package static let losesAnEntry = PlantedBugs(rawValue: 1 << 15)
+    /// Each replica judges expiry by its own clock instead of the entry's time.
+    package static let expiresByLocalClock = PlantedBugs(rawValue: 1 << 16)
+
+    // MARK: Moving shards
+
+    /// A shard that is frozen for a move still takes writes.
+    package static let writesFrozenShard = PlantedBugs(rawValue: 1 << 17)
+    /// A shard is taken over, frozen or not, without comparing its hash.
+    package static let skipsMoveCheck = PlantedBugs(rawValue: 1 << 18)
+    /// A shard that is taken over loses the writes that were not yet flushed.
+    package static let moveLosesLastWrites = PlantedBugs(rawValue: 1 << 19)
+}
