@@ -133,12 +133,13 @@ let modules: [Module] = [
     Module("CEpoll"),
     Module("KVBase", .library, ["CCRC32C"] + (sanitizesThreads ? ["CMutexEvents"] : [])),
     Module("KVEnvironment", .library, ["KVBase"]),
-    Module("KVPosix", .library, ["KVBase", "KVEnvironment", "KVService", "CLibCrypt", "CMemory"]),
+    Module("KVPosix", .library, ["KVBase", "KVEnvironment", "CMemory"]),
     Module("KVLog", .library, ["KVBase", "KVEnvironment"]),
     Module("KVStorage", .library, ["KVBase", "KVEnvironment", "KVLog", "CLibZstd", "CMemory"], collections),
     Module("KVRaft", .library, ["KVBase"], collections),
     Module("KVController", .library, ["KVBase"]),
     Module("KVService", .library, ["KVBase"]),
+    Module("KVAccess", .library, ["KVBase", "KVService", "CLibCrypt"], [("Crypto", "swift-crypto")]),
     Module(
         "KVReplication",
         .library,
@@ -179,13 +180,13 @@ let modules: [Module] = [
     Module(
         "KVRESP",
         .library,
-        ["KVBase", "KVListening", "KVScript", "KVService", "KVTelemetry"],
+        ["KVAccess", "KVBase", "KVListening", "KVScript", "KVService", "KVTelemetry"],
         nioCore + logging + [("Crypto", "swift-crypto")]
     ),
     Module(
         "KVHTTP",
         .library,
-        ["KVBase", "KVListening", "KVService", "KVTelemetry"],
+        ["KVAccess", "KVBase", "KVListening", "KVService", "KVTelemetry"],
         nioCore + logging + [
             ("Hummingbird", "hummingbird"), ("HummingbirdCore", "hummingbird"),
             ("ServiceLifecycle", "swift-service-lifecycle"), ("NIOHTTP1", "swift-nio"),
@@ -194,7 +195,7 @@ let modules: [Module] = [
     Module(
         "KVGRPC",
         .library,
-        ["KVBase", "KVListening", "KVService", "KVTelemetry"],
+        ["KVAccess", "KVBase", "KVListening", "KVService", "KVTelemetry"],
         nioCore + logging + [
             ("GRPCCore", "grpc-swift-2"), ("GRPCNIOTransportHTTP2Posix", "grpc-swift-nio-transport"),
             ("GRPCProtobuf", "grpc-swift-protobuf"), ("SwiftProtobuf", "swift-protobuf"),
@@ -213,7 +214,8 @@ let modules: [Module] = [
         "kvnode",
         .executable,
         [
-            "KVBase", "KVEnvironment", "KVPosix", "KVLog", "KVStorage", "KVRaft", "KVController", "KVService",
+            "KVAccess", "KVBase", "KVEnvironment", "KVPosix", "KVLog", "KVStorage", "KVRaft", "KVController",
+            "KVService",
             "KVReplication",
             "KVNode", "KVListening", "KVPeer", "KVTelemetry", "KVTLS", "KVRESP", "KVHTTP", "KVGRPC", "KVConfiguration",
         ],
@@ -329,6 +331,7 @@ let modules: [Module] = [
     Module("KVRaftTests", .test, ["KVBase", "KVRaft"]),
     Module("KVControllerTests", .test, ["KVBase", "KVController"]),
     Module("KVServiceTests", .test, ["KVBase", "KVService"]),
+    Module("KVAccessTests", .test, ["KVAccess", "KVBase", "KVService"]),
     Module("KVScriptTests", .test, ["KVScript"]),
     Module(
         "KVReplicationTests",
@@ -360,13 +363,13 @@ let modules: [Module] = [
     Module(
         "KVRESPTests",
         .test,
-        ["KVBase", "KVService", "KVRESP", "KVTelemetry", "KVFakeService"],
+        ["KVAccess", "KVBase", "KVService", "KVRESP", "KVTelemetry", "KVFakeService"],
         nioCore + [("NIOEmbedded", "swift-nio")]
     ),
     Module(
         "KVHTTPTests",
         .test,
-        ["KVBase", "KVListening", "KVService", "KVHTTP", "KVTelemetry", "KVFakeService"],
+        ["KVAccess", "KVBase", "KVListening", "KVService", "KVHTTP", "KVTelemetry", "KVFakeService"],
         nioCore + [
             ("NIOEmbedded", "swift-nio"), ("Hummingbird", "hummingbird"), ("HummingbirdTesting", "hummingbird"),
         ]
@@ -374,7 +377,7 @@ let modules: [Module] = [
     Module(
         "KVGRPCTests",
         .test,
-        ["KVBase", "KVListening", "KVService", "KVGRPC", "KVTelemetry", "KVFakeService"],
+        ["KVAccess", "KVBase", "KVListening", "KVService", "KVGRPC", "KVTelemetry", "KVFakeService"],
         nioCore + logging + [
             ("GRPCCore", "grpc-swift-2"), ("GRPCNIOTransportHTTP2Posix", "grpc-swift-nio-transport"),
             ("GRPCProtobuf", "grpc-swift-protobuf"), ("SwiftProtobuf", "swift-protobuf"),

@@ -1,4 +1,5 @@
 import GRPCCore
+import KVAccess
 import KVBase
 import KVService
 import KVTelemetry

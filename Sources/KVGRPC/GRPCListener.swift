@@ -1,5 +1,6 @@
 import GRPCCore
 import GRPCNIOTransportHTTP2Posix
+package import KVAccess
 import KVListening
 package import KVService
 package import KVTelemetry

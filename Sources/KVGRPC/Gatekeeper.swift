@@ -1,4 +1,5 @@
 import GRPCCore
+import KVAccess
 import KVService
 import NIOCore
 

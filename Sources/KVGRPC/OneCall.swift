@@ -1,4 +1,5 @@
 import GRPCCore
+import KVAccess
 import KVService
 import KVTelemetry
 import NIOCore

@@ -1,5 +1,6 @@
 import GRPCCore
 import GRPCProtobuf
+import KVAccess
 import KVService
 import KVTelemetry
 import NIOCore

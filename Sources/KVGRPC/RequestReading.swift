@@ -1,4 +1,5 @@
 import FoundationEssentials
+import KVAccess
 import KVBase
 import KVService
 

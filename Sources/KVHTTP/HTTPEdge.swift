@@ -1,5 +1,6 @@
 import HTTPTypes
 import Hummingbird
+import KVAccess
 import KVBase
 import KVService
 import KVTelemetry

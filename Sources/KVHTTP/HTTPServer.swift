@@ -1,5 +1,6 @@
 import Hummingbird
 import HummingbirdCore
+package import KVAccess
 import KVListening
 package import KVService
 package import KVTelemetry

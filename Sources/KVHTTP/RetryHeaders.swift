@@ -1,4 +1,5 @@
 import HTTPTypes
+import KVAccess
 import KVService
 
 extension RetrySafety {

@@ -1,5 +1,6 @@
 import HTTPTypes
 import Hummingbird
+import KVAccess
 import KVBase
 import KVService
 
@@ -171,7 +172,7 @@ private struct UserChange {
             id: random.next(),
             secret: (0..<32).map { _ in UInt8.random(in: 0...255, using: &random) }
         )
-        try await Self.apply(.addToken(name, id: token.id, digest: SHA256.digest(token.secret)), users)
+        try await Self.apply(.addToken(name, id: token.id, digest: token.digest), users)
         var text = JSONText()
         text.object {
             $0.field("id", hexadecimal(token.id))

@@ -1,3 +1,4 @@
+package import KVAccess
 import KVListening
 package import KVService
 package import KVTelemetry

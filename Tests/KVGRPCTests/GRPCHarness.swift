@@ -1,6 +1,7 @@
 import GRPCCore
 import GRPCNIOTransportHTTP2Posix
 import GRPCProtobuf
+import KVAccess
 import KVFakeService
 import KVService
 import KVTelemetry

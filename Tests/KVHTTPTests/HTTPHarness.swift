@@ -1,5 +1,6 @@
 import Hummingbird
 import HummingbirdTesting
+import KVAccess
 import KVBase
 import KVFakeService
 import KVService

@@ -1,4 +1,5 @@
 import HTTPTypes
+import KVAccess
 import KVBase
 import KVFakeService
 import KVService

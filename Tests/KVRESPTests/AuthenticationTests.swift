@@ -1,3 +1,4 @@
+import KVAccess
 import KVFakeService
 import KVService
 import NIOCore

@@ -46,13 +46,13 @@ package final class AccessControl: Sendable {
     package var current: AccessState { state.withLock { $0.access } }
 
     /// Whether there is any user.
-    var hasUsers: Bool { state.withLock { !$0.access.users.isEmpty } }
+    package var hasUsers: Bool { state.withLock { !$0.access.users.isEmpty } }
 
     /// A user by name.
     package func user(_ name: String) -> AccessUser? { state.withLock { $0.access.users[name] } }
 
     /// The owner of a token, and the digest of its secret.
-    func owner(ofToken id: UInt64) -> (name: String, user: AccessUser, digest: [UInt8])? {
+    package func owner(ofToken id: UInt64) -> (name: String, user: AccessUser, digest: [UInt8])? {
         state.withLock { state in
             guard let name = state.tokens[id], let user = state.access.users[name], let digest = user.tokens[id] else {
                 return nil
@@ -62,7 +62,7 @@ package final class AccessControl: Sendable {
     }
 
     /// The principal as it stands now; nil where the user is gone or its credentials are others.
-    func renewed(_ principal: Principal) -> Principal? {
+    package func renewed(_ principal: Principal) -> Principal? {
         guard let user = user(principal.name), user.credentialVersion == principal.credentialVersion else { return nil }
         return Principal(principal.name, user)
     }

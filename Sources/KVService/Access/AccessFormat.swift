@@ -22,6 +22,8 @@ package import KVBase
 
 /// The numbers of the format.
 package enum AccessFormat {
+    /// The size of a SHA-256.
+    static let tokenDigestBytes = 32
     /// What a command starts with; the controller's own start with less.
     package static let commandNumber: UInt8 = 64
 
@@ -129,7 +131,7 @@ extension AccessCommand {
         case AccessFormat.removeUser: self = .removeUser(name)
         case AccessFormat.addToken:
             let id: UInt64 = try reader.readLittleEndian()
-            self = .addToken(name, id: id, digest: [UInt8](try reader.readBytes(SHA256.byteCount)))
+            self = .addToken(name, id: id, digest: [UInt8](try reader.readBytes(AccessFormat.tokenDigestBytes)))
         case AccessFormat.removeToken: self = .removeToken(name, id: try reader.readLittleEndian())
         case AccessFormat.bootstrap:
             let hash = try reader.readText(atMost: AccessLimits.hashBytesMax)
@@ -194,7 +196,7 @@ extension AccessState {
                 let id: UInt64 = try reader.readLittleEndian()
                 if let lastToken, id <= lastToken { throw .invalid(offset: start, what: "tokens out of order") }
                 lastToken = id
-                user.tokens[id] = [UInt8](try reader.readBytes(SHA256.byteCount))
+                user.tokens[id] = [UInt8](try reader.readBytes(AccessFormat.tokenDigestBytes))
             }
             users[name] = user
         }

@@ -48,7 +48,7 @@ package struct Principal: Sendable, Equatable {
 
 extension Request {
     /// Whether a principal may have this done, everything inside it included.
-    func isAllowed(to principal: Principal) -> Bool {
+    package func isAllowed(to principal: Principal) -> Bool {
         switch body {
         case .get, .head, .check: return principal.mayDo(.read, with: key)
         case .put, .delete, .expire: return principal.mayDo(flags.contains(.returnPrevious) ? .all : .write, with: key)

@@ -1,5 +1,4 @@
 import CLibCrypt
-import KVBase
 import KVService
 
 /// Passwords under yescrypt, by the system's crypt(3): 16 MiB and tens of milliseconds for each guess.

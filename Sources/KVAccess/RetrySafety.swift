@@ -1,3 +1,5 @@
+package import KVService
+
 /// What makes a write take effect once however often it is sent, as fields of HTTP and gRPC say it.
 package enum RetrySafety: Equatable, Sendable {
     case none

@@ -1,4 +1,5 @@
 import KVBase
+package import KVService
 
 /// What an `authorization` field of HTTP or gRPC says.
 package enum Credentials: Sendable, Equatable {

@@ -1,4 +1,6 @@
+import Crypto
 import KVBase
+package import KVService
 import Synchronization
 
 /// Hashes passwords slowly, and tells whether one is that of a hash.
@@ -95,7 +97,7 @@ package final class Authenticator: Sendable {
     private let hasher: any PasswordHashing
     private let pool: @Sendable (@escaping @Sendable () -> Void) -> Void
     private let now: @Sendable () -> UInt64
-    private let key: [UInt8]
+    private let key: SymmetricKey
     private let settings: Settings
     private let state: Mutex<State>
     /// What is compared where there is nobody of that name; made when it is first needed, on the pool.
@@ -115,7 +117,7 @@ package final class Authenticator: Sendable {
         self.control = control
         self.hasher = hasher
         self.settings = settings
-        self.key = key
+        self.key = SymmetricKey(data: key)
         self.now = now
         self.pool = pool
         let limits = AttemptLimiter.Settings(burst: settings.failuresMax, interval: settings.failureInterval)
@@ -193,7 +195,7 @@ package final class Authenticator: Sendable {
     /// Who has a token; nil where it is nobody's.
     func owner(ofToken text: String) -> Principal? {
         guard let token = AccessToken(text), let owner = control.owner(ofToken: token.id),
-            isEqualInConstantTime(SHA256.digest(token.secret), owner.digest)
+            isEqualInConstantTime(token.digest, owner.digest)
         else { return nil }
         return Principal(owner.name, owner.user)
     }
@@ -286,7 +288,7 @@ package final class Authenticator: Sendable {
 
     private func check(_ password: [UInt8], _ user: AccessUser?) -> Bool {
         if let user, !user.passwordHash.isEmpty { return hasher.verify(password, against: user.passwordHash) }
-        let stand = decoy.withLock { $0 } ?? hasher.hash(key.map { $0 | 1 }) ?? ""
+        let stand = decoy.withLock { $0 } ?? hasher.hash(key.withUnsafeBytes { $0.map { $0 | 1 } }) ?? ""
         decoy.withLock { $0 = stand }
         _ = hasher.verify(password, against: stand)
         return false
@@ -298,7 +300,7 @@ package final class Authenticator: Sendable {
         bytes.append(lengthPrefixed: Array(hash.utf8))
         bytes.append(lengthPrefixed: Array(name.utf8))
         bytes += password
-        return SHA256.authentication(of: bytes, key: key)
+        return Array(HMAC<SHA256>.authenticationCode(for: bytes, using: key))
     }
 }
 
@@ -323,45 +325,5 @@ extension Authenticator {
         try await withCheckedContinuation { continuation in
             hash(password) { continuation.resume(returning: $0) }
         }.get()
-    }
-}
-
-/// A token as its owner holds it: `kv1.<id>.<secret>`, both in hexadecimal, 16 and 64 digits.
-package struct AccessToken: Sendable, Equatable {
-    static let beginning = Array("kv1.".utf8)
-
-    /// Which token it is.
-    package let id: UInt64
-    /// 32 random bytes, which nobody but the owner keeps.
-    package let secret: [UInt8]
-
-    /// A token with these parts.
-    package init(id: UInt64, secret: [UInt8]) {
-        self.id = id
-        self.secret = secret
-    }
-
-    /// Reads a token; nil where the text is none.
-    package init?(_ text: String) {
-        let parts = text.utf8.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
-        guard parts.count == 3, parts[0].elementsEqual("kv1".utf8), parts[1].count == 16, parts[2].count == 64,
-            let id = UInt64(String(decoding: parts[1], as: UTF8.self), radix: 16)
-        else { return nil }
-        var secret: [UInt8] = []
-        let digits = Array(parts[2])
-        for place in stride(from: 0, to: digits.count, by: 2) {
-            guard let high = Character(UnicodeScalar(digits[place])).hexDigitValue,
-                let low = Character(UnicodeScalar(digits[place + 1])).hexDigitValue
-            else { return nil }
-            secret.append(UInt8(high << 4 | low))
-        }
-        self.init(id: id, secret: secret)
-    }
-
-    /// The token as its owner is given it.
-    package var text: String {
-        let idDigits = String(id, radix: 16)
-        let digits = secret.map { byte in (byte < 16 ? "0" : "") + String(byte, radix: 16) }.joined()
-        return "kv1.\(String(repeating: "0", count: 16 - idDigits.count))\(idDigits).\(digits)"
     }
 }

@@ -1,3 +1,4 @@
+package import KVService
 import Synchronization
 
 /// The service as one client may use it: the one place where permissions are checked, whatever the edge and the command.

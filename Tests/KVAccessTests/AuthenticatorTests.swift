@@ -1,4 +1,5 @@
 import Dispatch
+import KVAccess
 import KVBase
 import KVService
 import Synchronization
@@ -238,7 +239,7 @@ private final class HeldJobs: Sendable {
     @Test func `a token proves its owner until it is removed`() throws {
         let token = AccessToken(id: 0xab, secret: Array(0..<32))
         #expect(AccessToken(token.text) == token)
-        change(.addToken("app", id: token.id, digest: SHA256.digest(token.secret)))
+        change(.addToken("app", id: token.id, digest: token.digest))
         #expect(try authenticator.prove(token: token.text, from: "a").get().name == "app")
         var other = token.text
         other.removeLast()
@@ -251,7 +252,7 @@ private final class HeldJobs: Sendable {
 
     @Test func `a right token is heard however often others behind its address failed`() throws {
         let token = AccessToken(id: 0xab, secret: Array(0..<32))
-        change(.addToken("app", id: token.id, digest: SHA256.digest(token.secret)))
+        change(.addToken("app", id: token.id, digest: token.digest))
         for _ in 0..<30 {
             #expect(throws: ServiceError.self) { try authenticator.prove(token: "wrong", from: "a").get() }
         }

@@ -1,9 +1,11 @@
+import Crypto
 import KVBase
+import KVService
 
-/// Makes the names that clients give their writes, tokens and sessions, their user's own: said by another user, the same name means another thing.
+/// Keeps each user's idempotency keys and session numbers apart from those of other users.
 ///
-/// One way (SHA-256): who knows somebody's name finds none that becomes the same. `default` is whom everybody is where nobody is
-/// asked; its names stay as they are.
+/// They are hashed with the user's name (SHA-256), so nobody can construct one that collides with another user's. On a cluster
+/// without log-ins everybody is `default`, whose keys and numbers are logged unchanged.
 package enum Ownership {
     /// A user's token, as the log has it.
     package static func token(_ token: [UInt8], of user: String) -> [UInt8] {
@@ -20,7 +22,7 @@ package enum Ownership {
     }
 
     private static func digest(of user: String, _ name: [UInt8]) -> [UInt8] {
-        SHA256.digest(Array(user.utf8) + [0] + name)
+        Array(SHA256.hash(data: Array(user.utf8) + [0] + name))
     }
 }
 
