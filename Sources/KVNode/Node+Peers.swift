@@ -178,7 +178,7 @@ extension Node: PeerReceiver {
 
     package func peerDisconnected(_ node: NodeID, closedByPeer: Bool) {
         guard connected.removeValue(forKey: node) != nil else { return }
-        clocks.others[node] = nil
+        clocks.forget(node)
         log.info("peer disconnected", metadata: ["peer": "\(node)", "closedByPeer": "\(closedByPeer)"])
         failProxies(to: node)
         for group in sortedGroups {

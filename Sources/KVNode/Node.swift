@@ -54,7 +54,7 @@ package final class Node: KeyValueService, @unchecked Sendable {
     /// When group 0 was last handed over because a member refuses this node.
     var elderAskedAt: UInt64 = 0
     /// How the clocks of the cluster's hosts compare.
-    var clocks: KnownClocks
+    var clocks: ClockWatch
     /// Why members will not talk to this node, until they do.
     var refusals: [NodeID: String] = [:]
     /// Whether the cluster removed this node.
@@ -125,8 +125,10 @@ package final class Node: KeyValueService, @unchecked Sendable {
         self.environment = environment
         self.log = log
         host = parts.host
-        clocks = KnownClocks(
-            steady: SteadyTime(own: parts.host.clock.hostOffset, now: environment.clock.monotonicNanoseconds)
+        clocks = ClockWatch(
+            node: settings.node,
+            own: parts.host.clock.hostOffset,
+            now: environment.clock.monotonicNanoseconds
         )
         shared = parts.shared
         host.timings = GroupTimings(

@@ -156,7 +156,7 @@ extension Node {
             }
         }
         for (_, move) in moving.givenUp.sorted(by: { $0.key < $1.key }) { found.append((.moveGivenUp, move.reason)) }
-        for text in clockProblems { found.append((.clockBehind, text)) }
+        for text in clocks.problems { found.append((.clockBehind, text)) }
         if !aloneAmongOthers.isEmpty {
             let names = aloneAmongOthers.map { "\($0)" }.joined(separator: ", ")
             let text =
