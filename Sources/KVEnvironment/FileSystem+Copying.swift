@@ -35,17 +35,17 @@ extension FileSystem {
         var buffer = [UInt8](repeating: 0, count: 1 << 20)
         var offset: UInt64 = 0
         while true {
-            let place = offset
+            let start = offset
             let count = try buffer.withUnsafeMutableBufferPointer { (bytes) throws(FileError) -> Int in
                 let view = UnsafeMutableRawBufferPointer(bytes)
-                let count = try source.read(into: view, at: place)
-                if count > 0 { try target.write(UnsafeRawBufferPointer(rebasing: view[..<count]), at: place) }
+                let count = try source.read(into: view, at: start)
+                if count > 0 { try target.write(UnsafeRawBufferPointer(rebasing: view[..<count]), at: start) }
                 return count
             }
             guard count > 0 else { break }
             offset += UInt64(count)
             // Left to the sync at the end, all of it would come to the disk at once, before what logs wait for.
-            target.startWriteback(place..<offset)
+            target.startWriteback(start..<offset)
         }
         try target.synchronize()
     }

@@ -38,8 +38,8 @@ package enum LogError: Error, Equatable, Sendable, CustomStringConvertible {
     }
 }
 
-/// A place in a log.
-package struct LogPlace: Equatable, Sendable, CustomStringConvertible {
+/// A location in a log.
+package struct LogLocation: Equatable, Sendable, CustomStringConvertible {
     /// The file.
     package var path: String
     /// The byte in the file.
@@ -47,7 +47,7 @@ package struct LogPlace: Equatable, Sendable, CustomStringConvertible {
     /// The byte counted over the whole log.
     package var position: UInt64
 
-    /// A place.
+    /// A location.
     package init(path: String, offset: UInt64, position: UInt64) {
         self.path = path
         self.offset = offset
@@ -61,11 +61,11 @@ package struct LogPlace: Equatable, Sendable, CustomStringConvertible {
 /// How reading a log ended.
 package enum LogVerdict: Equatable, Sendable, CustomStringConvertible {
     /// Nothing follows; `isClosed` where the last writer said so.
-    case cleanEnd(LogPlace, isClosed: Bool)
+    case cleanEnd(LogLocation, isClosed: Bool)
     /// A write that was never claimed durable is not whole: the log ends here.
-    case tornTail(LogPlace)
+    case tornTail(LogLocation)
     /// Bytes that were durable once, up to the position `provenDurableThrough`, do not read: never cut here.
-    case corruption(LogPlace, provenDurableThrough: UInt64, LogDamage)
+    case corruption(LogLocation, provenDurableThrough: UInt64, LogDamage)
     /// The disk could not be read.
     case inputOutput(FileError)
 
@@ -88,10 +88,10 @@ package enum LogVerdict: Equatable, Sendable, CustomStringConvertible {
     /// One line for a person.
     package var description: String {
         switch self {
-        case .cleanEnd(let place, let isClosed): "clean end\(isClosed ? ", closed," : "") at \(place)"
-        case .tornTail(let place): "torn tail at \(place)"
-        case .corruption(let place, let proven, let damage):
-            "corruption at \(place): \(damage); bytes before position \(proven) were durable"
+        case .cleanEnd(let location, let isClosed): "clean end\(isClosed ? ", closed," : "") at \(location)"
+        case .tornTail(let location): "torn tail at \(location)"
+        case .corruption(let location, let proven, let damage):
+            "corruption at \(location): \(damage); bytes before position \(proven) were durable"
         case .inputOutput(let error): "\(error)"
         }
     }

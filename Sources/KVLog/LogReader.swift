@@ -7,7 +7,7 @@ package struct LogRecord {
     /// Its bytes without the kind, valid inside the call that hands it over.
     package let payload: UnsafeRawBufferPointer
     /// Where it stands.
-    package let place: LogRecordPlace
+    package let location: LogRecordLocation
     /// Its number over the whole log, from 1.
     package let sequence: UInt64
 }
@@ -43,7 +43,7 @@ package struct LogContents: Equatable, Sendable {
 
     /// A log that holds nothing yet.
     package init(emptyIn directory: String) {
-        verdict = .cleanEnd(LogPlace(path: directory, offset: 0, position: 0), isClosed: true)
+        verdict = .cleanEnd(LogLocation(path: directory, offset: 0, position: 0), isClosed: true)
     }
 
     init(verdict: LogVerdict) {
@@ -121,9 +121,9 @@ package enum LogReader {
             if index + 1 < numbers.count {
                 guard case .cleanEnd = contents.verdict else {
                     // Nothing but the last segment may be torn.
-                    if case .tornTail(let place) = contents.verdict, case .opened(let successor) = next {
+                    if case .tornTail(let location) = contents.verdict, case .opened(let successor) = next {
                         contents.verdict = .corruption(
-                            place,
+                            location,
                             provenDurableThrough: successor.header.start,
                             .badChunk
                         )
@@ -146,9 +146,9 @@ package enum LogReader {
         do throws(FileError) { end = try LogEnd(fileSystem, directory: directory) } catch { throw .file(error) }
         guard case .through(let last) = end, last > contents.lastSequence else { return }
         switch contents.verdict {
-        case .cleanEnd(let place, _), .tornTail(let place):
+        case .cleanEnd(let location, _), .tornTail(let location):
             let damage = LogDamage.lostEnd(expected: last, found: contents.lastSequence)
-            contents.verdict = .corruption(place, provenDurableThrough: place.position, damage)
+            contents.verdict = .corruption(location, provenDurableThrough: location.position, damage)
         case .corruption, .inputOutput: break
         }
     }
@@ -192,11 +192,11 @@ package enum LogReader {
         } catch {
             return .failed(.inputOutput(error))
         }
-        let place = LogPlace(path: path, offset: 0, position: 0)
+        let location = LogLocation(path: path, offset: 0, position: 0)
         guard reader.next(), reader.kind == .header, reader.recordOffset == 0 else {
             if case .inputOutput(let error) = reader.verdict { return .failed(.inputOutput(error)) }
             // A file gets its name after its header was synced, so this was durable once.
-            return .failed(.corruption(place, provenDurableThrough: reader.provenThrough, .badHeader))
+            return .failed(.corruption(location, provenDurableThrough: reader.provenThrough, .badHeader))
         }
         let header: LogHeader
         do throws(LogHeader.HeaderError) {
@@ -204,7 +204,7 @@ package enum LogReader {
         } catch {
             switch error {
             case .version(let version): throw .unsupportedVersion(path: path, version: version)
-            case .malformed: return .failed(.corruption(place, provenDurableThrough: 0, .badHeader))
+            case .malformed: return .failed(.corruption(location, provenDurableThrough: 0, .badHeader))
             }
         }
         if let identity, identity != header.identity {
@@ -222,9 +222,9 @@ package enum LogReader {
     ) -> LogVerdict? {
         guard !isFirst, let before = contents.segments.last else { return nil }
         let header = opened.header
-        let place = LogPlace(path: opened.file.path, offset: 0, position: header.start)
+        let location = LogLocation(path: opened.file.path, offset: 0, position: header.start)
         func damage(_ damage: LogDamage) -> LogVerdict {
-            .corruption(place, provenDurableThrough: header.start, damage)
+            .corruption(location, provenDurableThrough: header.start, damage)
         }
         if header.predecessorNumber != before.number { return damage(.missingSegment(header.predecessorNumber)) }
         if header.start != before.start + before.length {
@@ -262,7 +262,7 @@ package enum LogReader {
                 let size = try opened.file.size()
                 if size < limit {
                     return .corruption(
-                        LogPlace(path: path, offset: size, position: header.start + size),
+                        LogLocation(path: path, offset: size, position: header.start + size),
                         provenDurableThrough: header.start + limit,
                         .shortFile(expected: limit, found: size)
                     )
@@ -281,7 +281,7 @@ package enum LogReader {
             }
             guard reader.kind != .header else {
                 return .corruption(
-                    LogPlace(path: path, offset: reader.recordOffset, position: header.start + reader.recordOffset),
+                    LogLocation(path: path, offset: reader.recordOffset, position: header.start + reader.recordOffset),
                     provenDurableThrough: reader.provenThrough,
                     .badRecord
                 )
@@ -295,7 +295,7 @@ package enum LogReader {
                 LogRecord(
                     kind: reader.kind,
                     payload: reader.payload,
-                    place: LogRecordPlace(
+                    location: LogRecordLocation(
                         number: segment.number,
                         offset: reader.recordOffset,
                         position: header.start + reader.recordOffset
@@ -308,6 +308,6 @@ package enum LogReader {
         contents.segments[contents.segments.count - 1] = segment
         contents.end = header.start + reader.endOffset
         contents.provenThrough = max(contents.provenThrough, reader.provenThrough)
-        return reader.verdict ?? .cleanEnd(reader.endPlace, isClosed: false)
+        return reader.verdict ?? .cleanEnd(reader.endLocation, isClosed: false)
     }
 }

@@ -90,10 +90,10 @@ package final class LogSegmentReader {
     }
 
     /// Where the last whole record ends.
-    package var endPlace: LogPlace { place(endOffset) }
+    package var endLocation: LogLocation { location(endOffset) }
 
-    private func place(_ offset: UInt64) -> LogPlace {
-        LogPlace(path: file.path, offset: offset, position: start &+ offset)
+    private func location(_ offset: UInt64) -> LogLocation {
+        LogLocation(path: file.path, offset: offset, position: start &+ offset)
     }
 
     private func findRecord() throws(FileError) -> Bool {
@@ -103,7 +103,7 @@ package final class LogSegmentReader {
             guard try skipBlockEnd() else { return try stop(isInside ? recordOffset : offset, isInside: isInside) }
             if let limit, offset >= limit {
                 guard offset == limit, !isInside else { return try stop(isInside ? recordOffset : endOffset) }
-                verdict = .cleanEnd(place(limit), isClosed: false)
+                verdict = .cleanEnd(location(limit), isClosed: false)
                 return false
             }
             if !isInside { recordOffset = offset }
@@ -117,9 +117,9 @@ package final class LogSegmentReader {
                 endOffset = offset
                 try takeSecondEnd()
                 if let limit, limit != endOffset {
-                    verdict = .corruption(place(endOffset), provenDurableThrough: start &+ limit, .badChunk)
+                    verdict = .corruption(location(endOffset), provenDurableThrough: start &+ limit, .badChunk)
                 } else {
-                    verdict = .cleanEnd(place(endOffset), isClosed: true)
+                    verdict = .cleanEnd(location(endOffset), isClosed: true)
                 }
                 return false
             case .full:
@@ -193,18 +193,18 @@ package final class LogSegmentReader {
     /// Judges the place where no valid chunk is, or one that cannot follow; `cut` is where the last whole record ends.
     private func stop(_ cut: UInt64, isInside: Bool = false) throws(FileError) -> Bool {
         if let limit {
-            verdict = .corruption(place(offset), provenDurableThrough: start &+ limit, .badChunk)
+            verdict = .corruption(location(offset), provenDurableThrough: start &+ limit, .badChunk)
             return false
         }
         let behind = try evidence(from: offset, claiming: start &+ cut)
         if let proven = behind.proven {
-            verdict = .corruption(place(offset), provenDurableThrough: max(proven, provenThrough), .badChunk)
+            verdict = .corruption(location(offset), provenDurableThrough: max(proven, provenThrough), .badChunk)
         } else if provenThrough > start &+ cut {
-            verdict = .corruption(place(offset), provenDurableThrough: provenThrough, .badChunk)
+            verdict = .corruption(location(offset), provenDurableThrough: provenThrough, .badChunk)
         } else if isInside || behind.hasData {
-            verdict = .tornTail(place(endOffset))
+            verdict = .tornTail(location(endOffset))
         } else {
-            verdict = .cleanEnd(place(endOffset), isClosed: false)
+            verdict = .cleanEnd(location(endOffset), isClosed: false)
         }
         return false
     }
@@ -260,15 +260,15 @@ package final class LogSegmentReader {
             let bytes = try bytes(ofBlock: block)
             var inBlock = block < offset ? Int(offset - block) : 0
             while inBlock + LogFormat.chunkHeaderBytes <= bytes.count {
-                let place = block + UInt64(inBlock)
+                let chunkOffset = block + UInt64(inBlock)
                 if bytes[inBlock + LogFormat.positionOffset] != 0,
-                    let chunk = chunk(in: bytes, at: inBlock, fileOffset: place),
+                    let chunk = chunk(in: bytes, at: inBlock, fileOffset: chunkOffset),
                     chunk.position == .full || chunk.position == .first || chunk.position == .endOfFile
                 {
-                    self.offset = place
-                    endOffset = place
+                    self.offset = chunkOffset
+                    endOffset = chunkOffset
                     verdict = nil
-                    return place
+                    return chunkOffset
                 }
                 inBlock += 1
             }

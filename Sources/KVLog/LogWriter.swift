@@ -205,31 +205,32 @@ package final class LogWriter {
     /// - Returns: where the record stands.
     /// - Throws: `file`, `poisoned`, `closed`, `recordTooLong`, `segmentUnavailable`.
     @discardableResult
-    package func append(_ kind: LogRecordKind, _ payload: UnsafeRawBufferPointer) throws(LogError) -> LogRecordPlace {
-        let place = try begin(kind, count: payload.count)
+    package func append(_ kind: LogRecordKind, _ payload: UnsafeRawBufferPointer) throws(LogError) -> LogRecordLocation
+    {
+        let location = try begin(kind, count: payload.count)
         frames.put(payload)
         try end()
-        return place
+        return location
     }
 
     /// Appends a record of one piece to the buffer, as the other `append`.
     @discardableResult
-    package func append(_ kind: LogRecordKind, _ payload: [UInt8]) throws(LogError) -> LogRecordPlace {
+    package func append(_ kind: LogRecordKind, _ payload: [UInt8]) throws(LogError) -> LogRecordLocation {
         try payload.withUnsafeBufferPointer { (bytes) throws(LogError) in
             try append(kind, UnsafeRawBufferPointer(bytes))
         }
     }
 
     /// Begins a record of `count` bytes (its kind aside), which `put` fills and `end` ends; throws as `append` does.
-    package func begin(_ kind: LogRecordKind, count: Int) throws(LogError) -> LogRecordPlace {
+    package func begin(_ kind: LogRecordKind, count: Int) throws(LogError) -> LogRecordLocation {
         try checkUsable()
         guard count < LogFormat.recordBytesMax else { throw .recordTooLong(count) }
         if rollsByItself && wouldRoll(count) { try roll() }
-        let place = LogRecordPlace(number: number, offset: fileOffset, position: position)
+        let location = LogRecordLocation(number: number, offset: fileOffset, position: position)
         frames.begin(count + 1, number: number, synced: durablePosition)
         frames.put(byte: kind.rawValue)
         claimedPosition = durablePosition
-        return place
+        return location
     }
 
     /// Puts the next bytes of the record that `begin` began.

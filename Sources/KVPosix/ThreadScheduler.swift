@@ -111,12 +111,12 @@ package final class ThreadScheduler: Scheduler, @unchecked Sendable {
 }
 
 /// A job that waits for its time.
-// SENDABLE: `job` and `place` are touched under the owner's gate only.
+// SENDABLE: `job` and `heapIndex` are touched under the owner's gate only.
 private final class ThreadTimer: ScheduledJob, @unchecked Sendable {
     let deadline: UInt64
     var job: (@Sendable () -> Void)?
     /// Where it stands in the heap; -1 outside.
-    var place = -1
+    var heapIndex = -1
     var sequence: UInt64 = 0
     private weak var owner: ThreadScheduler?
 
@@ -144,9 +144,9 @@ private struct TimerHeap {
     mutating func insert(_ timer: ThreadTimer) {
         timer.sequence = nextSequence
         nextSequence += 1
-        timer.place = timers.count
+        timer.heapIndex = timers.count
         timers.append(timer)
-        rise(timer.place)
+        rise(timer.heapIndex)
     }
 
     mutating func popDue(at moment: UInt64) -> ThreadTimer? {
@@ -156,44 +156,44 @@ private struct TimerHeap {
     }
 
     mutating func remove(_ timer: ThreadTimer) {
-        let place = timer.place
-        guard place >= 0 else { return }
-        timer.place = -1
+        let heapIndex = timer.heapIndex
+        guard heapIndex >= 0 else { return }
+        timer.heapIndex = -1
         let last = timers.removeLast()
-        guard place < timers.count else { return }
-        timers[place] = last
-        last.place = place
-        sink(place)
-        rise(last.place)
+        guard heapIndex < timers.count else { return }
+        timers[heapIndex] = last
+        last.heapIndex = heapIndex
+        sink(heapIndex)
+        rise(last.heapIndex)
     }
 
     private mutating func rise(_ start: Int) {
-        var place = start
-        while place > 0 {
-            let parent = (place - 1) / 2
-            guard timers[place].isBefore(timers[parent]) else { return }
-            exchange(place, parent)
-            place = parent
+        var heapIndex = start
+        while heapIndex > 0 {
+            let parent = (heapIndex - 1) / 2
+            guard timers[heapIndex].isBefore(timers[parent]) else { return }
+            exchange(heapIndex, parent)
+            heapIndex = parent
         }
     }
 
     private mutating func sink(_ start: Int) {
-        var place = start
+        var heapIndex = start
         while true {
-            var least = place
-            for child in [2 * place + 1, 2 * place + 2]
+            var least = heapIndex
+            for child in [2 * heapIndex + 1, 2 * heapIndex + 2]
             where child < timers.count && timers[child].isBefore(timers[least]) {
                 least = child
             }
-            guard least != place else { return }
-            exchange(place, least)
-            place = least
+            guard least != heapIndex else { return }
+            exchange(heapIndex, least)
+            heapIndex = least
         }
     }
 
     private mutating func exchange(_ a: Int, _ b: Int) {
         timers.swapAt(a, b)
-        timers[a].place = a
-        timers[b].place = b
+        timers[a].heapIndex = a
+        timers[b].heapIndex = b
     }
 }

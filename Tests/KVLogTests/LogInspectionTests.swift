@@ -59,32 +59,32 @@ struct LogInspectionTests {
     @Test func `a flipped bit of a chunk is named`() throws {
         let disk = SimulatedFileSystem(seed: 2)
         let writer = try LogWriter.create(disk, path: "f")
-        let place = try writer.append(.batch, bytes(500))
+        let location = try writer.append(.batch, bytes(500))
         try writer.append(.batch, bytes(100))
         try writer.close()
         for byte in 0..<(LogFormat.chunkHeaderBytes + 501) {
-            let bit = (Int(place.offset) + byte) * 8 + byte % 8
+            let bit = (Int(location.offset) + byte) * 8 + byte % 8
             disk.flipBit(bit, of: "f")
             defer { disk.flipBit(bit, of: "f") }
-            let diagnosis = try LogInspection.diagnose(disk, path: "f", number: 1, offset: place.offset)
-            #expect(diagnosis.flippedByte == place.offset + UInt64(byte), "byte \(byte)")
+            let diagnosis = try LogInspection.diagnose(disk, path: "f", number: 1, offset: location.offset)
+            #expect(diagnosis.flippedByte == location.offset + UInt64(byte), "byte \(byte)")
             #expect(diagnosis.flippedBit == byte % 8)
-            #expect(diagnosis.resumesAt == place.offset + UInt64(LogFormat.chunkHeaderBytes + 501))
+            #expect(diagnosis.resumesAt == location.offset + UInt64(LogFormat.chunkHeaderBytes + 501))
         }
     }
 
     @Test func `what stands behind damage is saved, and what is lost is told`() throws {
         let disk = SimulatedFileSystem(seed: 3)
         let writer = try LogWriter.create(disk, path: "f")
-        var places: [LogRecordPlace] = []
-        for number in 0..<10 { places.append(try writer.append(.batch, bytes(200, number))) }
+        var locations: [LogRecordLocation] = []
+        for number in 0..<10 { locations.append(try writer.append(.batch, bytes(200, number))) }
         try writer.close()
-        disk.flipBit(Int(places[3].offset) * 8 + 300, of: "f")
-        disk.flipBit(Int(places[7].offset) * 8 + 40, of: "f")
+        disk.flipBit(Int(locations[3].offset) * 8 + 300, of: "f")
+        disk.flipBit(Int(locations[7].offset) * 8 + 40, of: "f")
         var read: [[UInt8]] = []
         let gaps = try LogInspection.salvage(disk, path: "f", number: 1) { read.append(Array($0.payload)) }
         #expect(read == [0, 1, 2, 4, 5, 6, 8, 9].map { bytes(200, $0) })
-        #expect(gaps.map(\.offset) == [places[3].offset, places[7].offset])
+        #expect(gaps.map(\.offset) == [locations[3].offset, locations[7].offset])
         #expect(gaps.map(\.length) == [221, 221])
     }
 

@@ -22,7 +22,7 @@ struct LogVerdictTests {
         #expect(records == [TestRecord(payload: bytes(100, 1))])
         #expect(
             contents.verdict
-                == .tornTail(LogPlace(path: "log/00000001.log", offset: UInt64(end), position: UInt64(end)))
+                == .tornTail(LogLocation(path: "log/00000001.log", offset: UInt64(end), position: UInt64(end)))
         )
     }
 

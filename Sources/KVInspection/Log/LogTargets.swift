@@ -61,7 +61,7 @@ extension Paths {
                 }
                 do throws(FileError) {
                     let files = try LogInspection.segments(fileSystem, directory: directory) { record in
-                        body(directory + "/" + LogFormat.segmentName(record.place.number), record)
+                        body(directory + "/" + LogFormat.segmentName(record.location.number), record)
                     }
                     targets.append(LogTarget(files: files, directory: directory))
                 } catch { throw ToolFailure(.inputOutput, "\(error)") }
@@ -86,7 +86,7 @@ extension Paths {
 extension LogTarget {
     /// Where the log ends in a write that was never acknowledged.
     var tornTails: [String] {
-        guard let last = files.last, case .tornTail(let place) = last.verdict else { return [] }
-        return ["\(place)"]
+        guard let last = files.last, case .tornTail(let location) = last.verdict else { return [] }
+        return ["\(location)"]
     }
 }

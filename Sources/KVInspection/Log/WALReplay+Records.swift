@@ -66,30 +66,30 @@ extension WALReplay {
 
     private func show(_ content: RecordContent, _ record: LogRecord, _ path: String, _ selection: RecordSelection) {
         let file = fileName(of: path)
-        let place: [(String, JSONValue)] = [
-            ("file", .text(path)), ("offset", .number(record.place.offset)), ("sequence", .number(record.sequence)),
+        let location: [(String, JSONValue)] = [
+            ("file", .text(path)), ("offset", .number(record.location.offset)), ("sequence", .number(record.sequence)),
             ("kind", .text(RecordSelection.name(record.kind))), ("bytes", .count(record.payload.count)),
         ]
-        let head = "#\(record.sequence) \(file)+\(record.place.offset) \(record.kind)"
+        let head = "#\(record.sequence) \(file)+\(record.location.offset) \(record.kind)"
         switch content {
         case .node(.entries(let group, let entries)):
             let taken = entries.filter(selection.takes)
             guard selection.takes(group), !taken.isEmpty else { return }
-            showEntries(taken, group, head, place, selection)
+            showEntries(taken, group, head, location, selection)
             return
         case _ where selection.isAboutEntries: return
         case .node(.state(let group, let state)):
             guard selection.takes(group) else { return }
             output.row(
                 "record",
-                place + [("group", .number(UInt64(group.rawValue)))] + fields(state),
+                location + [("group", .number(UInt64(group.rawValue)))] + fields(state),
                 "\(head): group \(group) \(text(state))"
             )
         case .node(.reset(let group, let cut)):
             guard selection.takes(group) else { return }
             output.row(
                 "record",
-                place + [
+                location + [
                     ("group", .number(UInt64(group.rawValue))), ("index", .number(cut.index)),
                     ("term", .number(cut.term)),
                 ],
@@ -99,7 +99,7 @@ extension WALReplay {
             let taken = groups.filter { selection.takes($0.group) }
             output.row(
                 "record",
-                place + [
+                location + [
                     (
                         "groups",
                         .list(
@@ -115,11 +115,11 @@ extension WALReplay {
                 "\(head): "
                     + taken.map { "group \($0.group) \(text($0.state)) cut \($0.cut.index)" }.joined(separator: "; ")
             )
-        case .batch(let batch): show(batch, head, place, selection)
+        case .batch(let batch): show(batch, head, location, selection)
         case .group(let state):
             output.row(
                 "record",
-                place + [
+                location + [
                     ("cut", .number(state.cutIndex)), ("cutTerm", .number(state.cutTerm)),
                     ("membershipIndex", .number(state.membershipIndex)), ("installed", .number(state.installedIndex)),
                     ("tablets", .list(state.tablets.map { .text($0.directory) })),
@@ -128,7 +128,7 @@ extension WALReplay {
                     + state.tablets.map(\.directory).joined(separator: " ")
             )
         case .versionEdit:
-            output.row("record", place, "\(head): \(record.payload.count) bytes; sstdump manifest shows it")
+            output.row("record", location, "\(head): \(record.payload.count) bytes; sstdump manifest shows it")
         }
     }
 
@@ -144,7 +144,7 @@ extension WALReplay {
         _ entries: [Entry],
         _ group: GroupID,
         _ head: String,
-        _ place: [(String, JSONValue)],
+        _ location: [(String, JSONValue)],
         _ selection: RecordSelection
     ) {
         if output.format == .table {
@@ -167,18 +167,18 @@ extension WALReplay {
                 ("commands", .list(commands.map { .object($0.fields(showsValue: selection.showsValues, output)) })),
             ])
         }
-        output.row("record", place + [("group", .number(UInt64(group.rawValue))), ("entries", .list(shown))], "")
+        output.row("record", location + [("group", .number(UInt64(group.rawValue))), ("entries", .list(shown))], "")
     }
 
     private func show(
         _ batch: InspectedBatch,
         _ head: String,
-        _ place: [(String, JSONValue)],
+        _ location: [(String, JSONValue)],
         _ selection: RecordSelection
     ) {
         output.row(
             "record",
-            place + [
+            location + [
                 ("firstSequence", .number(batch.firstSequence)), ("appliedIndex", .number(batch.mark.appliedIndex)),
                 ("operations", .list(batch.operations.map { .object(fields($0, selection)) })),
             ],

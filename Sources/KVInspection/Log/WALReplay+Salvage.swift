@@ -30,9 +30,9 @@ extension WALReplay {
             )
             // However long a file is: a tablet drops the segments below the number that it needs, and all that was put into them.
             writer.rollsByItself = false
-            for (place, file) in files.enumerated() {
-                if place > 0 { try writer.roll() }
-                let next = place + 1 < files.count ? files[place + 1].header : nil
+            for (index, file) in files.enumerated() {
+                if index > 0 { try writer.roll() }
+                let next = index + 1 < files.count ? files[index + 1].header : nil
                 let limit = next?.predecessorNumber == file.number ? next?.predecessorLength : nil
                 let number = file.number == 0 ? 1 : file.number
                 gaps += try LogInspection.salvage(fileSystem, path: file.path, number: number, limit: limit) {

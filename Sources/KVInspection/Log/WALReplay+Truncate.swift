@@ -52,8 +52,9 @@ extension WALReplay {
         var starts: [String: [UInt64]] = [:]
         let isDirectory = paths.isDirectory(path)
         let target = isDirectory ? path : segmentDirectory(of: path) ?? path
-        let files = try paths.logs([target]) { file, record in starts[file, default: []].append(record.place.offset) }
-            .flatMap(\.files)
+        let files = try paths.logs([target]) { file, record in starts[file, default: []].append(record.location.offset)
+        }
+        .flatMap(\.files)
         let chosen = files.lastIndex { file in
             if !isDirectory { return file.path == path || files.count == 1 }
             return (file.header?.start ?? .max) <= at

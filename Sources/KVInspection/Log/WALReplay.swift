@@ -39,14 +39,14 @@ package struct WALReplay {
                 after >= before + file.recordCount
             else { continue }
             let lost = after - before - file.recordCount
-            for place in findings.indices where findings[place].file == file.path && findings[place].lost == nil {
-                findings[place].lost =
+            for index in findings.indices where findings[index].file == file.path && findings[index].lost == nil {
+                findings[index].lost =
                     "\(lost) of \(after - before) records of this file: \(before + file.recordCount + 1)..\(after) of the log"
             }
         }
         guard let last = target.files.last, last.isDamaged else { return }
-        for place in findings.indices where findings[place].file == last.path && findings[place].lost == nil {
-            findings[place].lost = "all records of this file behind the damage, as far as readers go"
+        for index in findings.indices where findings[index].file == last.path && findings[index].lost == nil {
+            findings[index].lost = "all records of this file behind the damage, as far as readers go"
         }
     }
 
@@ -64,7 +64,7 @@ package struct WALReplay {
             return .failure(
                 InspectionFinding(
                     file: path,
-                    offset: record.place.offset,
+                    offset: record.location.offset,
                     length: UInt64(record.payload.count),
                     what: "\(record.kind): \(error)",
                     part: "record \(record.sequence)"
@@ -80,7 +80,7 @@ package struct WALReplay {
         else { return nil }
         return InspectionFinding(
             file: path,
-            offset: record.place.offset,
+            offset: record.location.offset,
             length: UInt64(record.payload.count),
             what: "entry \(wrong.index) of group \(group) does not carry the checksum of its parts",
             part: "record \(record.sequence)"
@@ -126,8 +126,8 @@ package struct WALReplay {
         if file.refusal != nil { return "refused" }
         switch file.verdict {
         case .cleanEnd(_, let isClosed): return isClosed ? "closed" : "clean end"
-        case .tornTail(let place): return "torn at \(place.offset)"
-        case .corruption(let place, _, _): return "damaged at \(place.offset)"
+        case .tornTail(let location): return "torn at \(location.offset)"
+        case .corruption(let location, _, _): return "damaged at \(location.offset)"
         case .inputOutput: return "unreadable"
         }
     }

@@ -139,7 +139,7 @@ struct NodeLook {
             let manifest = GroupManifestInspection.read(fileSystem, path + "/" + name)
             groups.append((GroupID(number), manifest))
             findings += manifest.findings
-            if let place = manifest.tornTail { tornTails.append("\(place)") }
+            if let location = manifest.tornTail { tornTails.append("\(location)") }
             fileCount += 1
             byteCount += manifest.size
         }
@@ -175,7 +175,7 @@ struct NodeLook {
                 directory: directory,
                 identity: identity.map(OfflineNodeLog.identity)
             ) { record in
-                let path = directory + "/" + LogFormat.segmentName(record.place.number)
+                let path = directory + "/" + LogFormat.segmentName(record.location.number)
                 switch reader.decode(record, path) {
                 case .success(.node(let content)):
                     if let finding = reader.wrongEntry(.node(content), record, path) { wrong.append(finding) }
@@ -183,7 +183,7 @@ struct NodeLook {
                     wrong.append(
                         InspectionFinding(
                             file: path,
-                            offset: record.place.offset,
+                            offset: record.location.offset,
                             length: UInt64(record.payload.count),
                             what: "a record of kind \(record.kind) in a node's log",
                             part: "record \(record.sequence)"

@@ -148,7 +148,7 @@ private struct ReplaySource {
     }
 
     var tornTails: [String] {
-        if case .tornTail(let place) = log.contents.verdict { ["\(place)"] } else { [] }
+        if case .tornTail(let location) = log.contents.verdict { ["\(location)"] } else { [] }
     }
 
     /// The tablets that are asked for, each checked to its last byte.

@@ -31,15 +31,15 @@ package enum JSONValue: Sendable {
             JSONValue.object(fields).write(to: &text)
         case .list(let values):
             text.append(UInt8(ascii: "["))
-            for (place, value) in values.enumerated() {
-                if place > 0 { text.append(UInt8(ascii: ",")) }
+            for (index, value) in values.enumerated() {
+                if index > 0 { text.append(UInt8(ascii: ",")) }
                 value.write(to: &text)
             }
             text.append(UInt8(ascii: "]"))
         case .object(let fields):
             text.append(UInt8(ascii: "{"))
-            for (place, field) in fields.enumerated() {
-                if place > 0 { text.append(UInt8(ascii: ",")) }
+            for (index, field) in fields.enumerated() {
+                if index > 0 { text.append(UInt8(ascii: ",")) }
                 Self.write(field.0, to: &text)
                 text.append(UInt8(ascii: ":"))
                 field.1.write(to: &text)

@@ -95,8 +95,8 @@ package enum ByteText {
         }
         guard text.count % 2 == 0 else { return nil }
         var bytes: [UInt8] = []
-        for place in stride(from: 0, to: text.count, by: 2) {
-            guard let high = value(text[place]), let low = value(text[place + 1]) else { return nil }
+        for index in stride(from: 0, to: text.count, by: 2) {
+            guard let high = value(text[index]), let low = value(text[index + 1]) else { return nil }
             bytes.append(high << 4 | low)
         }
         return bytes
@@ -123,11 +123,11 @@ package enum ByteText {
         guard padding <= 2 else { return nil }
         var bits: UInt32 = 0
         var bytes: [UInt8] = []
-        for (place, digit) in text.enumerated() {
-            let value = place >= text.count - padding ? 0 : alphabet.firstIndex(of: digit)
+        for (index, digit) in text.enumerated() {
+            let value = index >= text.count - padding ? 0 : alphabet.firstIndex(of: digit)
             guard let value else { return nil }
             bits = bits << 6 | UInt32(value)
-            guard place % 4 == 3 else { continue }
+            guard index % 4 == 3 else { continue }
             bytes += [UInt8(bits >> 16 & 255), UInt8(bits >> 8 & 255), UInt8(bits & 255)]
             bits = 0
         }

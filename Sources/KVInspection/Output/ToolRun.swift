@@ -22,11 +22,11 @@ package func runTool(
 /// Only where the first word is no command and no option.
 package func commandFirst(_ arguments: [String], commands: [String]) -> [String] {
     guard let first = arguments.first, !first.hasPrefix("-"), !commands.contains(first), first != "help",
-        let place = arguments.firstIndex(where: { commands.contains($0) })
+        let index = arguments.firstIndex(where: { commands.contains($0) })
     else { return arguments }
     // Only paths may stand before it: a word after an option may be the option's value.
-    guard arguments[..<place].allSatisfy({ !$0.hasPrefix("-") }) else { return arguments }
-    return [arguments[place]] + arguments[..<place] + arguments[(place + 1)...]
+    guard arguments[..<index].allSatisfy({ !$0.hasPrefix("-") }) else { return arguments }
+    return [arguments[index]] + arguments[..<index] + arguments[(index + 1)...]
 }
 
 /// What is wrong with a first word that is neither a command nor a path; nil where it is one.

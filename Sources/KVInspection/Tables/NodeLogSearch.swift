@@ -9,7 +9,7 @@ import KVStorage
 struct NodeLogSearch {
     /// A command about the key, and where it stands.
     struct Command {
-        let place: String
+        let location: String
         let group: GroupID
         let index: LogIndex
         let term: Term
@@ -56,10 +56,10 @@ extension SSTDump {
         var wrong: [InspectionFinding] = []
         do throws(FileError) {
             let files = try LogInspection.segments(fileSystem, directory: directory) { record in
-                let path = directory + "/" + LogFormat.segmentName(record.place.number)
+                let path = directory + "/" + LogFormat.segmentName(record.location.number)
                 switch reader.decode(record, path) {
                 case .success(.node(.entries(let group, let entries))):
-                    search.add(entries, of: group, at: record.place, about: wanted)
+                    search.add(entries, of: group, at: record.location, about: wanted)
                 case .success: break
                 case .failure(let finding): wrong.append(finding)
                 }
@@ -73,12 +73,17 @@ extension SSTDump {
 }
 
 extension NodeLogSearch {
-    fileprivate mutating func add(_ entries: [Entry], of group: GroupID, at place: LogRecordPlace, about key: [UInt8]) {
+    fileprivate mutating func add(
+        _ entries: [Entry],
+        of group: GroupID,
+        at location: LogRecordLocation,
+        about key: [UInt8]
+    ) {
         for entry in entries {
             for command in LoggedCommand.commands(of: entry, group: group) where command.key == key {
                 commands.append(
                     Command(
-                        place: "segment \(place.number), offset \(place.offset)",
+                        location: "segment \(location.number), offset \(location.offset)",
                         group: group,
                         index: entry.index,
                         term: entry.term,

@@ -93,15 +93,17 @@ extension SSTDump {
     /// Without the tablets whose shard another group of the same node has taken over since: what they hold is out of date.
     private func newestOfEachShard(_ targets: [SSTableTarget]) -> [SSTableTarget] {
         /// The shard within its node, and at which epoch of it: `GroupManifestState.TabletName` in a group's directory.
-        func place(_ target: SSTableTarget) -> (shard: String, epoch: UInt64)? {
+        func shardAndEpoch(_ target: SSTableTarget) -> (shard: String, epoch: UInt64)? {
             guard let directory = target.directory else { return nil }
             let parts = fileName(of: directory).split(separator: "-")
             guard parts.count == 3, let epoch = UInt64(parts[1]) else { return nil }
             return ("\(parentDirectory(of: parentDirectory(of: directory)))/\(parts[0])", epoch)
         }
         var newest: [String: UInt64] = [:]
-        for case (let shard, let epoch)? in targets.map(place) { newest[shard] = max(newest[shard] ?? 0, epoch) }
-        return targets.filter { target in place(target).map { newest[$0.shard] == $0.epoch } ?? true }
+        for case (let shard, let epoch)? in targets.map(shardAndEpoch) {
+            newest[shard] = max(newest[shard] ?? 0, epoch)
+        }
+        return targets.filter { target in shardAndEpoch(target).map { newest[$0.shard] == $0.epoch } ?? true }
     }
 
     /// What to do where the logs of the targets' nodes have entries that the tables lack; nothing where they do not.
@@ -238,7 +240,7 @@ extension SSTDump {
                     ? InspectedRange(start: operation.key, end: operation.value, sequence: 0).covers(key)
                     : operation.key == key
                 if isHit {
-                    found.append((operation, "log segment \(record.place.number), offset \(record.place.offset)"))
+                    found.append((operation, "log segment \(record.location.number), offset \(record.location.offset)"))
                 }
             }
         }

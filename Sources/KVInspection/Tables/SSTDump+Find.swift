@@ -88,7 +88,7 @@ extension SSTDump {
         }
     }
 
-    private func live(_ place: SSTableLocation, _ inspector: SSTableInspector, _ key: [UInt8]) -> [Trace] {
+    private func live(_ location: SSTableLocation, _ inspector: SSTableInspector, _ key: [UInt8]) -> [Trace] {
         var traces: [Trace] = []
         var merge = SSTableMerge([inspector], from: key, to: key + [0])
         let found = merge.next()?.entries ?? []
@@ -96,7 +96,7 @@ extension SSTDump {
             let passes = inspector.filterMayContain(key)
             let filter = passes.map { $0 ? "the filter lets it pass" : "the filter denies it" } ?? "no filter reads"
             traces.append(
-                place.trace("not in it; \(filter)", [("filter", passes.map { .flag($0) } ?? .null)], isHit: false)
+                location.trace("not in it; \(filter)", [("filter", passes.map { .flag($0) } ?? .null)], isHit: false)
             )
         }
         for (entry, _) in found {
@@ -107,12 +107,12 @@ extension SSTDump {
                 ("operation", .text(entry.isDeletion ? "delete" : "put")),
                 ("valueBytes", .count(row.bytes.count)),
             ]
-            traces.append(place.trace("@\(entry.sequence) \(what)", fields + row.fields, isHit: true))
+            traces.append(location.trace("@\(entry.sequence) \(what)", fields + row.fields, isHit: true))
         }
         for range in inspector.ranges where range.covers(key) {
             let bounds = "from \(output.shownKey(range.start)) to \(output.shownKey(range.end))"
             traces.append(
-                place.trace(
+                location.trace(
                     "@\(range.sequence) delete range \(bounds)",
                     [("sequence", .number(range.sequence)), ("operation", .text("deleteRange"))],
                     isHit: true
@@ -123,13 +123,13 @@ extension SSTDump {
     }
 
     private func ownLog(_ target: SSTableTarget, _ key: [UInt8]) -> [Trace] {
-        ownLogOperations(target, key).map { operation, place in
+        ownLogOperations(target, key).map { operation, location in
             Trace(
                 fields: [
-                    ("where", .text("own log")), ("place", .text(place)), ("sequence", .number(operation.sequence)),
+                    ("where", .text("own log")), ("place", .text(location)), ("sequence", .number(operation.sequence)),
                     ("operation", .text("\(operation.kind)")), ("valueBytes", .count(operation.value.count)),
                 ],
-                text: "own log, \(place): @\(operation.sequence) \(operation.kind) \(operation.value.count) bytes",
+                text: "own log, \(location): @\(operation.sequence) \(operation.kind) \(operation.value.count) bytes",
                 isHit: true
             )
         }
@@ -138,12 +138,12 @@ extension SSTDump {
     private func trace(_ found: FoundCommand, _ log: String) -> Trace {
         Trace(
             fields: [
-                ("where", .text("log")), ("log", .text(log)), ("place", .text(found.place)),
+                ("where", .text("log")), ("log", .text(log)), ("place", .text(found.location)),
                 ("group", .number(UInt64(found.group.rawValue))), ("index", .number(found.index)),
                 ("term", .number(found.term)), ("time", .number(found.time)),
             ] + found.command.fields(showsValue: false, output),
             text:
-                "log \(log), \(found.place): group \(found.group), entry \(found.index) (term \(found.term)): "
+                "log \(log), \(found.location): group \(found.group), entry \(found.index) (term \(found.term)): "
                 + found.command.text(showsValue: false, output),
             isHit: true
         )

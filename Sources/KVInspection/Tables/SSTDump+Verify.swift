@@ -39,11 +39,11 @@ extension SSTDump {
                 findings += target.findings
             }
         }
-        let place = nodes.isEmpty ? "" : " in \(Self.count(fileCount, "file")) of \(Self.count(nodes.count, "node"))"
+        let scope = nodes.isEmpty ? "" : " in \(Self.count(fileCount, "file")) of \(Self.count(nodes.count, "node"))"
         let verdict = Verdict(
             findings,
             tornTails: total.tornTails,
-            "\(Self.count(total.tableCount, "table")), \(Self.count(total.blockCount, "data block")), \(total.entryCount) entries\(place):"
+            "\(Self.count(total.tableCount, "table")), \(Self.count(total.blockCount, "data block")), \(total.entryCount) entries\(scope):"
                 + " every byte was read and is what was written"
         )
         output.verdict(verdict)

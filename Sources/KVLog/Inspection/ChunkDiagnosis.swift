@@ -70,8 +70,8 @@ extension LogInspection {
             return holds(flipping(chunk, bit), number) ? bit : nil
         }
         let checked = LogFormat.chunkHeaderBytes - LogFormat.lengthOffset + length(chunk)
-        guard let place = CRC32C.flippedBit(count: checked, difference: difference) else { return nil }
-        let bit = place + LogFormat.lengthOffset * 8
+        guard let flipped = CRC32C.flippedBit(count: checked, difference: difference) else { return nil }
+        let bit = flipped + LogFormat.lengthOffset * 8
         return holds(flipping(chunk, bit), number) ? bit : nil
     }
 

@@ -67,9 +67,9 @@ package enum LogInspection {
                 body
             )
             let isLast = index + 1 == numbers.count
-            if !isLast, case .tornTail(let place) = report.verdict {
+            if !isLast, case .tornTail(let location) = report.verdict {
                 // Nothing but the last segment may be torn.
-                report.verdict = .corruption(place, provenDurableThrough: place.position, .badChunk)
+                report.verdict = .corruption(location, provenDurableThrough: location.position, .badChunk)
             }
             reports.append(report)
         }
@@ -129,7 +129,7 @@ package enum LogInspection {
             path: path,
             number: number,
             size: 0,
-            verdict: .cleanEnd(LogPlace(path: path, offset: 0, position: 0), isClosed: false)
+            verdict: .cleanEnd(LogLocation(path: path, offset: 0, position: 0), isClosed: false)
         )
         do throws(FileError) { report.size = try fileSystem.size(path) } catch {
             report.verdict = .inputOutput(error)
@@ -188,7 +188,7 @@ package enum LogInspection {
                 try file.read(into: UnsafeMutableRawBufferPointer(bytes), at: position)
             }
             guard count > 0 else { return nil }
-            if let place = buffer[..<count].firstIndex(where: { $0 != 0 }) { return position + UInt64(place) }
+            if let index = buffer[..<count].firstIndex(where: { $0 != 0 }) { return position + UInt64(index) }
             position += UInt64(count)
         }
     }

@@ -42,7 +42,7 @@ extension LogInspection {
                     LogRecord(
                         kind: reader.kind,
                         payload: reader.payload,
-                        place: LogRecordPlace(
+                        location: LogRecordLocation(
                             number: reader.number,
                             offset: reader.recordOffset,
                             position: (header?.start ?? 0) + reader.recordOffset

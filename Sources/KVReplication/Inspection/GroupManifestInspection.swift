@@ -16,7 +16,7 @@ package struct GroupManifestReport: Sendable {
     /// What is wrong.
     package var findings: [InspectionFinding] = []
     /// Where it ends in a write that was never acknowledged.
-    package var tornTail: LogPlace?
+    package var tornTail: LogLocation?
     /// Its size in bytes.
     package var size: UInt64 = 0
 }
@@ -38,7 +38,7 @@ package enum GroupManifestInspection {
             found.findings.append(
                 InspectionFinding(
                     file: path,
-                    offset: record.place.offset,
+                    offset: record.location.offset,
                     length: UInt64(record.payload.count),
                     what: what,
                     part: "record \(record.sequence)"

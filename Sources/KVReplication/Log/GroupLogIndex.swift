@@ -20,7 +20,7 @@ struct GroupLogIndex {
     /// Where the record stands that has `first` as its first entry worth reading.
     struct Place: Equatable {
         let first: LogIndex
-        let record: LogRecordPlace
+        let record: LogRecordLocation
     }
 
     private struct TermStart {
@@ -51,7 +51,7 @@ struct GroupLogIndex {
         first: LogIndex,
         last: LogIndex,
         terms runTerms: [(first: LogIndex, term: Term)],
-        at record: LogRecordPlace
+        at record: LogRecordLocation
     ) -> LogIndex? {
         precondition(first > 0 && last >= first, "a run from \(first) to \(last)")
         var replaced: LogIndex?

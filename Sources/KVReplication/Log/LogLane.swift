@@ -28,7 +28,7 @@ final class LogLane: @unchecked Sendable {
             let first: LogIndex
             let last: LogIndex
             let terms: [(first: LogIndex, term: Term)]
-            let place: LogRecordPlace
+            let place: LogRecordLocation
         }
         enum Done: Sendable {
             case append(NodeLogWork, [Run])

@@ -41,7 +41,7 @@ package struct RecoveredLog: Sendable {
     /// Where a tail was cut: no group on this node votes until it has met its leader's log.
     ///
     /// Nil where none was.
-    package var tornTail: LogPlace? {
+    package var tornTail: LogLocation? {
         if case .tornTail(let place) = verdict { place } else { nil }
     }
 }
@@ -178,15 +178,15 @@ struct LogReplay {
     var segments = NodeLogSegments()
 
     mutating func take(_ record: LogRecord, _ directory: String) throws(LogError) {
-        if segments.segments.last?.number != record.place.number {
-            segments.begin(record.place.number, start: record.place.position)
+        if segments.segments.last?.number != record.location.number {
+            segments.begin(record.location.number, start: record.location.position)
         }
         do throws(DecodingError) {
             try apply(record)
         } catch {
-            let path = directory + "/" + LogFormat.segmentName(record.place.number)
-            let place = LogPlace(path: path, offset: record.place.offset, position: record.place.position)
-            throw .damaged(.corruption(place, provenDurableThrough: record.place.position, .badRecord))
+            let path = directory + "/" + LogFormat.segmentName(record.location.number)
+            let place = LogLocation(path: path, offset: record.location.offset, position: record.location.position)
+            throw .damaged(.corruption(place, provenDurableThrough: record.location.position, .badRecord))
         }
     }
 
@@ -200,8 +200,8 @@ struct LogReplay {
                 if terms.last?.term != header.term { terms.append((first: header.index, term: header.term)) }
             }
             let replaced = groups[run.group, default: GroupLogIndex()]
-                .append(first: run.first, last: run.last, terms: terms, at: record.place)
-            segments.note(run.group, last: run.last, in: record.place.number, replacing: replaced)
+                .append(first: run.first, last: run.last, terms: terms, at: record.location)
+            segments.note(run.group, last: run.last, in: record.location.number, replacing: replaced)
         case .raftState:
             let (group, state) = try NodeLogFormat.decodeState(&reader)
             groups[group, default: GroupLogIndex()].set(state)

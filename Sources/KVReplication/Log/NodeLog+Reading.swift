@@ -8,7 +8,7 @@ package enum LogReadError: Error, Equatable, Sendable {
     /// The log does not have the index any more, or not yet.
     case unavailable(LogIndex)
     /// The bytes are not what was written.
-    case damaged(LogPlace)
+    case damaged(LogLocation)
     /// The disk could not be read.
     case file(FileError)
 }
@@ -73,7 +73,7 @@ struct EntryReadPlan: Sendable {
     struct Step: Sendable {
         let from: LogIndex
         let through: LogIndex
-        let place: LogRecordPlace
+        let place: LogRecordLocation
     }
 
     let fileSystem: any FileSystem
@@ -143,7 +143,7 @@ struct EntryReadPlan: Sendable {
     ) throws(LogReadError) -> Bool {
         let path = directory + "/" + LogFormat.segmentName(step.place.number)
         func damage() -> LogReadError {
-            .damaged(LogPlace(path: path, offset: reader.recordOffset, position: reader.start + reader.recordOffset))
+            .damaged(LogLocation(path: path, offset: reader.recordOffset, position: reader.start + reader.recordOffset))
         }
         do { try reader.seek(to: step.place.offset) } catch { throw .file(error) }
         var next = step.from

@@ -169,7 +169,7 @@ struct EntryRun {
 
 extension LogWriter {
     /// Appends entries with consecutive indexes as one record.
-    func appendRun(_ group: GroupID, _ entries: ArraySlice<Entry>, size: Int) throws(LogError) -> LogRecordPlace {
+    func appendRun(_ group: GroupID, _ entries: ArraySlice<Entry>, size: Int) throws(LogError) -> LogRecordLocation {
         guard let first = entries.first else { preconditionFailure("a run of no entries") }
         let place = try begin(.raftEntries, count: NodeLogFormat.entriesHeaderBytes + size)
         withUnsafeTemporaryAllocation(byteCount: 32, alignment: 8) { scratch in

@@ -4,17 +4,17 @@
 ///    no memory but that line (a list by last use writes to three entries far apart).
 /// 2. Where room is needed the hand goes on: what was used since it last passed loses a mark, what has none goes.
 /// 3. Removal moves the entries behind back (Knuth, volume 3, algorithm 6.4 R): there are no tombstones, and a look-up
-///    ends at the first empty place.
+///    ends at the first empty bucket.
 ///
 /// Invariants: `charge` is the sum over the blocks, and at most `bytesMax` after each insert; at most three quarters of
-/// the places are taken; a block is retained once by its entry.
+/// the buckets are taken; a block is retained once by its entry.
 ///
 /// SAFETY: `entries` holds `mask + 1` initialized entries; every index is masked.
 // SENDABLE: used under the shard's mutex only.
 final class BlockCacheShard: @unchecked Sendable {
     private struct Entry {
         var key = BlockKey(uid: 0, offset: 0)
-        /// Nil: an empty place.
+        /// Nil: an empty bucket.
         var block: Unmanaged<Block.Storage>?
         /// How often the hand spares it.
         var marks: UInt8 = 0
@@ -31,7 +31,7 @@ final class BlockCacheShard: @unchecked Sendable {
     private(set) var charge = 0
     private(set) var hits: UInt64 = 0
     private(set) var misses: UInt64 = 0
-    /// The hashes of blocks that were last read in vain, each at a place that its lowest bits name.
+    /// The hashes of blocks that were last read in vain, each at a bucket that its lowest bits name.
     private var readInVain = [UInt64](repeating: 0, count: BlockCacheShard.readInVainMax)
     private static let readInVainMax = 256
 
@@ -49,7 +49,7 @@ final class BlockCacheShard: @unchecked Sendable {
 
     @inline(__always)
     func find(_ key: BlockKey, _ hash: UInt64) -> Block? {
-        let index = place(of: key, hash)
+        let index = bucket(of: key, hash)
         guard let block = entries[index].block else {
             misses &+= 1
             return nil
@@ -62,12 +62,12 @@ final class BlockCacheShard: @unchecked Sendable {
     /// Keeps `block`; returns the blocks that had to go.
     func insert(_ key: BlockKey, _ hash: UInt64, _ block: Block) -> [Block] {
         var evicted: [Block] = []
-        let present = place(of: key, hash)
+        let present = bucket(of: key, hash)
         if entries[present].block != nil { remove(at: present, &evicted) }
         guard block.charge <= bytesMax else { return evicted }
         while charge + block.charge > bytesMax { evictNext(&evicted) }
         if count * 4 >= (mask + 1) * 3 { grow() }
-        let index = place(of: key, hash)
+        let index = bucket(of: key, hash)
         entries[index] = Entry(key: key, block: .passRetained(block.storage), marks: 0)
         count += 1
         charge += block.charge
@@ -86,14 +86,14 @@ final class BlockCacheShard: @unchecked Sendable {
         var evicted: [Block] = []
         var index = 0
         while index <= mask {
-            // After a removal another entry may have come to this place.
+            // After a removal another entry may have come to this bucket.
             if entries[index].block != nil, uids.contains(entries[index].key.uid) {
                 remove(at: index, &evicted)
             } else {
                 index += 1
             }
         }
-        // An entry that wrapped round may have come to a place already passed.
+        // An entry that wrapped round may have come to a bucket already passed.
         for index in stride(from: mask, through: 0, by: -1)
         where entries[index].block != nil && uids.contains(entries[index].key.uid) {
             remove(at: index, &evicted)
@@ -101,9 +101,9 @@ final class BlockCacheShard: @unchecked Sendable {
         return evicted
     }
 
-    /// Where the key is, or the empty place where it would be.
+    /// Where the key is, or the empty bucket where it would be.
     @inline(__always)
-    private func place(of key: BlockKey, _ hash: UInt64) -> Int {
+    private func bucket(of key: BlockKey, _ hash: UInt64) -> Int {
         var index = Int(truncatingIfNeeded: hash) & mask
         while entries[index].block != nil, entries[index].key != key { index = (index &+ 1) & mask }
         return index
@@ -153,7 +153,7 @@ final class BlockCacheShard: @unchecked Sendable {
         entries = .allocate(capacity: mask + 1)
         entries.initialize(repeating: Entry(), count: mask + 1)
         for index in 0..<oldCount where old[index].block != nil {
-            entries[place(of: old[index].key, old[index].key.hash)] = old[index]
+            entries[bucket(of: old[index].key, old[index].key.hash)] = old[index]
         }
         old.deallocate()
         hand = 0

@@ -14,19 +14,19 @@ package final class SSTableCache: Sendable {
     private let ring = Mutex(Ring())
 
     private struct Ring {
-        var places: [Place] = []
+        var residents: [Resident] = []
         var bytes = 0
         var hand = 0
 
-        mutating func forget(at place: Int) { bytes -= places.remove(at: place).bytes }
+        mutating func forget(at index: Int) { bytes -= residents.remove(at: index).bytes }
 
         mutating func forgetAbsent() {
-            places.removeAll { $0.slot.isAbandoned }
-            bytes = places.reduce(0) { $0 + $1.bytes }
+            residents.removeAll { $0.slot.isAbandoned }
+            bytes = residents.reduce(0) { $0 + $1.bytes }
         }
     }
 
-    private struct Place {
+    private struct Resident {
         let slot: ReaderSlot
         let bytes: Int
     }
@@ -39,7 +39,7 @@ package final class SSTableCache: Sendable {
     }
 
     /// How many tables are open now.
-    package var openCount: Int { ring.withLock { $0.places.count { $0.slot.isOpen } } }
+    package var openCount: Int { ring.withLock { $0.residents.count { $0.slot.isOpen } } }
 
     /// How many bytes the indexes and filters of open tables take.
     package var bytes: Int { ring.withLock { $0.bytes } }
@@ -47,15 +47,15 @@ package final class SSTableCache: Sendable {
     /// Notes that a table was opened, with so many bytes of index and filter, and closes others where that makes too many.
     func opened(_ slot: ReaderSlot, bytes: Int) {
         ring.withLock { ring in
-            ring.places.append(Place(slot: slot, bytes: bytes))
+            ring.residents.append(Resident(slot: slot, bytes: bytes))
             ring.bytes += bytes
             guard isOver(ring) else { return }
             ring.forgetAbsent()
-            var passes = ring.places.count * 2
+            var passes = ring.residents.count * 2
             while isOver(ring), passes > 0 {
                 passes -= 1
-                if ring.hand >= ring.places.count { ring.hand = 0 }
-                let candidate = ring.places[ring.hand].slot
+                if ring.hand >= ring.residents.count { ring.hand = 0 }
+                let candidate = ring.residents[ring.hand].slot
                 if candidate === slot || candidate.wasUsedSinceLastAsked() {
                     ring.hand += 1
                 } else {
@@ -67,7 +67,7 @@ package final class SSTableCache: Sendable {
     }
 
     private func isOver(_ ring: Ring) -> Bool {
-        ring.places.count > openMax || (ring.bytes > bytesMax && ring.places.count > 1)
+        ring.residents.count > openMax || (ring.bytes > bytesMax && ring.residents.count > 1)
     }
 }
 

@@ -35,7 +35,7 @@ final class BlockingGate: @unchecked Sendable {
     ///
     /// Wakes without cause too.
     func wait(for condition: BlockingCondition) {
-        let result = pthread_cond_wait(condition.place, mutex)
+        let result = pthread_cond_wait(condition.pointer, mutex)
         precondition(result == 0, "cannot wait: error \(result)")
     }
 
@@ -46,21 +46,21 @@ final class BlockingGate: @unchecked Sendable {
 /// A pthread condition at one fixed place in memory.
 // SENDABLE: as `BlockingGate`.
 final class BlockingCondition: @unchecked Sendable {
-    fileprivate let place: UnsafeMutablePointer<pthread_cond_t>
+    fileprivate let pointer: UnsafeMutablePointer<pthread_cond_t>
 
     init() {
-        place = .allocate(capacity: 1)
-        place.initialize(to: pthread_cond_t())
-        let result = pthread_cond_init(place, nil)
+        pointer = .allocate(capacity: 1)
+        pointer.initialize(to: pthread_cond_t())
+        let result = pthread_cond_init(pointer, nil)
         precondition(result == 0, "cannot make a condition: error \(result)")
     }
 
     deinit {
-        pthread_cond_destroy(place)
-        place.deallocate()
+        pthread_cond_destroy(pointer)
+        pointer.deallocate()
     }
 
-    func signal() { pthread_cond_signal(place) }
+    func signal() { pthread_cond_signal(pointer) }
 
-    func broadcast() { pthread_cond_broadcast(place) }
+    func broadcast() { pthread_cond_broadcast(pointer) }
 }

@@ -190,7 +190,7 @@ final class TabletJournal {
                     guard first == last + 1 else {
                         throw .corruption(
                             file: directory,
-                            offset: record.place.position,
+                            offset: record.location.position,
                             length: UInt64(record.payload.count),
                             what: "batch starts at sequence \(first) where \(last + 1) is next: records are missing"
                         )
@@ -222,7 +222,7 @@ final class TabletJournal {
         } catch {
             throw .corruption(
                 file: directory,
-                offset: record.place.position,
+                offset: record.location.position,
                 length: UInt64(record.payload.count),
                 what: "batch record: \(error)"
             )

@@ -62,8 +62,8 @@ struct BlockScanner {
         return (kind, BlockHandle(offset: offset, length: UInt32(length)))
     }
 
-    private mutating func bytes(at place: UInt64, _ count: Int) -> [UInt8]? {
-        if place < windowStart || place + UInt64(count) > windowStart + UInt64(window.count) {
+    private mutating func bytes(at fileOffset: UInt64, _ count: Int) -> [UInt8]? {
+        if fileOffset < windowStart || fileOffset + UInt64(count) > windowStart + UInt64(window.count) {
             var fresh = [UInt8](repeating: 0, count: max(Self.windowBytes, count))
             var done = 0
             while done < fresh.count {
@@ -72,7 +72,7 @@ struct BlockScanner {
                 let more = try? fresh.withUnsafeMutableBytes { buffer in
                     try file.read(
                         into: UnsafeMutableRawBufferPointer(rebasing: buffer[start...]),
-                        at: place + UInt64(start)
+                        at: fileOffset + UInt64(start)
                     )
                 }
                 guard let more, more > 0 else { break }
@@ -80,9 +80,9 @@ struct BlockScanner {
             }
             fresh.removeLast(fresh.count - done)
             window = fresh
-            windowStart = place
+            windowStart = fileOffset
         }
-        let from = Int(place - windowStart)
+        let from = Int(fileOffset - windowStart)
         guard from + count <= window.count else { return nil }
         return Array(window[from..<(from + count)])
     }

@@ -86,7 +86,7 @@ package struct ManifestReport: Equatable, Sendable {
     /// The tablet's random identity.
     package var identity: UInt64 = 0
     /// Where the manifest ends in a write that was never acknowledged.
-    package var tornTail: LogPlace?
+    package var tornTail: LogLocation?
     /// Whether the last process that had it open ended it.
     package var isClosed = false
 
@@ -180,7 +180,7 @@ package enum ManifestInspection {
                 found.findings.append(
                     InspectionFinding(
                         file: path,
-                        offset: record.place.offset,
+                        offset: record.location.offset,
                         length: UInt64(record.payload.count),
                         what: problem,
                         part: "edit \(found.edits.count)"
@@ -196,7 +196,7 @@ package enum ManifestInspection {
             return
         }
         report.findings += LogFindings.findings(of: file, fileSystem)
-        if case .tornTail(let place) = file.verdict { report.tornTail = place }
+        if case .tornTail(let location) = file.verdict { report.tornTail = location }
         report.isClosed = file.isClosed
         guard let state else {
             if report.findings.isEmpty {
@@ -237,7 +237,7 @@ package enum ManifestInspection {
         if let problem = state?.apply(edit) { return problem }
         report.edits.append(
             InspectedEdit(
-                offset: record.place.offset,
+                offset: record.location.offset,
                 isSnapshot: edit.isSnapshot,
                 added: edit.added.map { InspectedSSTable($0, in: directory) },
                 removed: edit.removed,
@@ -264,8 +264,8 @@ package enum LogFindings {
         switch file.verdict {
         case .cleanEnd, .tornTail: break
         case .inputOutput(let error): findings.append(InspectionFinding(unreadable: file.path, "\(error)"))
-        case .corruption(let place, let proven, let damage):
-            findings.append(finding(file, place, proven, damage, fileSystem))
+        case .corruption(let location, let proven, let damage):
+            findings.append(finding(file, location, proven, damage, fileSystem))
         }
         if let offset = file.slackOffset {
             findings.append(
@@ -283,15 +283,15 @@ package enum LogFindings {
 
     private static func finding(
         _ file: LogFileReport,
-        _ place: LogPlace,
+        _ location: LogLocation,
         _ proven: UInt64,
         _ damage: LogDamage,
         _ fileSystem: any FileSystem
     ) -> InspectionFinding {
         let start = file.header?.start ?? 0
         var finding = InspectionFinding(
-            file: place.path,
-            offset: place.offset,
+            file: location.path,
+            offset: location.offset,
             length: 0,
             what: "\(damage); bytes before position \(proven) were durable",
             part: "record log"
@@ -304,11 +304,11 @@ package enum LogFindings {
                     fileSystem,
                     path: file.path,
                     number: file.number,
-                    offset: place.offset
+                    offset: location.offset
                 )
             else { break }
-            let provenEnd = proven > start ? min(proven - start, file.size) : place.offset
-            finding.length = (diagnosis.resumesAt ?? max(provenEnd, place.offset)) - place.offset
+            let provenEnd = proven > start ? min(proven - start, file.size) : location.offset
+            finding.length = (diagnosis.resumesAt ?? max(provenEnd, location.offset)) - location.offset
             if let (stored, found) = diagnosis.checksums, stored != found {
                 finding.what =
                     "\(damage): checksum \(hexadecimal(UInt64(found))), stored \(hexadecimal(UInt64(stored))); bytes before position"

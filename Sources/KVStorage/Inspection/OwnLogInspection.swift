@@ -122,8 +122,8 @@ package enum OwnLogInspection {
                 } catch {
                     findings.append(
                         InspectionFinding(
-                            file: directory + "/" + LogFormat.segmentName(record.place.number),
-                            offset: record.place.offset,
+                            file: directory + "/" + LogFormat.segmentName(record.location.number),
+                            offset: record.location.offset,
                             length: UInt64(record.payload.count),
                             what: "record \(record.sequence): \(error)"
                         )

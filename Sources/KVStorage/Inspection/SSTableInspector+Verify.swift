@@ -80,9 +80,9 @@ extension SSTableInspector {
     private func previousSeparator(of block: InspectedBlock) -> [UInt8]? {
         guard block.number > 0 else { return nil }
         // Data blocks come first and in order.
-        let place = block.number - 1
-        guard place < blocks.count, blocks[place].kind == .data else { return nil }
-        return blocks[place].separator
+        let index = block.number - 1
+        guard index < blocks.count, blocks[index].kind == .data else { return nil }
+        return blocks[index].separator
     }
 
     /// The share of absent keys that the filter lets pass, measured; nil where it does not read.

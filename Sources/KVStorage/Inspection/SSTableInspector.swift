@@ -366,9 +366,9 @@ package final class SSTableInspector {
             return FlippedBit(byte: block.offset + 12 + UInt64(bit / 8), bit: bit % 8)
         }
         // The checksum's own four bytes are not among the checked ones.
-        guard let place = CRC32C.flippedBit(count: bytes.count - 4, difference: difference) else { return nil }
-        let byte = place / 8 < 12 ? place / 8 : place / 8 + 4
-        return FlippedBit(byte: block.offset + UInt64(byte), bit: place % 8)
+        guard let flipped = CRC32C.flippedBit(count: bytes.count - 4, difference: difference) else { return nil }
+        let byte = flipped / 8 < 12 ? flipped / 8 : flipped / 8 + 4
+        return FlippedBit(byte: block.offset + UInt64(byte), bit: flipped % 8)
     }
 
     /// The stored keys between which the keys of a data block lie, by the index.
@@ -415,8 +415,8 @@ package final class SSTableInspector {
 
     /// Notes in each finding about a block what the table lost.
     func setLost(_ text: String) {
-        for place in findings.indices where findings[place].part?.hasPrefix("data block") == true {
-            findings[place].lost = text
+        for index in findings.indices where findings[index].part?.hasPrefix("data block") == true {
+            findings[index].lost = text
         }
     }
 

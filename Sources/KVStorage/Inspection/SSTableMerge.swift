@@ -63,7 +63,7 @@ package struct SSTableMerge {
             }
             return Cursor(table: table, blocks: blocks)
         }
-        for place in cursors.indices { cursors[place].fill(from: lower) }
+        for index in cursors.indices { cursors[index].fill(from: lower) }
     }
 
     /// The next key; nil at the end.
@@ -77,11 +77,11 @@ package struct SSTableMerge {
         guard let least else { return nil }
         if let upper, compareKeys(least, upper) >= 0 { return nil }
         var merged = MergedKey(key: least, entries: [], rangeSequence: 0)
-        for place in cursors.indices {
-            while let entry = cursors[place].entries.first, entry.key == least {
-                merged.entries.append((entry, place))
-                cursors[place].entries.removeFirst()
-                cursors[place].fill(from: nil)
+        for index in cursors.indices {
+            while let entry = cursors[index].entries.first, entry.key == least {
+                merged.entries.append((entry, index))
+                cursors[index].entries.removeFirst()
+                cursors[index].fill(from: nil)
             }
         }
         merged.entries.sort { $0.entry.sequence > $1.entry.sequence }

@@ -17,7 +17,7 @@ package enum TabletInspection {
         let manifest = ManifestInspection.read(fileSystem, directory)
         report.findings = manifest.findings
         report.mark = manifest.mark
-        if let place = manifest.tornTail { report.tornTails.append("\(place)") }
+        if let location = manifest.tornTail { report.tornTails.append("\(location)") }
         if let path = manifest.path, let size = try? fileSystem.size(path) { report.byteCount += size }
         for table in manifest.tables { verify(table, manifest, fileSystem, &report) }
         let environment = SSTableEnvironment(
@@ -37,7 +37,7 @@ package enum TabletInspection {
         {
             report.findings += own.findings
             report.byteCount += own.files.reduce(0) { $0 + $1.size }
-            if case .tornTail(let place) = own.files.last?.verdict { report.tornTails.append("\(place)") }
+            if case .tornTail(let location) = own.files.last?.verdict { report.tornTails.append("\(location)") }
         }
         // A damaged manifest may be of a time when the log began earlier.
         if manifest.findings.isEmpty,

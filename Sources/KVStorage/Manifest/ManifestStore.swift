@@ -175,11 +175,11 @@ final class ManifestStore: @unchecked Sendable {
         }
         switch reader.verdict {
         case .cleanEnd, .tornTail: break
-        case .corruption(let place, let proven, let damage):
+        case .corruption(let location, let proven, let damage):
             throw .corruption(
-                file: place.path,
-                offset: place.offset,
-                length: proven > place.position ? proven - place.position : 0,
+                file: location.path,
+                offset: location.offset,
+                length: proven > location.position ? proven - location.position : 0,
                 what: "\(damage)"
             )
         case .inputOutput(let error): throw .file(error)
@@ -207,11 +207,11 @@ extension StorageError {
         case .closed: self = .closed
         case .recordTooLong(let bytes): self = .batchTooLong(bytes: bytes, bytesMax: LogFormat.recordBytesMax)
         case .damaged(let verdict):
-            if case .corruption(let place, let proven, let damage) = verdict {
+            if case .corruption(let location, let proven, let damage) = verdict {
                 self = .corruption(
-                    file: place.path,
-                    offset: place.offset,
-                    length: proven > place.position ? proven - place.position : 0,
+                    file: location.path,
+                    offset: location.offset,
+                    length: proven > location.position ? proven - location.position : 0,
                     what: "\(damage)"
                 )
             } else if case .inputOutput(let error) = verdict {

@@ -95,14 +95,14 @@ final class Level: @unchecked Sendable {
         hasRanges = files.contains { $0.metadata.rangeCount > 0 }
         let keyBytes = files.reduce(0) { $0 + $1.metadata.smallest.count + $1.metadata.largest.count }
         memory = .allocate(byteCount: files.count * Self.stride + keyBytes + 8, alignment: 8)
-        var place = files.count * Self.stride
+        var keyOffset = files.count * Self.stride
         for (position, file) in files.enumerated() {
             let row = memory + position * Self.stride
             for (column, key) in [file.metadata.smallest, file.metadata.largest].enumerated() {
-                row.storeBytes(of: UInt32(place), toByteOffset: column * 8, as: UInt32.self)
+                row.storeBytes(of: UInt32(keyOffset), toByteOffset: column * 8, as: UInt32.self)
                 row.storeBytes(of: UInt32(key.count), toByteOffset: column * 8 + 4, as: UInt32.self)
-                key.withView { (memory + place).copyMemory(from: $0.base, byteCount: $0.count) }
-                place += key.count
+                key.withView { (memory + keyOffset).copyMemory(from: $0.base, byteCount: $0.count) }
+                keyOffset += key.count
             }
             row.storeBytes(of: file.metadata.largestIsExclusive ? 1 : 0, toByteOffset: 16, as: UInt32.self)
         }

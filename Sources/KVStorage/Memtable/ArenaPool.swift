@@ -50,7 +50,7 @@ final class ArenaPool: Sendable {
         let old = arenas.withLock { arenas -> [Arena] in
             let old = arenas.filter(\.isOld)
             arenas.removeAll(where: \.isOld)
-            for place in arenas.indices { arenas[place].isOld = true }
+            for index in arenas.indices { arenas[index].isOld = true }
             return old
         }
         for arena in old { arena.memory.deallocate() }

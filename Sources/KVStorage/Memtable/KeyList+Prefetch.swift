@@ -50,7 +50,7 @@ extension KeyList {
     /// A search between two of its steps: what it looks at next is on its way into the cache.
     private struct Walk {
         private enum Stage {
-            /// `place` is a node of the tree.
+            /// `child` is a node of the tree.
             case tree
             /// It is the last anchor at or before the key.
             case anchor
@@ -66,7 +66,7 @@ extension KeyList {
         private(set) var anchor: UInt32 = 0
         private let list: KeyList
         private let key: ByteView
-        private var place: UInt32
+        private var child: UInt32
         private var stage = Stage.tree
 
         @inline(__always)
@@ -74,7 +74,7 @@ extension KeyList {
             self.number = number
             self.list = list
             self.key = key
-            place = list.root.pointee.load(ordering: .acquiring)
+            child = list.root.pointee.load(ordering: .acquiring)
             // Beside the first or last key there is little to fetch.
             if list.compareCommon(key) != 0 { stage = .over }
         }
@@ -84,32 +84,32 @@ extension KeyList {
         mutating func step() -> Bool {
             switch stage {
             case .tree:
-                let order = list.order(place).pointee.load(ordering: .acquiring)
-                let position = list.rank(place, order, key, strictly: false)
+                let order = list.order(child).pointee.load(ordering: .acquiring)
+                let position = list.rank(child, order, key, strictly: false)
                 guard position > 0 else { return false }
-                let isLeaf = list.level(place) == 0
-                place = list.place(place, order, position &- 1)
+                let isLeaf = list.level(child) == 0
+                child = list.child(child, order, position &- 1)
                 if isLeaf {
                     stage = .anchor
-                    kv_prefetch(list.base + Int(place))
+                    kv_prefetch(list.base + Int(child))
                 } else {
-                    list.prefetchNode(place)
+                    list.prefetchNode(child)
                 }
                 return true
             case .anchor:
-                guard place != KeyList.head, compareBytes(list.key(place), key) == 0 else { return false }
-                anchor = place
+                guard child != KeyList.head, compareBytes(list.key(child), key) == 0 else { return false }
+                anchor = child
                 stage = .newest
-                kv_prefetch(list.newerLink(place))
+                kv_prefetch(list.newerLink(child))
                 return true
             case .newest:
-                place = list.newest(anchor)
-                guard place != anchor else { return false }
+                child = list.newest(anchor)
+                guard child != anchor else { return false }
                 stage = .version
-                kv_prefetch(list.base + Int(place))
+                kv_prefetch(list.base + Int(child))
                 return true
             case .version:
-                kv_prefetch(list.newerLink(place))
+                kv_prefetch(list.newerLink(child))
                 return false
             case .over: return false
             }

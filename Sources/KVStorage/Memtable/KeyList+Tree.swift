@@ -3,7 +3,7 @@ import Synchronization
 
 // The tree over the anchors: where a key belongs is found by comparing numbers that lie together, not keys that lie apart.
 //
-// A B+ tree of up to 14 entries a node. An entry is eight bytes of a key as a number, and a place: in a leaf that of the anchor, in
+// A B+ tree of up to 14 entries a node. An entry is eight bytes of a key as a number, and a child: in a leaf the offset of the anchor, in
 // a branch that of the node below whose first key it is. So a search waits for memory once a node, and the upper nodes are in the
 // processor's cache; a skip list waits at nearly every key it looks at. `Memtable+Tree.swift` has the writer's half.
 //
@@ -21,7 +21,7 @@ import Synchronization
 // Readers take no lock and need none to be right, because the list has the last word: the tree only says where to begin. An entry is
 // complete before `order` shows it. A node that was full keeps its first half when the other half has moved and was made known in the
 // node above; its slots are then used again. A reader who came before all that may meet any mixture of old and new entries, each of which
-// is a true place. So it compares the key of the anchor it was led to: where that is not before the key sought, it searches again, and
+// is a valid offset. So it compares the key of the anchor it was led to: where that is not before the key sought, it searches again, and
 // where others lie between, it walks.
 //
 // Any key can belong to the first and last node of a level, so none may skip anything there, and the root is both. Where all keys of
@@ -32,7 +32,7 @@ extension KeyList {
     /// How many entries a node of the tree has room for.
     static let slotsMax = 14
     static let treeNodeBytes = 192
-    /// Where the root's place stands.
+    /// Where the root's offset is stored.
     static let rootOffset = 32
     /// Where stands what all keys have in common.
     static let commonOffset = 36
@@ -76,7 +76,7 @@ extension KeyList {
     }
 
     @inline(__always)
-    func places(_ node: UInt32) -> UnsafeMutablePointer<Atomic<UInt32>> {
+    func children(_ node: UInt32) -> UnsafeMutablePointer<Atomic<UInt32>> {
         (base + (Int(node) &+ 120)).assumingMemoryBound(to: Atomic<UInt32>.self)
     }
 
@@ -150,8 +150,8 @@ extension KeyList {
         let isLeaf = level(node) == 0
         while low < high {
             let middle = (low &+ high) / 2
-            let place = place(node, order, middle)
-            let anchor = isLeaf ? place : firstAnchor(place)
+            let child = child(node, order, middle)
+            let anchor = isLeaf ? child : firstAnchor(child)
             let difference = anchor == Self.head ? -1 : compareBytes(self.key(anchor), key)
             if difference < 0 || difference == 0 && !strictly { low = middle &+ 1 } else { high = middle }
         }
@@ -159,17 +159,17 @@ extension KeyList {
     }
 
     @inline(__always)
-    func place(_ node: UInt32, _ order: UInt64, _ position: Int) -> UInt32 {
-        places(node)[Self.slot(order, position)].load(ordering: .acquiring)
+    func child(_ node: UInt32, _ order: UInt64, _ position: Int) -> UInt32 {
+        children(node)[Self.slot(order, position)].load(ordering: .acquiring)
     }
 
     /// Starts to bring a node of the tree into the cache.
     @inline(__always)
     func prefetchNode(_ node: UInt32) {
-        let place = base + Int(node)
-        kv_prefetch(place)
-        kv_prefetch(place + 64)
-        kv_prefetch(place + 128)
+        let address = base + Int(node)
+        kv_prefetch(address)
+        kv_prefetch(address + 64)
+        kv_prefetch(address + 128)
     }
 
     /// The last anchor before the key, or at it unless `strictly` (the head where there is none), and whether it is at it; where it is
@@ -206,9 +206,9 @@ extension KeyList {
             let order = order(node).pointee.load(ordering: .acquiring)
             let position = rank(node, order, key, strictly: strictly)
             guard position > 0 else { return 0 }
-            let place = place(node, order, position &- 1)
-            if level(node) == 0 { return place }
-            node = place
+            let child = child(node, order, position &- 1)
+            if level(node) == 0 { return child }
+            node = child
             prefetchNode(node)
         }
     }
@@ -219,16 +219,16 @@ extension KeyList {
         while true {
             let order = order(node).pointee.load(ordering: .acquiring)
             // No node is ever empty.
-            var place = place(node, order, Int(truncatingIfNeeded: order & 15) &- 1)
+            var child = child(node, order, Int(truncatingIfNeeded: order & 15) &- 1)
             if level(node) > 0 {
-                node = place
+                node = child
                 continue
             }
             // The tree may have grown on the right meanwhile.
             for _ in 0..<Self.stepsMax {
-                let next = anchor(after: place)
-                if next == 0 { return place }
-                place = next
+                let next = anchor(after: child)
+                if next == 0 { return child }
+                child = next
             }
             // Led by a node that was split meanwhile: from the root again.
             node = root.pointee.load(ordering: .acquiring)

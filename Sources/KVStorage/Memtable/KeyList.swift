@@ -1,7 +1,7 @@
 import CMemory
 import Synchronization
 
-/// A memtable's entries in order, in one block of memory, named by its base pointer: places are u32 offsets, so a link is four
+/// A memtable's entries in order, in one block of memory, named by its base pointer: addresses are u32 offsets, so a link is four
 /// bytes, a walk retains nothing and checks no exclusivity.
 ///
 /// One writer inserts (`Memtable`); any number of readers walk at the same time.
@@ -49,7 +49,7 @@ struct KeyList {
 
     let base: UnsafeMutableRawPointer
 
-    /// Where the next anchor's place stands, or a version's next older one.
+    /// Where the next anchor's offset is stored, or a version's next older one.
     @inline(__always)
     func link(_ node: UInt32) -> UnsafeMutablePointer<Atomic<UInt32>> {
         (base + Int(node)).assumingMemoryBound(to: Atomic<UInt32>.self)

@@ -50,18 +50,18 @@ extension Memtable {
             }
             let position = list.rank(node, order, key, strictly: false)
             path[level] = Step(node: node, position: position)
-            let place = list.place(node, order, position &- 1)
+            let child = list.child(node, order, position &- 1)
             if level == 0 {
                 // The anchor itself is looked at only where its number tells nothing; what is written next waits for it less.
-                kv_prefetch(list.base + Int(place))
-                let next = position < Int(truncatingIfNeeded: order & 15) ? list.place(node, order, position) : 0
+                kv_prefetch(list.base + Int(child))
+                let next = position < Int(truncatingIfNeeded: order & 15) ? list.child(node, order, position) : 0
                 let number = list.numbers(node)[KeyList.slot(order, position &- 1)].load(ordering: .relaxed)
-                guard number == KeyList.number(key, list.skip(node)), place != KeyList.head else {
-                    return (place, next, false)
+                guard number == KeyList.number(key, list.skip(node)), child != KeyList.head else {
+                    return (child, next, false)
                 }
-                return (place, next, compareBytes(list.key(place), key) == 0)
+                return (child, next, compareBytes(list.key(child), key) == 0)
             }
-            node = place
+            node = child
             list.prefetchNode(node)
             level &-= 1
         }
@@ -82,18 +82,18 @@ extension Memtable {
     }
 
     /// Adds an entry to the path's node of a level, behind those at or before the key that was searched for.
-    private func add(_ place: UInt32, orderedBy anchor: UInt32, level: Int) {
+    private func add(_ child: UInt32, orderedBy anchor: UInt32, level: Int) {
         let (node, position) = (path[level].node, path[level].position)
         let order = list.order(node).pointee.load(ordering: .relaxed)
         guard Int(truncatingIfNeeded: order & 15) == KeyList.slotsMax else {
-            return put(place, orderedBy: anchor, into: node, at: position)
+            return put(child, orderedBy: anchor, into: node, at: position)
         }
         let isAppended = position == KeyList.slotsMax && nextAnchor(node) == 0
         let kept = isAppended ? position : KeyList.slotsMax / 2
-        let first = isAppended ? anchor : orderingAnchor(list.place(node, order, kept), level)
+        let first = isAppended ? anchor : orderingAnchor(list.child(node, order, kept), level)
         let other = makeNode(level: level, skip: list.skip(node), first: first, next: nextAnchor(node))
         copy(kept..<KeyList.slotsMax, of: node, order, to: other)
-        if isAppended { put(place, orderedBy: anchor, into: other, at: 0) }
+        if isAppended { put(child, orderedBy: anchor, into: other, at: 0) }
         if level == 0, nextAnchor(node) == 0 { lastLeaf = other }
         setNextAnchor(node, first)
 
@@ -110,21 +110,21 @@ extension Memtable {
         if isAppended { return }
         list.order(node).pointee.store(order & ~15 | UInt64(kept), ordering: .releasing)
         if position <= kept {
-            put(place, orderedBy: anchor, into: node, at: position)
+            put(child, orderedBy: anchor, into: node, at: position)
         } else {
-            put(place, orderedBy: anchor, into: other, at: position - kept)
+            put(child, orderedBy: anchor, into: other, at: position - kept)
         }
     }
 
     /// Fills a free slot, then shows it.
     @inline(__always)
-    private func put(_ place: UInt32, orderedBy anchor: UInt32, into node: UInt32, at position: Int) {
+    private func put(_ child: UInt32, orderedBy anchor: UInt32, into node: UInt32, at position: Int) {
         let order = list.order(node).pointee.load(ordering: .relaxed)
         let count = order & 15
         let free = order &>> (4 &+ 4 &* count) & 15
         let slot = Int(truncatingIfNeeded: free)
         list.numbers(node)[slot].store(number(of: anchor, list.skip(node)), ordering: .relaxed)
-        list.places(node)[slot].store(place, ordering: .releasing)
+        list.children(node)[slot].store(child, ordering: .releasing)
         // The free slot's four bits go to `position`, and those between move up.
         let shift = 4 &+ 4 &* UInt64(truncatingIfNeeded: position)
         let below = (1 &<< shift) &- 1
@@ -139,13 +139,13 @@ extension Memtable {
         let level = Int(list.level(node))
         let isSameSkip = list.skip(node) == list.skip(other)
         for (slot, position) in positions.enumerated() {
-            let place = list.place(node, order, position)
+            let child = list.child(node, order, position)
             let number =
                 isSameSkip
                 ? list.numbers(node)[KeyList.slot(order, position)].load(ordering: .relaxed)
-                : self.number(of: orderingAnchor(place, level), list.skip(other))
+                : self.number(of: orderingAnchor(child, level), list.skip(other))
             list.numbers(other)[slot].store(number, ordering: .relaxed)
-            list.places(other)[slot].store(place, ordering: .relaxed)
+            list.children(other)[slot].store(child, ordering: .relaxed)
         }
         list.order(other).pointee.store(KeyList.emptyOrder | UInt64(positions.count), ordering: .relaxed)
     }
@@ -182,7 +182,7 @@ extension Memtable {
         } else {
             let above = path[level + 1]
             let position = above.position - 1
-            setPlace(other, at: position, of: above.node)
+            setChild(other, at: position, of: above.node)
         }
         return other
     }
@@ -195,9 +195,9 @@ extension Memtable {
         return other
     }
 
-    private func setPlace(_ place: UInt32, at position: Int, of node: UInt32) {
+    private func setChild(_ child: UInt32, at position: Int, of node: UInt32) {
         let slot = KeyList.slot(list.order(node).pointee.load(ordering: .relaxed), position)
-        list.places(node)[slot].store(place, ordering: .releasing)
+        list.children(node)[slot].store(child, ordering: .releasing)
     }
 
     // MARK: The edges of the tree
@@ -238,17 +238,17 @@ extension Memtable {
         let now = list.order(wide).pointee.load(ordering: .relaxed)
         let last = Int(now & 15) - 1
         if list.firstAnchor(node) == KeyList.head {
-            setPlace(widened(list.place(wide, now, 0), to: skip), at: 0, of: wide)
+            setChild(widened(list.child(wide, now, 0), to: skip), at: 0, of: wide)
         }
         // With a single entry it is both.
-        if nextAnchor(node) == 0 { setPlace(widened(list.place(wide, now, last), to: skip), at: last, of: wide) }
+        if nextAnchor(node) == 0 { setChild(widened(list.child(wide, now, last), to: skip), at: last, of: wide) }
         return wide
     }
 
     /// The anchor by whose key an entry is ordered: its own, or the first of the node below.
     @inline(__always)
-    private func orderingAnchor(_ place: UInt32, _ level: Int) -> UInt32 {
-        level == 0 ? place : list.firstAnchor(place)
+    private func orderingAnchor(_ child: UInt32, _ level: Int) -> UInt32 {
+        level == 0 ? child : list.firstAnchor(child)
     }
 
     @inline(__always)
@@ -276,12 +276,12 @@ extension Memtable {
         list.order(node).initialize(to: Atomic(KeyList.emptyOrder))
         for slot in 0..<KeyList.slotsMax {
             (list.numbers(node) + slot).initialize(to: Atomic(.max))
-            (list.places(node) + slot).initialize(to: Atomic(0))
+            (list.children(node) + slot).initialize(to: Atomic(0))
         }
-        let place = list.base + Int(node)
-        place.storeBytes(of: UInt32(truncatingIfNeeded: skip), toByteOffset: 176, as: UInt32.self)
-        place.storeBytes(of: first, toByteOffset: 180, as: UInt32.self)
-        place.storeBytes(of: next, toByteOffset: 184, as: UInt32.self)
-        place.storeBytes(of: UInt32(truncatingIfNeeded: level), toByteOffset: 188, as: UInt32.self)
+        let address = list.base + Int(node)
+        address.storeBytes(of: UInt32(truncatingIfNeeded: skip), toByteOffset: 176, as: UInt32.self)
+        address.storeBytes(of: first, toByteOffset: 180, as: UInt32.self)
+        address.storeBytes(of: next, toByteOffset: 184, as: UInt32.self)
+        address.storeBytes(of: UInt32(truncatingIfNeeded: level), toByteOffset: 188, as: UInt32.self)
     }
 }

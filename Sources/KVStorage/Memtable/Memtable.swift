@@ -202,7 +202,7 @@ final class Memtable: @unchecked Sendable {
         let order = lastAnchor == KeyList.head ? -1 : compareBytes(list.key(lastAnchor), key)
         if order == 0 { return addVersion(lastAnchor, key, tag, value) }
         if order < 0 {
-            let node = place(key, tag, value, flag: 0)
+            let node = storeNode(key, tag, value, flag: 0)
             link(node, after: lastAnchor, before: 0)
             lastAnchor = node
             if !plantLast(node) {
@@ -214,7 +214,7 @@ final class Memtable: @unchecked Sendable {
         let (before, next, isFound) = descend(to: key)
         if isFound { return addVersion(before, key, tag, value) }
         isInOrder = false
-        let node = place(key, tag, value, flag: 0)
+        let node = storeNode(key, tag, value, flag: 0)
         // Read from the leaf, the next one is there at once; the link of the key before has to be waited for.
         link(node, after: before, before: next != 0 ? next : list.anchor(after: before))
         plant(node)
@@ -239,7 +239,7 @@ final class Memtable: @unchecked Sendable {
         isInOrder = false
         let older = list.newest(anchor)
         precondition(list.tag(older) < tag, "version \(tag) after \(list.tag(older))")
-        let node = place(key, tag, value, flag: KeyList.versionBit)
+        let node = storeNode(key, tag, value, flag: KeyList.versionBit)
         list.link(node).initialize(to: Atomic(older))
         list.newerLink(anchor).pointee.store(node, ordering: .releasing)
         if older != anchor { list.newerLink(older).pointee.store(node, ordering: .releasing) }
@@ -247,7 +247,7 @@ final class Memtable: @unchecked Sendable {
 
     /// Takes room for a node and fills it but for its link to the next.
     @inline(__always)
-    private func place(
+    private func storeNode(
         _ key: ByteView,
         _ tag: UInt64,
         _ value: ByteView,
@@ -260,10 +260,10 @@ final class Memtable: @unchecked Sendable {
         front = end
         back = row
         let offset = UInt32(truncatingIfNeeded: node)
-        let place = list.base + node
-        place.storeBytes(of: UInt32(truncatingIfNeeded: key.count) | flag, toByteOffset: 4, as: UInt32.self)
-        place.storeBytes(of: UInt32(truncatingIfNeeded: row), toByteOffset: 8, as: UInt32.self)
-        (place + KeyList.nodeHeader).copyMemory(from: key.base, byteCount: key.count)
+        let address = list.base + node
+        address.storeBytes(of: UInt32(truncatingIfNeeded: key.count) | flag, toByteOffset: 4, as: UInt32.self)
+        address.storeBytes(of: UInt32(truncatingIfNeeded: row), toByteOffset: 8, as: UInt32.self)
+        (address + KeyList.nodeHeader).copyMemory(from: key.base, byteCount: key.count)
         let rest = list.base + row
         let above = EntryTag.sequence(tag) &- firstSequence
         precondition(above <= UInt32.max, "sequence \(EntryTag.sequence(tag)) after \(firstSequence) in one memtable")

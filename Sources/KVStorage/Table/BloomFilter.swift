@@ -21,8 +21,8 @@ enum BloomFilter {
                 for _ in 0..<probes {
                     state = state &* 0x9e37_79b9
                     let bit = Int(state >> 23)
-                    let place = line + (bit &>> 3)
-                    place.storeBytes(of: place.load(as: UInt8.self) | 1 &<< UInt8(bit & 7), as: UInt8.self)
+                    let address = line + (bit &>> 3)
+                    address.storeBytes(of: address.load(as: UInt8.self) | 1 &<< UInt8(bit & 7), as: UInt8.self)
                 }
             }
         }

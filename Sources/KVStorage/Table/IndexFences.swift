@@ -6,15 +6,15 @@
 ///
 /// Sum: 16 bytes a block; half a megabyte for a gigabyte of blocks of 32 KiB, or 4 MiB for one of 4 KiB.
 ///
-/// SAFETY: `numbers` and `places` are `count` long, filled in the initializer and freed in `deinit`, which also runs where the
+/// SAFETY: `numbers` and `locations` are `count` long, filled in the initializer and freed in `deinit`, which also runs where the
 /// initializer fails once both are set.
 // SENDABLE: immutable after the initializer.
 final class IndexFences: @unchecked Sendable {
     let count: Int
     private let shared: [UInt8]
     private let numbers: UnsafeMutablePointer<UInt64>
-    private let places: UnsafeMutablePointer<UInt64>
-    /// In `places`: what does not fit is read from the index itself.
+    private let locations: UnsafeMutablePointer<UInt64>
+    /// In `locations`: what does not fit is read from the index itself.
     private static let unfit = UInt64.max
 
     /// The fences of an index block, or nil where its entries do not parse.
@@ -31,7 +31,7 @@ final class IndexFences: @unchecked Sendable {
         let lastKey = ByteView(layout.base + last.keyOffset, last.unshared)
         shared = count > 0 ? ByteView(firstKey.base, sharedPrefix(firstKey, lastKey)).array : []
         numbers = .allocate(capacity: max(count, 1))
-        places = .allocate(capacity: max(count, 1))
+        locations = .allocate(capacity: max(count, 1))
         self.count = count
         var entry = BlockEntry()
         for position in 0..<count {
@@ -41,21 +41,21 @@ final class IndexFences: @unchecked Sendable {
             let key = ByteView(layout.base + entry.keyOffset, entry.unshared)
             numbers[position] = Self.number(key, from: min(shared.count, key.count))
             let fits = handle.offset < 1 << 40 && handle.length < 1 << 24
-            places[position] = fits ? handle.offset << 24 | UInt64(handle.length) : Self.unfit
+            locations[position] = fits ? handle.offset << 24 | UInt64(handle.length) : Self.unfit
         }
     }
 
     deinit {
         numbers.deallocate()
-        places.deallocate()
+        locations.deallocate()
     }
 
     /// Where the data block `position` lies; nil where only the index says.
     @inline(__always)
     func handle(at position: Int) -> BlockHandle? {
-        let place = places[position]
-        guard place != Self.unfit else { return nil }
-        return BlockHandle(offset: place >> 24, length: UInt32(truncatingIfNeeded: place & 0xff_ffff))
+        let location = locations[position]
+        guard location != Self.unfit else { return nil }
+        return BlockHandle(offset: location >> 24, length: UInt32(truncatingIfNeeded: location & 0xff_ffff))
     }
 
     /// The positions among which the first index key not before `key` is, the upper bound included: those before the range

@@ -94,8 +94,8 @@ final class SSTableReader: Sendable {
             return .absent
         }
         guard let handle = try blockHandle(for: key) else { return .absent }
-        let place = BlockKey(uid: uid, offset: handle.offset)
-        let cached = cachedBlock(place)
+        let blockKey = BlockKey(uid: uid, offset: handle.offset)
+        let cached = cachedBlock(blockKey)
         let block: Block
         if let cached {
             block = cached
@@ -108,10 +108,10 @@ final class SSTableReader: Sendable {
         case .absent:
             cache.countFalsePositive()
             // Nobody else may ever ask for it: what filters let through by mistake is not to fill the cache.
-            if cached == nil, cache.wasReadInVain(place) { cache.insert(place, block) }
+            if cached == nil, cache.wasReadInVain(blockKey) { cache.insert(blockKey, block) }
             return .absent
         case .found(let tag, let value):
-            if cached == nil { cache.insert(place, block) }
+            if cached == nil { cache.insert(blockKey, block) }
             return .found(tag: tag, value: value, pin: block)
         case .corrupt: throw corrupt(handle, "entries do not parse")
         }
@@ -124,16 +124,16 @@ final class SSTableReader: Sendable {
 
     /// A data block from the cache, else from the file.
     func dataBlock(_ handle: BlockHandle, fillCache: Bool = true) throws(StorageError) -> Block {
-        let place = BlockKey(uid: uid, offset: handle.offset)
-        if let block = cachedBlock(place) { return block }
+        let blockKey = BlockKey(uid: uid, offset: handle.offset)
+        if let block = cachedBlock(blockKey) { return block }
         let block = try readBlock(handle)
-        if fillCache { cache.insert(place, block) }
+        if fillCache { cache.insert(blockKey, block) }
         return block
     }
 
     @inline(__always)
-    private func cachedBlock(_ place: BlockKey) -> Block? {
-        guard let block = cache.find(place) else { return nil }
+    private func cachedBlock(_ blockKey: BlockKey) -> Block? {
+        guard let block = cache.find(blockKey) else { return nil }
         // A search looks first at the end, where the restarts are, and then at the front.
         kv_prefetch(block.base + max(0, block.count &- 4))
         return block

@@ -83,10 +83,10 @@ struct LoadReport: Codable {
                 latencyMicroseconds: Latency(counted.latencies)
             )
         }
-        timeline = tally.seconds.enumerated().map { place, second in
+        timeline = tally.seconds.enumerated().map { index, second in
             let latency = Latency(second.latencies)
             return Second(
-                second: place,
+                second: index,
                 operations: second.operations,
                 failures: second.failures,
                 p50Microseconds: latency.p50,

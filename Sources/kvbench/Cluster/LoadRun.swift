@@ -10,15 +10,15 @@ enum LoadRun {
         let before = (ProcessUsage(), nowNanoseconds())
         let sources = (0..<settings.threads).map { LoadSource(settings, thread: $0, begin: begin) }
         var loops: [Running] = []
-        for (place, source) in sources.enumerated() {
+        for (index, source) in sources.enumerated() {
             let share =
-                settings.connections / settings.threads + (place < settings.connections % settings.threads ? 1 : 0)
+                settings.connections / settings.threads + (index < settings.connections % settings.threads ? 1 : 0)
             loops.append(
                 Running(
                     loop: try RequestLoop(
                         source,
                         endpoints: settings.endpoints,
-                        offset: place * (settings.connections / settings.threads),
+                        offset: index * (settings.connections / settings.threads),
                         connections: max(share, 1),
                         depth: settings.pipeline,
                         timeoutNanoseconds: UInt64(settings.timeoutSeconds * 1e9)

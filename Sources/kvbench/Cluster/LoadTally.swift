@@ -36,10 +36,10 @@ struct LoadTally {
     private static let secondsMax = 3_600
 
     mutating func succeeded(_ kind: OperationMix.Kind, isAbsent: Bool, second: Int, nanoseconds: UInt64) {
-        let place = Int(kind.rawValue)
-        kinds[place].operations &+= 1
-        if isAbsent { kinds[place].absent &+= 1 }
-        kinds[place].latencies.record(nanoseconds)
+        let index = Int(kind.rawValue)
+        kinds[index].operations &+= 1
+        if isAbsent { kinds[index].absent &+= 1 }
+        kinds[index].latencies.record(nanoseconds)
         withSecond(second) {
             $0.operations &+= 1
             $0.latencies.record(nanoseconds)
@@ -53,23 +53,23 @@ struct LoadTally {
 
     @inline(__always)
     private mutating func withSecond(_ second: Int, _ change: (inout PerSecond) -> Void) {
-        let place = min(max(0, second), Self.secondsMax - 1)
-        while seconds.count <= place { seconds.append(PerSecond()) }
-        change(&seconds[place])
+        let index = min(max(0, second), Self.secondsMax - 1)
+        while seconds.count <= index { seconds.append(PerSecond()) }
+        change(&seconds[index])
     }
 
     /// Adds another thread's.
     mutating func add(_ other: LoadTally) {
-        for place in kinds.indices {
-            kinds[place].operations += other.kinds[place].operations
-            kinds[place].absent += other.kinds[place].absent
-            kinds[place].latencies.add(other.kinds[place].latencies)
+        for index in kinds.indices {
+            kinds[index].operations += other.kinds[index].operations
+            kinds[index].absent += other.kinds[index].absent
+            kinds[index].latencies.add(other.kinds[index].latencies)
         }
         while seconds.count < other.seconds.count { seconds.append(PerSecond()) }
-        for (place, second) in other.seconds.enumerated() {
-            seconds[place].operations += second.operations
-            seconds[place].failures += second.failures
-            seconds[place].latencies.add(second.latencies)
+        for (index, second) in other.seconds.enumerated() {
+            seconds[index].operations += second.operations
+            seconds[index].failures += second.failures
+            seconds[index].latencies.add(second.latencies)
         }
         failures.merge(other.failures, uniquingKeysWith: +)
         unsent += other.unsent

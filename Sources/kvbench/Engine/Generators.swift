@@ -83,9 +83,9 @@ final class KeyBuffer {
         if numberBytes == 8 {
             memory.storeBytes(of: number.bigEndian, as: UInt64.self)
         } else {
-            for place in 0..<numberBytes {
-                let byte = UInt8(truncatingIfNeeded: number >> UInt64((numberBytes - place - 1) * 8))
-                memory.storeBytes(of: byte, toByteOffset: place, as: UInt8.self)
+            for index in 0..<numberBytes {
+                let byte = UInt8(truncatingIfNeeded: number >> UInt64((numberBytes - index - 1) * 8))
+                memory.storeBytes(of: byte, toByteOffset: index, as: UInt8.self)
             }
         }
     }
@@ -106,7 +106,7 @@ final class ValueSource {
         while bytes.count < total {
             var drawn: [UInt8] = []
             for _ in 0..<fresh { drawn.append(UInt8(32 + random.next() % 95)) }
-            for place in 0..<piece { bytes.append(drawn[place % fresh]) }
+            for index in 0..<piece { bytes.append(drawn[index % fresh]) }
         }
     }
 

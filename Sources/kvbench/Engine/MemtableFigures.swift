@@ -105,15 +105,15 @@ private final class Keys {
         for index in stride(from: count - 1, to: 0, by: -1) {
             order.swapAt(index, Int(random.next() % UInt64(index + 1)))
         }
-        for (place, number) in order.enumerated() { set(number, at: place) }
+        for (index, number) in order.enumerated() { set(number, at: index) }
         return self
     }
 
-    private func set(_ number: Int, at place: Int) {
+    private func set(_ number: Int, at index: Int) {
         let key = KeyBuffer(count: keyBytes)
         // Seeds apart, so that residents and newcomers interleave.
         key.set(UInt64(number) &* 1000 &+ seed)
-        UnsafeMutableRawBufferPointer(rebasing: memory[(place * keyBytes)..<((place + 1) * keyBytes)])
+        UnsafeMutableRawBufferPointer(rebasing: memory[(index * keyBytes)..<((index + 1) * keyBytes)])
             .copyMemory(from: key.bytes)
     }
 

@@ -30,9 +30,9 @@ enum GapMeasurement {
     /// The place behind the tenth success of the first row that begins at `start` or later; nil where there is none yet.
     static func recovered(_ events: [ProbeEvent], from start: Int) -> Int? {
         var inRow = 0
-        for place in start..<max(start, events.count) {
-            inRow = events[place].succeeded ? inRow + 1 : 0
-            if inRow == rowLength { return place + 1 }
+        for index in start..<max(start, events.count) {
+            inRow = events[index].succeeded ? inRow + 1 : 0
+            if inRow == rowLength { return index + 1 }
         }
         return nil
     }

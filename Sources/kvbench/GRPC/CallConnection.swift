@@ -104,7 +104,7 @@ final class CallConnection {
 
     private static func setLength(_ message: inout [UInt8], from start: Int) {
         let length = message.count - start - 5
-        for place in 0..<4 { message[start + 1 + place] = UInt8(truncatingIfNeeded: length >> (24 - 8 * place)) }
+        for index in 0..<4 { message[start + 1 + index] = UInt8(truncatingIfNeeded: length >> (24 - 8 * index)) }
     }
 
     /// Reads what came and hands over each call that ended: its time, and whether it went well.

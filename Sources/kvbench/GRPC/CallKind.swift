@@ -50,11 +50,11 @@ enum CallKind: String, CaseIterable, Sendable {
         append(length: count, field: field, to: &bytes)
         let start = bytes.count
         bytes += [UInt8](repeating: UInt8(ascii: "0"), count: count)
-        var (rest, place) = (key, bytes.count - 1)
-        while rest > 0, place >= start {
-            bytes[place] = UInt8(ascii: "0") + UInt8(rest % 10)
+        var (rest, index) = (key, bytes.count - 1)
+        while rest > 0, index >= start {
+            bytes[index] = UInt8(ascii: "0") + UInt8(rest % 10)
             rest /= 10
-            place -= 1
+            index -= 1
         }
     }
 

@@ -24,8 +24,8 @@ final class GRPCLoad {
         let endpoint = try LoadEndpoint(settings.endpoint)
         connections = try (0..<settings.connections).map { _ in try CallConnection(endpoint, kind) }
         value = (0..<settings.valueSize).map { UInt8(ascii: "a") + UInt8($0 % 26) }
-        for (place, connection) in connections.enumerated() {
-            guard kv_epoll_watch(set, connection.descriptor, UInt64(place), 1, 1) == 0 else {
+        for (index, connection) in connections.enumerated() {
+            guard kv_epoll_watch(set, connection.descriptor, UInt64(index), 1, 1) == 0 else {
                 throw BenchmarkError("cannot watch a socket: \(String(cString: strerror(errno)))")
             }
         }
@@ -48,9 +48,9 @@ final class GRPCLoad {
             }
             let found = kv_epoll_wait(set, &ready, 64, 100_000_000)
             now = nowNanoseconds()
-            for place in 0..<max(0, Int(found)) {
-                let connection = connections[Int(ready[place].tag)]
-                if ready[place].readable != 0 {
+            for index in 0..<max(0, Int(found)) {
+                let connection = connections[Int(ready[index].tag)]
+                if ready[index].readable != 0 {
                     try connection.receive(now: now) { [self] nanoseconds, isGood in
                         guard isMeasuring else { return }
                         guard isGood else {
@@ -61,7 +61,7 @@ final class GRPCLoad {
                         _ = latencies.record(nanoseconds)
                     }
                 }
-                try send(connection, ready[place].tag, now)
+                try send(connection, ready[index].tag, now)
             }
         }
         return GRPCReport(

@@ -61,8 +61,8 @@ final class ByteQueue {
         let count = max(width, digits)
         makeRoom(count)
         rest = number
-        for place in stride(from: end + count - 1, through: end, by: -1) {
-            memory.storeBytes(of: UInt8(ascii: "0") + UInt8(rest % 10), toByteOffset: place, as: UInt8.self)
+        for offset in stride(from: end + count - 1, through: end, by: -1) {
+            memory.storeBytes(of: UInt8(ascii: "0") + UInt8(rest % 10), toByteOffset: offset, as: UInt8.self)
             rest /= 10
         }
         end += count

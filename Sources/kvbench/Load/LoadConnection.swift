@@ -41,9 +41,9 @@ final class LoadConnection {
     @inline(__always)
     func push(_ request: IssuedRequest) {
         precondition(pendingCount < ring.count, "\(pendingCount) of \(ring.count) requests under way")
-        var place = first + pendingCount
-        if place >= ring.count { place -= ring.count }
-        ring[place] = request
+        var index = first + pendingCount
+        if index >= ring.count { index -= ring.count }
+        ring[index] = request
         pendingCount += 1
     }
 

@@ -84,10 +84,10 @@ enum ReplyScanner {
 
     @inline(__always)
     private static func endOfLine(_ bytes: UnsafeRawBufferPointer) -> Int? {
-        var place = 1
-        while place < bytes.count {
-            if bytes[place] == UInt8(ascii: "\n") { return place }
-            place += 1
+        var offset = 1
+        while offset < bytes.count {
+            if bytes[offset] == UInt8(ascii: "\n") { return offset }
+            offset += 1
         }
         return nil
     }

@@ -53,7 +53,7 @@ final class RequestLoop<Source: RequestSource> {
             if let next = due, next <= now, !hasRoom { due = .max }
             let waking = min(due ?? .max, lastCheck + Self.checkInterval)
             let found = kv_epoll_wait(set, &ready, 64, Int64(waking > now ? waking - now : 0))
-            for place in 0..<max(0, Int(found)) { handle(ready[place]) }
+            for index in 0..<max(0, Int(found)) { handle(ready[index]) }
         }
     }
 
@@ -80,9 +80,9 @@ final class RequestLoop<Source: RequestSource> {
     }
 
     private func flush(_ now: UInt64) {
-        for (place, connection) in connections.enumerated() where connection.output.count > 0 {
+        for (index, connection) in connections.enumerated() where connection.output.count > 0 {
             guard case .open = connection.state else { continue }
-            if !connection.flush(set, tag: UInt64(place)) { drop(connection, .connectionLost, now) }
+            if !connection.flush(set, tag: UInt64(index)) { drop(connection, .connectionLost, now) }
         }
     }
 
@@ -90,11 +90,11 @@ final class RequestLoop<Source: RequestSource> {
     private func check(_ now: UInt64) {
         guard now >= lastCheck + Self.checkInterval else { return }
         lastCheck = now
-        for (place, connection) in connections.enumerated() {
+        for (index, connection) in connections.enumerated() {
             if let oldest = connection.oldest, now > oldest.sent + timeoutNanoseconds {
                 drop(connection, .timedOut, now)
             }
-            connection.connect(set, tag: UInt64(place), now: now)
+            connection.connect(set, tag: UInt64(index), now: now)
         }
     }
 

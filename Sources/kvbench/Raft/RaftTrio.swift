@@ -48,10 +48,10 @@ struct RaftTrio {
 
     /// Proposes entries, each with a payload of its own.
     mutating func propose(_ count: Int, bytes: Int, from first: UInt64) throws {
-        let entries = (0..<count).map { place in
-            var payload = [UInt8](repeating: UInt8(truncatingIfNeeded: place), count: bytes)
+        let entries = (0..<count).map { index in
+            var payload = [UInt8](repeating: UInt8(truncatingIfNeeded: index), count: bytes)
             for (byte, shift) in zip(0..<min(8, bytes), stride(from: 0, to: 64, by: 8)) {
-                payload[byte] = UInt8(truncatingIfNeeded: (first + UInt64(place)) >> UInt64(shift))
+                payload[byte] = UInt8(truncatingIfNeeded: (first + UInt64(index)) >> UInt64(shift))
             }
             return ProposedEntry(kind: .commands, time: 1, payload: payload, group: group)
         }
@@ -60,10 +60,10 @@ struct RaftTrio {
 
     /// Each replica does what it decided, then hears what the others sent.
     mutating func turn() throws {
-        for place in hosts.indices { try work(place) }
-        for place in hosts.indices {
-            let messages = hosts[place].outbox
-            hosts[place].outbox.removeAll(keepingCapacity: true)
+        for index in hosts.indices { try work(index) }
+        for index in hosts.indices {
+            let messages = hosts[index].outbox
+            hosts[index].outbox.removeAll(keepingCapacity: true)
             for message in messages { try hosts[Int(message.to.rawValue) - 1].core.step(message) }
         }
     }
@@ -72,7 +72,7 @@ struct RaftTrio {
     /// - Throws: `BenchmarkError` where they do not, or applied something else.
     mutating func settle() throws {
         for _ in 0..<Self.rounds where !isLevel {
-            for place in hosts.indices { hosts[place].core.tick() }
+            for index in hosts.indices { hosts[index].core.tick() }
             try turn()
         }
         guard isLevel, hosts.allSatisfy({ $0.digest == hosts[0].digest }) else {
@@ -82,21 +82,21 @@ struct RaftTrio {
 
     private var isLevel: Bool { hosts.allSatisfy { $0.appliedCommands == hosts[0].appliedCommands } }
 
-    private mutating func work(_ place: Int) throws {
+    private mutating func work(_ index: Int) throws {
         var effects = Effects()
-        swap(&effects, &hosts[place].effects)
-        defer { swap(&effects, &hosts[place].effects) }
-        while hosts[place].core.takeEffects(into: &effects) {
-            write(effects, &hosts[place])
-            hosts[place].outbox += effects.messagesNow
-            hosts[place].outbox += effects.messagesAfterPersist
+        swap(&effects, &hosts[index].effects)
+        defer { swap(&effects, &hosts[index].effects) }
+        while hosts[index].core.takeEffects(into: &effects) {
+            write(effects, &hosts[index])
+            hosts[index].outbox += effects.messagesNow
+            hosts[index].outbox += effects.messagesAfterPersist
             guard effects.snapshotsToSend.isEmpty, effects.entriesNeeded.isEmpty else {
                 throw BenchmarkError("a replica fell behind the log that is kept")
             }
             if let last = effects.entriesToApply.last {
-                apply(effects.entriesToApply, to: &hosts[place])
-                hosts[place].core.applied(through: last.index)
-                cut(&hosts[place])
+                apply(effects.entriesToApply, to: &hosts[index])
+                hosts[index].core.applied(through: last.index)
+                cut(&hosts[index])
             }
         }
     }

@@ -1,5 +1,5 @@
 /// Where a record stands in a log.
-package struct LogRecordPlace: Equatable, Sendable {
+package struct LogRecordLocation: Equatable, Sendable {
     /// The segment.
     package var number: UInt32
     /// The offset in the file at or before the record's first chunk.
@@ -7,7 +7,7 @@ package struct LogRecordPlace: Equatable, Sendable {
     /// The position of that byte over the whole log.
     package var position: UInt64
 
-    /// A place.
+    /// A location.
     package init(number: UInt32, offset: UInt64, position: UInt64) {
         self.number = number
         self.offset = offset
