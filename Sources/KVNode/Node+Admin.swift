@@ -298,7 +298,7 @@ extension Node: AdminService {
     /// Whether a host with another data directory asks for a member's place.
     private func hasNewLife(_ id: NodeID) -> Bool {
         let known = controller.state.nodes[id]?.incarnation
-        return strangers.hasOtherLife(of: id, than: known, now: clock.monotonicNanoseconds)
+        return peers.strangers.hasOtherLife(of: id, than: known, now: clock.monotonicNanoseconds)
     }
 
     /// Why a member is not added that is there already; nil where it is what was asked for.

@@ -238,7 +238,7 @@ extension Node {
                     "node \(settings.node) knows node \(hello.node) as another life; the leader of group 0 decides"
                 return answer
             }
-            strangers.asksToJoin(hello.node, hello.incarnation, now: clock.monotonicNanoseconds)
+            peers.noteOtherIncarnation(hello, now: clock.monotonicNanoseconds)
             // No refusal: whoever starts the new host before giving the order finds it waiting.
             answer.text =
                 "node \(hello.node) is a member already, with another data directory: choose another node.id, or"

@@ -54,7 +54,7 @@ extension Node {
         if state.isRemoved(settings.node, identity.incarnation) {
             return becomeRemoved("group 0 says so")
         }
-        if identity.isJoined, !identityStore.identity.isFormed, !isForming { noteJoined() }
+        if identity.isJoined, !identityStore.identity.isFormed, !participation.isForming { noteJoined() }
         for (id, node) in state.nodes.sorted(by: { $0.key < $1.key }) where id != settings.node {
             // Another life than group 0 knows now: it must introduce itself again.
             if let hello = connected[id], let incarnation = node.incarnation, incarnation != hello.incarnation {
@@ -67,10 +67,10 @@ extension Node {
 
     /// Group 0's state is here, so that from now on the node finds the others without being told.
     private func noteJoined() {
-        isForming = true
+        participation.beginForming()
         log.notice("joined", metadata: ["cluster": "\(identity.cluster)"])
         identityStore.markFormed { [self] error in
-            isForming = false
+            participation.endForming(isStored: error == nil)
             if let error { log.error("cannot store that the node joined", metadata: ["error": "\(error)"]) }
         }
     }
@@ -78,7 +78,7 @@ extension Node {
     /// The cluster removed this node: it says so, takes no part any more, and remembers that.
     func becomeRemoved(_ reason: String) {
         guard !isRemoved, !isStopping else { return }
-        isRemoved = true
+        participation.markRemoved()
         let text =
             "node \(settings.node) was removed from the cluster (\(reason)); stop it and keep or delete its data directory"
         alarms["removed"] = (.removed, text)

@@ -40,27 +40,16 @@ package final class Node: KeyValueService, @unchecked Sendable {
     var moving = MovingShards()
     /// Requests whose shard moves.
     var held: WaitingRequests
-    /// Who is connected, with what it said of itself.
-    var connected: [NodeID: PeerHello] = [:]
+    var peers: Peers
     var waiting: WaitingRequests
     /// Writes of clients whose earlier ones are under way to a former leader.
     var following: WaitingRequests
     var proxies: OutgoingProxies
     var repliesReady: [IncomingProxy] = []
     let scanPositions: ScanPositions
-    /// Whether every member met this node's incarnation, so that it may vote and acknowledge.
-    var isFormed: Bool
-    var isForming = false
-    /// When group 0 was last handed over because a member refuses this node.
-    var elderAskedAt: UInt64 = 0
+    var participation: Participation
     /// How the clocks of the cluster's hosts compare.
     var clocks: ClockWatch
-    /// Why members will not talk to this node, until they do.
-    var refusals: [NodeID: String] = [:]
-    /// Whether the cluster removed this node.
-    var isRemoved = false
-    /// Whether another process is this node, so that this one takes no part.
-    var isCopy = false
     /// Whether it is being found out which replicas have left their groups.
     var isCheckingDepartures = false
     var transport: (any PeerTransport)?
@@ -82,10 +71,6 @@ package final class Node: KeyValueService, @unchecked Sendable {
     var backups = OpenBackups()
     /// Why no group takes part here any more, where the log lacks what was acknowledged.
     var lostLog: String?
-    /// Who calls and is not whom this node knows.
-    var strangers = StrangeCallers()
-    /// Who calls as a node that is connected.
-    var duplicates: DuplicateProcesses
     /// What an operator should look at, by a name that clears it.
     var alarms: [String: (alarm: NodeAlarm, text: String)] = [:]
     /// What the host watches for.
@@ -137,8 +122,7 @@ package final class Node: KeyValueService, @unchecked Sendable {
         )
         identity = parts.identityStore.identity
         identityStore = parts.identityStore
-        // Who joins is known to group 0 by its incarnation before it has a replica.
-        isFormed = parts.identityStore.identity.isFormed || parts.identityStore.identity.isJoined
+        participation = Participation(identity)
         directoryLocks = parts.locks
         checker = SSTableChecker(
             bytesPerSecond: settings.checkedBytesPerSecond,
@@ -163,7 +147,7 @@ package final class Node: KeyValueService, @unchecked Sendable {
         following = WaitingRequests(countMax: settings.leaderWaitersMax)
         held = WaitingRequests(countMax: settings.leaderWaitersMax)
         requestLimits = settings.limits
-        duplicates = DuplicateProcesses(idleNanoseconds: settings.peerIdleNanoseconds)
+        peers = Peers(idleNanoseconds: settings.peerIdleNanoseconds)
         access = AccessControl(isDemanded: settings.demandsAuthentication)
         reporter = parts.reporter
         hasCutTornTail = parts.recovered.tornTail != nil

@@ -95,7 +95,7 @@ extension Node {
     private var unmet: String {
         let missing = settings.members.map(\.id).filter { $0 != settings.node && !isConnected($0) }
         // One reason is enough: they refuse it for the same.
-        if let refusing = missing.first(where: { refusals[$0] != nil }), let reason = refusals[refusing] {
+        if let refusing = missing.first(where: { peers.refusals[$0] != nil }), let reason = peers.refusals[refusing] {
             return "node \(refusing) refuses it: \(reason)"
         }
         return "start or connect node \(missing.map(\.description).joined(separator: ", "))"
@@ -165,7 +165,7 @@ extension Node {
                 + " \(settings.node) \(settings.node)' at one of them"
             found.append((.aloneAmongOthers, text))
         }
-        for (node, original, copy) in duplicates.copies(now: clock.monotonicNanoseconds) {
+        for (node, original, copy) in peers.duplicates.copies(now: clock.monotonicNanoseconds) {
             let text =
                 "node \(node) runs twice, at \(original) and at \(copy): a machine or its data directory was copied. The first goes on; stop the"
                 + " second, or give it an empty data directory and a node.id of its own"
@@ -179,7 +179,7 @@ extension Node {
 
     /// Nodes of another cluster that take this one for a member, where it has no others of its own.
     var aloneAmongOthers: [NodeID] {
-        members.count == 1 ? strangers.foreignNodes(now: clock.monotonicNanoseconds) : []
+        members.count == 1 ? peers.strangers.foreignNodes(now: clock.monotonicNanoseconds) : []
     }
 
     /// Whether a group knows no leader here, and somebody could miss one: what was just added owns nothing yet.

@@ -237,7 +237,9 @@ extension EndToEnd {
                 }
                 // A host that was thought dead comes back: it has no claim to the one that went on.
                 _ = try cluster.tryScript("start", "2", "--timeout", "3")
-                #expect(Poll.until(10) { cluster.log(2).contains("is of the cluster from which node 1 was recovered") })
+                #expect(
+                    Poll.until(10) { cluster.log(2).contains("belongs to the cluster from which node 1 was recovered") }
+                )
                 let node = try cluster.node(1)
                 #expect(try HTTPExchange.send("GET", "/readyz", port: node.http).status == 200)
                 #expect(try cluster.kvctl("alarm", node: 1).code == 0)

@@ -253,7 +253,7 @@ extension EndToEnd {
                 var ready: HTTPExchange?
                 let isTold = Poll.until(30) {
                     ready = try? HTTPExchange.send("GET", "/readyz", port: cluster.node(3).http, within: 3)
-                    return ready?.text.contains("use 'kvctl member replace 3 3 HOST:PORT'") == true
+                    return ready?.text.contains("run 'kvctl member replace 3 3 HOST:PORT'") == true
                 }
                 #expect(isTold && ready?.status == 503, "\(ready?.text ?? "no answer")")
                 // With another one gone there is no majority that knows everything: unavailable, never wrong.

@@ -370,7 +370,7 @@ struct SimulationTests {
     @Test func `a copy of a node is told so, its original goes on, and an alarm names both`() throws {
         let outcome = try ClonedNodeRun.run(seed: 6)
         #expect(outcome.answers.count == 2)
-        #expect(outcome.answers.first?.contains("is connected already, by another process") == true)
+        #expect(outcome.answers.first?.contains("another process is already connected") == true)
         #expect(outcome.answers.last?.contains("this process is a copy of it") == true, "\(outcome.answers)")
         #expect(outcome.alarms.contains { $0.contains("runs twice") && $0.contains("copy:7400") }, "\(outcome.alarms)")
         #expect(outcome.isOriginalWell)

@@ -1,0 +1,115 @@
+import KVBase
+import KVController
+import KVReplication
+
+/// Whether a peer's data directory may take part in this node's cluster.
+enum Admission: Equatable {
+    case admitted
+    case refused(Refusal)
+
+    enum Refusal: Equatable {
+        /// This process is a copy of its node and talks to nobody.
+        case ownProcessIsCopy
+        /// The peer is in the cluster from which this one was recovered.
+        case formerCluster
+        case otherCluster
+        case sameNodeID
+        case removed
+        /// The cluster has not formed, and the configuration does not list the peer.
+        case notConfigured
+        case notMember
+        case noCommonProtocol
+        case featureLevelTooLow(needed: UInt32)
+        /// The peer is known under another incarnation.
+        case lostData(known: Incarnation)
+        /// The peer is being replaced by itself, but was started as a founder.
+        case mustJoin
+    }
+
+    /// What this node knows when a hello arrives.
+    struct Facts {
+        var identity: NodeIdentity
+        var participation: Participation
+        var controller: ControllerState
+        /// Whether the peer's id is a member's.
+        var isMember: Bool
+        /// Whether a process is connected under the peer's id.
+        var isConnected: Bool
+        var plantedBugs: PlantedBugs = []
+    }
+
+    static func decide(_ hello: PeerHello, _ facts: Facts) -> Admission {
+        let (own, state) = (facts.identity, facts.controller)
+        if facts.participation.isCopy { return .refused(.ownProcessIsCopy) }
+        if hello.cluster != own.cluster {
+            return .refused(hello.cluster == own.logCluster ? .formerCluster : .otherCluster)
+        }
+        if hello.node == own.node { return .refused(.sameNodeID) }
+        if state.isRemoved(hello.node, hello.incarnation) { return .refused(.removed) }
+        if !facts.isMember { return .refused(state.cluster == nil ? .notConfigured : .notMember) }
+        if !hello.protocolRange.overlaps(PeerProtocol.supported) { return .refused(.noCommonProtocol) }
+        if hello.featureLevel < state.featureLevel { return .refused(.featureLevelTooLow(needed: state.featureLevel)) }
+        // Group 0's record counts. Until there is one, the incarnation that this node met counts.
+        let replacesItself = state.nodes[hello.node]?.replaces == hello.node
+        let met = replacesItself ? nil : own.peers[hello.node]
+        if let known = state.nodes[hello.node]?.incarnation ?? met, known != hello.incarnation,
+            !facts.plantedBugs.contains(.wipedVoter), !mayMeetAgain(hello, facts)
+        {
+            return .refused(.lostData(known: known))
+        }
+        // It would take part as the replica that lost its log, not as the new replica.
+        if replacesItself, hello.isBlank { return .refused(.mustJoin) }
+        return .admitted
+    }
+
+    /// Whether a new incarnation may replace the one that this node met, because neither node has taken part yet.
+    ///
+    /// A host that was first started under a wrong id thus does not lock out the right one. If the earlier incarnation did take part, then a
+    /// majority met it. That majority refuses the new incarnation, which must be met by all.
+    private static func mayMeetAgain(_ hello: PeerHello, _ facts: Facts) -> Bool {
+        facts.participation.isBlank && hello.isBlank && facts.controller.cluster == nil && !facts.isConnected
+    }
+}
+
+extension Admission.Refusal {
+    /// The text that both nodes log; it names them by id, so that it is right on either side.
+    func reason(_ hello: PeerHello, _ identity: NodeIdentity) -> String {
+        let (peer, own) = (hello.node, identity.node)
+        switch self {
+        case .ownProcessIsCopy:
+            return "the process that answered is a copy of node \(own), which runs elsewhere; stop the copy"
+        case .formerCluster:
+            return
+                "node \(peer) belongs to the cluster from which node \(own) was recovered. Stop node \(peer). To use its host"
+                + " again, move its data directory aside, start it with --join and run 'kvctl member add'"
+        case .otherCluster:
+            return
+                "node \(peer) belongs to cluster \(hello.cluster), node \(own) to \(identity.cluster): compare cluster.name,"
+                + " cluster.shards and cluster.nodes in their configurations"
+        case .sameNodeID:
+            return "two nodes have the id \(own): give each its own node.id"
+        case .removed:
+            return "node \(peer) (incarnation \(hello.incarnation)) was removed from the cluster"
+        case .notConfigured:
+            return "node \(peer) is not in cluster.nodes of node \(own): give all founding nodes the same list"
+        case .notMember:
+            return "node \(peer) is not a member of the cluster: add it with 'kvctl member add'"
+        case .noCommonProtocol:
+            return
+                "node \(peer) speaks peer protocols \(hello.protocolRange), node \(own) speaks \(PeerProtocol.supported):"
+                + " upgrade the older node"
+        case .featureLevelTooLow(let needed):
+            return
+                "node \(peer) supports feature level \(hello.featureLevel), the cluster uses \(needed): upgrade node \(peer)"
+        case .lostData(let known):
+            return
+                "node \(peer) has incarnation \(hello.incarnation), but node \(own) knows it as \(known): this host lost its data"
+                + " and must not vote. If its disk is only unmounted, mount it. Otherwise move its data directory aside, start it with"
+                + " --join and run 'kvctl member replace \(peer) \(peer) HOST:PORT'. If a majority lost its data, first run"
+                + " 'kvctl recover' on a node that still has it"
+        case .mustJoin:
+            return
+                "node \(peer) lost its data and is being replaced: stop it, move its data directory aside and start it with --join"
+        }
+    }
+}

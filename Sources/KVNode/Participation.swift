@@ -1,0 +1,32 @@
+import KVReplication
+
+/// Whether this process may vote, acknowledge and serve as its node.
+struct Participation {
+    /// Whether every member has met this incarnation, so that the node may vote and acknowledge.
+    private(set) var isFormed: Bool
+    /// Whether `node.yaml` is being updated to say that the node is formed.
+    private(set) var isForming = false
+    /// Whether the cluster removed this node.
+    private(set) var isRemoved = false
+    /// Whether another process runs as this node, and the cluster continues with that process.
+    private(set) var isCopy = false
+
+    init(_ identity: NodeIdentity) {
+        // Group 0 knows the incarnation of a joining node before it gives the node a replica.
+        isFormed = identity.isFormed || identity.isJoined
+    }
+
+    /// Whether the node has neither taken part nor decided to.
+    var isBlank: Bool { !isFormed && !isForming }
+
+    mutating func beginForming() { isForming = true }
+
+    mutating func endForming(isStored: Bool) {
+        isForming = false
+        if isStored { isFormed = true }
+    }
+
+    mutating func markRemoved() { isRemoved = true }
+
+    mutating func markCopy() { isCopy = true }
+}

@@ -1,0 +1,72 @@
+import KVBase
+import KVReplication
+
+/// What handshakes have told this node about other nodes: which are connected, which refuse it, and which it refuses.
+struct Peers {
+    /// The least time between two handovers of group 0 that refusals cause.
+    private static let handoverPauseNanoseconds: UInt64 = 10_000_000_000
+
+    /// The hello of each connected member.
+    private(set) var connected: [NodeID: PeerHello] = [:]
+    /// Why members refuse this node, until they connect.
+    private(set) var refusals: [NodeID: String] = [:]
+    private(set) var strangers = StrangeCallers()
+    private(set) var duplicates: DuplicateProcesses
+    private var lastHandover: UInt64?
+
+    /// The transport closes a silent connection after `idleNanoseconds`.
+    init(idleNanoseconds: UInt64) { duplicates = DuplicateProcesses(idleNanoseconds: idleNanoseconds) }
+
+    mutating func noteConnected(_ hello: PeerHello) {
+        connected[hello.node] = hello
+        refusals[hello.node] = nil
+    }
+
+    /// Returns whether the node was connected.
+    mutating func noteDisconnected(_ node: NodeID) -> Bool { connected.removeValue(forKey: node) != nil }
+
+    mutating func noteRefusal(by node: NodeID, reason: String) { refusals[node] = reason }
+
+    /// A host calls under a member's id, but with another data directory.
+    mutating func noteOtherIncarnation(_ hello: PeerHello, now: UInt64) {
+        strangers.asksToJoin(hello.node, hello.incarnation, now: now)
+    }
+
+    /// Returns whether a refusal may cause a handover of group 0 now, and if so starts the next pause.
+    mutating func claimHandover(now: UInt64) -> Bool {
+        if let lastHandover, now <= lastHandover + Self.handoverPauseNanoseconds { return false }
+        lastHandover = now
+        return true
+    }
+
+    /// Records the decision about a hello and returns the answer of node `own`.
+    mutating func answer(_ hello: PeerHello, _ admission: Admission, as own: NodeIdentity, now: UInt64) -> PeerVerdict {
+        guard case .refused(let refusal) = admission else { return verdict(onProcess: hello, now: now) }
+        let reason = refusal.reason(hello, own)
+        switch refusal {
+        case .removed: return .removed(reason)
+        case .otherCluster: strangers.callsAsMember(hello.node, now: now)
+        case .lostData: noteOtherIncarnation(hello, now: now)
+        default: break
+        }
+        return .refused(reason)
+    }
+
+    /// Distinguishes a node that was restarted from one that runs twice.
+    private mutating func verdict(onProcess hello: PeerHello, now: UInt64) -> PeerVerdict {
+        let original = connected[hello.node]
+        switch duplicates.judge(hello, connected: original, now: now) {
+        case .alone: return .admitted
+        case .waits:
+            return .refused(
+                "another process is already connected as node \(hello.node); the new process is admitted when the old one stops answering"
+            )
+        case .copy:
+            let address = original?.addresses["peer"].map { " at \($0)" } ?? ""
+            return .duplicate(
+                "node \(hello.node) is already running\(address), and this process is a copy of it. Stop this process. To add a node"
+                    + " instead, give it an empty data directory and its own node.id"
+            )
+        }
+    }
+}
