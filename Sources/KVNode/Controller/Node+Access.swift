@@ -23,7 +23,7 @@ extension Node: AccessAdministration {
             let deadline = clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds
             group.proposeControl(
                 command.encoded,
-                origin: Origin(sink: AccessSink(completion), tag: 0, deadline: deadline)
+                origin: Origin(sink: ControlSink(completion), tag: 0, deadline: deadline)
             )
         }
     }
@@ -71,13 +71,4 @@ extension Node: AccessAdministration {
             }
         }
     }
-}
-
-/// Tells a caller how a command about users went.
-private final class AccessSink: ReplySink {
-    private let completion: @Sendable (ServiceError?) -> Void
-
-    init(_ completion: @escaping @Sendable (ServiceError?) -> Void) { self.completion = completion }
-
-    func complete(_ tag: UInt64, _ reply: borrowing Reply) { completion(reply.error) }
 }

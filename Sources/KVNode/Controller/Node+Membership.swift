@@ -250,16 +250,6 @@ extension Node {
             metadata: ["group": "\(group.id)", "promoted": "\(promoted)", "removed": "\(removed)"]
         )
     }
-
-    /// Hands a group's leadership to the voter on a node.
-    func handOver(_ group: GroupReplica, to node: NodeID) {
-        do throws(ServiceError) {
-            try group.transferLeadership(to: node)
-            log.info("handing leadership over", metadata: ["group": "\(group.id)", "to": "\(node)"])
-        } catch {
-            log.warning("leadership stays", metadata: ["group": "\(group.id)", "reason": "\(error.message)"])
-        }
-    }
 }
 
 extension PeerHello {

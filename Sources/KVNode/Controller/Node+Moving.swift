@@ -46,45 +46,6 @@ extension Node {
     /// How long a flush ahead of the freeze is waited for.
     private static let flushNanosecondsMax: UInt64 = 3_000_000_000
 
-    // MARK: Groups
-
-    /// Whether a group is needed for requests: group 0, and who owns a shard.
-    func isServing(_ group: GroupID) -> Bool { group == .controller || !shardMap.shards(of: group).isEmpty }
-
-    /// Opens the groups that group 0 names and that this node has no replica of yet.
-    func syncGroups() {
-        let state = controller.state
-        guard state.groups.count > groups.count, isFormed, !isStopping, !isRemoved,
-            let own = state.replicas(of: settings.node, identity.incarnation)
-        else { return }
-        for (id, replica) in own.sorted(by: { $0.key < $1.key })
-        where groups[id] == nil && openingGroups.insert(id).inserted {
-            let opener = NodeOpener(settings: settings, environment: environment, log: log)
-            let founders = state.founders[id] ?? [:]
-            environment.background.submit { [self] in
-                let made = Result { () throws in try opener.makeStore(id, replica: replica, founders: founders) }
-                home.execute { [self] in open(id, made, opener) }
-            }
-        }
-    }
-
-    private func open(_ id: GroupID, _ made: Result<GroupStore, any Error>, _ opener: NodeOpener) {
-        openingGroups.remove(id)
-        guard !isStopping else { return }
-        do {
-            let store = try made.get()
-            adopt([try opener.openAdded(id, store, host.log, shared, reporter)])
-            if let lostLog { groups[id]?.loseLog(lostLog) }
-            alarms["group-\(id)-opening"] = nil
-            log.notice("opened a group that was added", metadata: ["group": "\(id)"])
-            turnEnd.ask()
-        } catch {
-            // It is tried again with the next look at group 0.
-            alarms["group-\(id)-opening"] = (.groupStopped, "group \(id) cannot be opened on this node: \(error)")
-            log.error("a group that was added cannot be opened", metadata: ["group": "\(id)", "error": "\(error)"])
-        }
-    }
-
     // MARK: Moves
 
     /// Brings shards nearer to where group 0 says they belong; called with each tick, and does nothing where nothing moves.
@@ -211,52 +172,6 @@ extension Node {
         let text = "the move of shard \(shard) to group \(move.target) was given up: \(reason); it stays where it was"
         moving.givenUp[shard] = (text, clock.monotonicNanoseconds)
         log.warning("a move was given up", metadata: ["shard": "\(shard)", "reason": "\(reason)"])
-    }
-
-    // MARK: Requests
-
-    /// Whether the leader here cannot serve a shard now, though it is its group's.
-    func isHeld(_ shard: ShardID, _ epoch: Epoch, _ group: GroupID) -> Bool {
-        moving.isBusy && shardMachines[group]?.serves(shard, epoch) != true
-            && !settings.plantedBugs.contains(.writesFrozenShard)
-    }
-
-    func movingError(_ shard: ShardID) -> ServiceError {
-        ServiceError(.moving, "shard \(shard) is moving to another group; try again")
-    }
-
-    /// Keeps a request until its shard is served again, for as long as others wait for a leader.
-    func hold(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin, until: UInt64? = nil) {
-        let shard = shardMap.shard(of: item.slot)
-        let until = until ?? min(origin.deadline, clock.monotonicNanoseconds + settings.leaderWaitNanoseconds)
-        guard held.add(bytes, item: item, origin: origin, until: until) else { return origin.fail(movingError(shard)) }
-        moving.heldShards.insert(shard)
-    }
-
-    /// Tries again what waits for a shard.
-    func retryHeld() {
-        guard held.count > 0 else { return }
-        let now = clock.monotonicNanoseconds
-        let requests = held.takeAll()
-        moving.heldShards = []
-        for request in requests {
-            let shard = shardMap.shard(of: request.item.slot)
-            guard request.until > now else {
-                request.origin.fail(movingError(shard))
-                continue
-            }
-            let owner = shardMap.owner(of: shard)
-            request.bytes.withUnsafeBytes { bytes in
-                let isHere = groups[owner.group]?.isLeader == true
-                if moving.heldShards.contains(shard) || groups[owner.group] == nil
-                    || (isHere && isHeld(shard, owner.epoch, owner.group))
-                {
-                    hold(bytes, item: request.item, origin: request.origin, until: request.until)
-                } else {
-                    route(bytes, item: request.item, origin: request.origin, isRetry: true)
-                }
-            }
-        }
     }
 }
 

@@ -10,11 +10,6 @@ extension Node {
         onHome { [self] in completion(currentStatus) }
     }
 
-    /// Runs at once on the home scheduler, else there later.
-    func onHome(_ job: @escaping @Sendable () -> Void) {
-        if home.isCurrent { job() } else { home.execute(job) }
-    }
-
     /// How the node stands now.
     ///
     /// Home scheduler.

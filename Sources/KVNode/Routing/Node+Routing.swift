@@ -100,63 +100,6 @@ extension Node {
             wait(bytes, item: item, origin: origin)
         }
     }
-
-    /// Puts a request that nobody can serve now into the queue of those that try again when a leader is known.
-    func wait(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin) {
-        let until = min(origin.deadline, clock.monotonicNanoseconds + settings.leaderWaitNanoseconds)
-        guard waiting.add(bytes, item: item, origin: origin, until: until) else {
-            origin.fail(ServiceError(.overloaded, "\(waiting.count) requests wait for a leader already; send less"))
-            return
-        }
-    }
-
-    /// Keeps a write until those that its client sent before are answered, or back here, as a former leader did not take them.
-    private func follow(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin) {
-        guard following.add(bytes, item: item, origin: origin, until: origin.deadline) else {
-            origin.fail(ServiceError(.overloaded, "\(following.count) writes wait for earlier ones already; send less"))
-            return
-        }
-    }
-
-    /// Sends on what waited for earlier writes of its client, behind those that are back.
-    func releaseFollowing() {
-        guard proxies.takeCaughtUp(), following.count > 0 else { return }
-        for request in following.takeAll() {
-            request.bytes.withUnsafeBytes { route($0, item: request.item, origin: request.origin) }
-        }
-        turnEnd.ask()
-    }
-
-    /// Tries again what waits for a leader.
-    func retryWaiting() {
-        guard waiting.count > 0 else { return }
-        let now = clock.monotonicNanoseconds
-        for request in waiting.takeAll() {
-            guard request.until > now else {
-                request.origin.fail(noLeaderError)
-                continue
-            }
-            request.bytes.withUnsafeBytes { bytes in
-                let group = groups[shardMap.owner(of: shardMap.shard(of: request.item.slot)).group]
-                if let group, group.isLeader || group.leaderNode.map(isConnected) == true {
-                    route(bytes, item: request.item, origin: request.origin, isRetry: true)
-                } else if !waiting.add(bytes, item: request.item, origin: request.origin, until: request.until) {
-                    request.origin.fail(noLeaderError)
-                }
-            }
-        }
-        turnEnd.ask()
-    }
-
-    var noLeaderError: ServiceError {
-        let voters = voterNodes
-        let connected = voters.filter { $0 == settings.node || isConnected($0) }.count
-        return ServiceError(
-            .noLeader,
-            "no leader within the waiting time; this node reaches \(connected) of \(voters.count) members, a majority is"
-                + " \(voters.count / 2 + 1): see 'kvctl status'"
-        )
-    }
 }
 
 extension [RequestBatch.Item] {

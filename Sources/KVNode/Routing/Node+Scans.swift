@@ -101,15 +101,6 @@ extension Node {
         }
     }
 
-    /// Waits for the barrier of every group, one after the other.
-    func barrier(_ groups: [GroupReplica], _ completion: @escaping @Sendable (ServiceError?) -> Void) {
-        guard let first = groups.first else { return completion(nil) }
-        let rest = Array(groups.dropFirst())
-        first.barrier { [self] error in
-            if let error { completion(error) } else { barrier(rest, completion) }
-        }
-    }
-
     /// Of each shard the tablet to read: that of the highest epoch, where it serves; none while the shard is on its way.
     private static func newest(_ found: [PinnedShard<Tablet>]) -> [PinnedShard<Tablet>] {
         var best: [ShardID: PinnedShard<Tablet>] = [:]

@@ -1,0 +1,135 @@
+package import KVBase
+import KVReplication
+package import KVService
+
+// Transfers leadership, on request or before the node stops.
+
+extension Node {
+    package func transferLeadership(
+        of group: GroupID?,
+        to node: NodeID?,
+        completion: @escaping @Sendable (Result<[LeadershipTransfer], ServiceError>) -> Void
+    ) {
+        onHome { [self] in
+            if let retirement { return completion(.failure(retirement)) }
+            if let group, groups[group] == nil {
+                return completion(.failure(ServiceError(.notFound, "there is no group \(group)")))
+            }
+            if let node, members[node] == nil {
+                return completion(.failure(ServiceError(.notFound, "node \(node) is no member")))
+            }
+            let led: @Sendable () -> [GroupReplica] = { [self] in
+                sortedGroups.filter { ($0.id == group || group == nil) && $0.isLeader }
+            }
+            if let group, led().isEmpty {
+                let text = "node \(settings.node) does not lead group \(group)"
+                return completion(.failure(ServiceError(.notLeader, text, leader: groups[group]?.leaderNode)))
+            }
+            // From each look at the quorum to the next answers nobody was heard from lately.
+            let patience = 2 * UInt64(settings.group.electionTicks) * settings.group.tickNanoseconds
+            wait(until: clock.monotonicNanoseconds + patience) { [self] in
+                led().allSatisfy { group in
+                    node.map { $0 == settings.node || couldLead($0, group) } ?? (successor(of: group) != nil)
+                }
+            } then: { [self] in
+                begin(led().filter { _ in node != settings.node }, to: node, completion)
+            }
+        }
+    }
+
+    private func begin(
+        _ led: [GroupReplica],
+        to node: NodeID?,
+        _ completion: @escaping @Sendable (Result<[LeadershipTransfer], ServiceError>) -> Void
+    ) {
+        var asked: [LeadershipTransfer] = []
+        for group in led {
+            switch beginTransfer(of: group, to: node) {
+            case .failure(let error): return completion(.failure(error))
+            case .success(let target):
+                asked.append(LeadershipTransfer(group: group.id, target: target, leader: nil))
+            }
+        }
+        finish(asked, completion)
+    }
+
+    private func beginTransfer(of group: GroupReplica, to node: NodeID?) -> Result<NodeID, ServiceError> {
+        guard let target = node ?? successor(of: group) else {
+            let text = "group \(group.id) has no other voter that could lead it now"
+            return .failure(ServiceError(.conflict, text + shortfallText(of: voterNodes(in: group), in: group)))
+        }
+        guard isConnected(target) else {
+            return .failure(ServiceError(.conflict, "node \(target) is not connected, so it cannot lead"))
+        }
+        guard couldLead(target, group) else {
+            let text = "node \(target) cannot lead group \(group.id) before it has caught up"
+            return .failure(ServiceError(.conflict, text + shortfallText(of: [target], in: group)))
+        }
+        if node != nil, group.isDiskFull(on: target) {
+            let text = "the disk of node \(target) is full: as leader of group \(group.id) it would refuse writes"
+            return .failure(ServiceError(.conflict, text))
+        }
+        do throws(ServiceError) {
+            try group.transferLeadership(to: target)
+            return .success(target)
+        } catch {
+            return .failure(error)
+        }
+    }
+
+    /// Waits until others lead, or that did not come about in time.
+    private func finish(
+        _ asked: [LeadershipTransfer],
+        _ completion: @escaping @Sendable (Result<[LeadershipTransfer], ServiceError>) -> Void
+    ) {
+        let until = clock.monotonicNanoseconds + Self.handOverNanosecondsMax
+        wait(until: until) { [self] in
+            asked.allSatisfy { transfer in groups[transfer.group].map(isHandedOver) ?? true }
+        } then: { [self] in
+            let done = asked.map {
+                LeadershipTransfer(group: $0.group, target: $0.target, leader: groups[$0.group]?.leaderNode)
+            }
+            completion(.success(done))
+        }
+    }
+
+    /// How long the groups that a node leads have to find another leader.
+    private static let handOverNanosecondsMax: UInt64 = 2_000_000_000
+
+    /// Hands the leadership of every group over and waits until others lead, so that the node can stop without a client noticing.
+    ///
+    /// `completion` is called on the home scheduler, at the latest after two seconds.
+    package func handOver(completion: @escaping @Sendable () -> Void) {
+        onHome { [self] in
+            guard !isStopping, !isHandingOver else { return completion() }
+            isHandingOver = true
+            let until = clock.monotonicNanoseconds + Self.handOverNanosecondsMax
+            wait(until: until) { [self] in
+                for group in sortedGroups where group.isLeader && !group.isTransferring {
+                    // One that is behind would keep writes waiting: it gets what it lacks, as long as there is time.
+                    if let target = successor(of: group) { handOver(group, to: target) }
+                }
+                return sortedGroups.allSatisfy { isHandedOver($0) || $0.successor(where: isConnected) == nil }
+            } then: { [self] in
+                if !isRemoved, members.count > 1, let reason = quorumLoss(without: settings.node, isRemoval: false) {
+                    log.warning("the node stops, and writes wait for others", metadata: ["reason": "\(reason)"])
+                }
+                completion()
+            }
+        }
+    }
+
+    private func isHandedOver(_ group: GroupReplica) -> Bool {
+        group.stopReason != nil || (!group.isLeader && group.leaderNode != nil)
+    }
+
+    /// Hands a group's leadership to the voter on a node.
+    func handOver(_ group: GroupReplica, to node: NodeID) {
+        do throws(ServiceError) {
+            try group.transferLeadership(to: node)
+            log.info("handing leadership over", metadata: ["group": "\(group.id)", "to": "\(node)"])
+        } catch {
+            log.warning("leadership stays", metadata: ["group": "\(group.id)", "reason": "\(error.message)"])
+        }
+    }
+}

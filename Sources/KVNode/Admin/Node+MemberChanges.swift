@@ -1,0 +1,50 @@
+import KVBase
+import KVController
+import KVReplication
+package import KVService
+
+// What administrators ask for. A change of members is checked against what this node sees as leader of group 0, and then written down
+// as an aim; see Node+Membership.
+
+extension Node: AdminService {
+    package func change(
+        _ change: MemberChange,
+        completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void
+    ) {
+        onHome { [self] in
+            guard case .replace(let node, let new, _, isKnownLost: false) = change, new == node, isAway(node) else {
+                return waitForStandings { [self] in carryOut(change, completion) }
+            }
+            // The host may have been started a moment ago, and calls again within a second.
+            wait(until: clock.monotonicNanoseconds + Self.callNanosecondsMax) { [self] in
+                hasNewLife(node) || !isAway(node)
+            } then: { [self] in
+                carryOut(change, completion)
+            }
+        }
+    }
+
+    /// How long a host that asks to join may take until it asks again.
+    private static let callNanosecondsMax: UInt64 = 4_000_000_000
+
+    private func carryOut(
+        _ change: MemberChange,
+        _ completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void
+    ) {
+        let group: GroupReplica
+        do throws(ServiceError) { group = try controllerForOrders() } catch { return completion(.failure(error)) }
+        if isSo(change) { return completion(.success(false)) }
+        if let refusal = refusal(of: change) { return completion(.failure(refusal)) }
+        let command: ControllerCommand =
+            switch change {
+            case .add(let node, let address, let staysLearner):
+                .nodeAdded(node, isVoter: !staysLearner, addresses: ["peer": address])
+            case .promote(let node): .nodePromoted(node)
+            case .remove(let node): .nodeRemoved(node)
+            case .replace(let old, let new, let address, _):
+                .nodeReplaced(old, by: new, addresses: ["peer": address])
+            }
+        log.notice("changing the members", metadata: ["change": "\(change)"])
+        order(command, group) { completion($0.map { .failure($0) } ?? .success(true)) }
+    }
+}

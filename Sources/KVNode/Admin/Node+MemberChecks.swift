@@ -1,0 +1,141 @@
+import KVBase
+import KVController
+import KVReplication
+import KVService
+
+// Decides whether a membership change is needed and safe.
+
+extension Node {
+    /// Whether things stand already as a change is to bring them about.
+    func isSo(_ change: MemberChange) -> Bool {
+        let nodes = controller.state.nodes
+        func isSteady(_ id: NodeID) -> Bool {
+            nodes[id].map { memberState(id, $0, replicas(of: id)) == .steady } ?? false
+        }
+        switch change {
+        case .add(let node, let address, let staysLearner):
+            guard let known = nodes[node], known.addresses["peer"] == address, known.isVoter == !staysLearner else {
+                return false
+            }
+            return isSteady(node) && refusalOfKnown(node, known, true) == nil
+        case .promote(let node): return nodes[node]?.isVoter == true && isSteady(node)
+        case .remove: return false
+        case .replace(let old, let new, let address, let isKnownLost):
+            if let present = nodes[new], present.replaces == old {
+                // A life that has come in its own place, and is not there now, may be about to start again.
+                return new != old || present.incarnation == nil || !(isAway(new) && (isKnownLost || hasNewLife(new)))
+            }
+            // Whoever gives the order again after it was carried out finds the new life at work.
+            if new == old, !isKnownLost, !isAway(old), !hasNewLife(old) { return nodes[old] != nil }
+            return nodes[old] == nil && nodes[new]?.addresses["peer"] == address && nodes[new]?.isLeaving == false
+        }
+    }
+
+    /// Whether the life of a member's data directory that the cluster knows is not connected.
+    func isAway(_ id: NodeID) -> Bool {
+        guard id != settings.node else { return false }
+        return controller.state.nodes[id].map { $0.incarnation == nil || connected[id]?.incarnation != $0.incarnation }
+            ?? false
+    }
+
+    /// Whether a host with another data directory asks for a member's place.
+    func hasNewLife(_ id: NodeID) -> Bool {
+        let known = controller.state.nodes[id]?.incarnation
+        return peers.strangers.hasOtherLife(of: id, than: known, now: clock.monotonicNanoseconds)
+    }
+
+    /// Why a member is not added that is there already; nil where it is what was asked for.
+    private func refusalOfKnown(_ id: NodeID, _ known: ControllerState.Node, _ isSame: Bool) -> ServiceError? {
+        if hasNewLife(id), !isAwaited(id) {
+            let text =
+                "node \(id) is a member already, and a host with another data directory asks to join as node \(id): where it lost its data,"
+                + " give 'kvctl member replace \(id) \(id)'; else give it another node.id"
+            return ServiceError(.conflict, text)
+        }
+        return isSame ? nil : ServiceError(.conflict, "node \(id) is a member already: see 'kvctl member list'")
+    }
+
+    /// Why a change cannot be made now; nil where it can.
+    func refusal(of change: MemberChange) -> ServiceError? {
+        let nodes = controller.state.nodes
+        switch change {
+        case .add(let node, let address, let staysLearner):
+            if let known = nodes[node], !known.isLeaving {
+                let isSame = known.addresses["peer"] == address && known.isVoter == !staysLearner
+                return refusalOfKnown(node, known, isSame)
+            }
+            return refusal(of: address, for: node) ?? refusalOfSecond(besides: nil)
+        case .promote(let node):
+            guard let known = nodes[node] else { return unknown(node) }
+            if known.isVoter { return nil }
+            return refusalOfSecond(besides: node)
+        case .remove(let node):
+            guard let known = nodes[node] else { return unknown(node) }
+            if known.isLeaving { return nil }
+            guard controller.state.voters.contains(where: { $0 != node }) else {
+                return ServiceError(.conflict, "node \(node) is the last voter: a cluster needs one")
+            }
+            if let reason = quorumLoss(without: node, isRemoval: true) { return ServiceError(.conflict, reason) }
+            // Who votes nowhere may go whatever else is under way.
+            let votes = sortedGroups.contains { group in
+                group.configuration.voters.contains { group.node(of: $0) == node }
+            }
+            return votes ? refusalOfSecond(besides: node) : nil
+        case .replace(let old, let new, let address, let isKnownLost):
+            guard let known = nodes[old] else { return unknown(old) }
+            if known.isLeaving { return ServiceError(.conflict, "node \(old) is leaving already") }
+            if new != old, nodes[new] != nil { return ServiceError(.conflict, "node \(new) is a member already") }
+            if new == old, !isKnownLost, !isAway(old) {
+                let text =
+                    "node \(old) runs with its data, and another host asks for its place: give that one another node.id, or stop node \(old) first"
+                return ServiceError(.conflict, text)
+            }
+            if new == old, !isKnownLost, !hasNewLife(old) {
+                let text =
+                    "node \(old) cannot be reached, and no host with a new data directory asks for its place: start it with --join first. Force it"
+                    + " where its data is certainly lost: the directory that it had is refused for ever"
+                return ServiceError(.conflict, text)
+            }
+            if new == old, let reason = quorumLoss(without: old, isRemoval: false) {
+                return ServiceError(.conflict, "the present life of node \(old) is cut off at once, and \(reason)")
+            }
+            return refusal(of: address, for: new, insteadOf: old) ?? refusalOfSecond(besides: old)
+        }
+    }
+
+    private func unknown(_ node: NodeID) -> ServiceError {
+        let ids = controller.state.nodes.keys.sorted().map(\.description).joined(separator: ", ")
+        return ServiceError(.notFound, "node \(node) is no member; members are \(ids)")
+    }
+
+    private func refusal(of address: String, for node: NodeID, insteadOf old: NodeID? = nil) -> ServiceError? {
+        let port = address.lastIndex(of: ":").flatMap { Int(address[address.index(after: $0)...]) } ?? 0
+        guard (1...65_535).contains(port), address.utf8.count <= ControllerFormat.textBytesMax, !address.hasPrefix(":"),
+            address.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7f }), node.rawValue > 0
+        else {
+            return ServiceError(.badRequest, "'\(address)' is no peer address of a node; expected host:port")
+        }
+        let taken = controller.state.nodes.first {
+            $0.key != node && $0.key != old && $0.value.addresses["peer"] == address
+        }
+        return taken.map { ServiceError(.conflict, "\(address) is the address of node \($0.key)") }
+    }
+
+    /// Why no other change may begin: one is under way that is not about `node`.
+    func refusalOfSecond(besides node: NodeID?) -> ServiceError? {
+        if let (shard, move) = controller.state.currentMove {
+            let text = "another change is under way: shard \(shard) is moving to group \(move.target); one at a time"
+            return ServiceError(.conflict, text)
+        }
+        for member in currentMembers.members where member.id != node && member.state != .steady {
+            let what =
+                switch member.state {
+                case .awaited: "node \(member.id) was added and has not joined: start it with --join, or remove it"
+                case .catchingUp: "node \(member.id) is catching up"
+                default: "node \(member.id) is leaving"
+                }
+            return ServiceError(.conflict, "another change is under way: \(what); one at a time")
+        }
+        return nil
+    }
+}

@@ -1,0 +1,70 @@
+package import KVBase
+package import KVRaft
+package import KVReplication
+package import KVService
+
+extension Node: GroupObserver {
+    package func groupChanged(_ group: GroupReplica) {
+        log.info(
+            "role",
+            metadata: [
+                "group": "\(group.id)", "role": "\(group.role)", "term": "\(group.term)",
+                "leader": "\(group.leaderNode.map { "\($0)" } ?? "none")",
+            ]
+        )
+        moving.isBusy = true
+        proxies.leaderChanged(of: group.id, to: group.leaderNode)
+        releaseFollowing()
+        retryWaiting()
+    }
+
+    package func reroute(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin) {
+        if let retirement { origin.fail(retirement) } else { wait(bytes, item: item, origin: origin) }
+    }
+
+    package func groupStopped(_ group: GroupReplica, reason: String) {
+        // The node said so itself.
+        guard !isStopping, !isRemoved, !isCopy else { return }
+        alarms["group-\(group.id)-stopped"] = (.groupStopped, "group \(group.id) stopped on this node: \(reason)")
+        log.critical("group stopped", metadata: ["group": "\(group.id)", "reason": "\(reason)"])
+    }
+
+    package func groupLostLog(_ group: GroupReplica, reason: String) {
+        lostLog = reason
+        for other in sortedGroups where other.id != group.id { other.loseLog(reason) }
+    }
+
+    package func groupQuarantined(_ group: GroupReplica, reason: String) {
+        guard !isStopping, !isRemoved else { return }
+        log.error("replica quarantined", metadata: ["group": "\(group.id)", "reason": "\(reason)"])
+    }
+
+    package func groupRebuilt(_ group: GroupReplica) {
+        log.notice("replica rebuilt", metadata: ["group": "\(group.id)", "index": "\(group.appliedIndex)"])
+    }
+
+    package func groupStepsAway(_ group: GroupReplica, to node: NodeID) {
+        log.warning(
+            "leadership is handed over: the disk of this node is full or does not follow, its clock is wrong, or one of its replicas is not well",
+            metadata: ["group": "\(group.id)", "to": "\(node)"]
+        )
+    }
+
+    package func snapshotNeeded(_ group: GroupReplica, _ request: SnapshotRequest) {
+        guard snapshots.send(group, request) else { return }
+        log.info("sending a snapshot", metadata: ["group": "\(group.id)", "replica": "\(request.replica)"])
+    }
+
+    package func installSnapshot(_ group: GroupReplica, _ offer: SnapshotOffer) {
+        log.info("installing a snapshot", metadata: ["group": "\(group.id)", "index": "\(offer.index)"])
+        snapshots.install(group, offer)
+    }
+
+    package func retainFrom(_ group: GroupReplica) -> LogIndex? {
+        snapshots.retainFrom(group.id)
+    }
+
+    package func entryApplied(_ group: GroupReplica, _ entry: AppliedEntry) {
+        onApply?(group.id, entry)
+    }
+}

@@ -1,0 +1,77 @@
+import KVBase
+import KVController
+import KVReplication
+import KVService
+
+// Starts the replicas that group 0 places on this node.
+
+extension Node {
+    /// Makes the groups of what was opened.
+    func adopt(_ opened: [OpenedGroup]) {
+        for group in opened {
+            let replica = GroupReplica(
+                group.id,
+                replica: group.core.replica,
+                host: host,
+                settings: settings.group,
+                machine: group.machine,
+                core: group.core,
+                membership: group.membership,
+                store: group.store,
+                openTablet: group.openTablet,
+                observer: self
+            )
+            groups[group.id] = replica
+            sortedGroups.append(replica)
+            snapshots.host(replica)
+            if let machine = group.machine as? ShardGroupMachine { shardMachines[group.id] = machine }
+        }
+        sortedGroups.sort { $0.id < $1.id }
+    }
+
+    /// Whether a group is needed for requests: group 0, and who owns a shard.
+    func isServing(_ group: GroupID) -> Bool { group == .controller || !shardMap.shards(of: group).isEmpty }
+
+    /// Opens the groups that group 0 names and that this node has no replica of yet.
+    func syncGroups() {
+        let state = controller.state
+        guard state.groups.count > groups.count, isFormed, !isStopping, !isRemoved,
+            let own = state.replicas(of: settings.node, identity.incarnation)
+        else { return }
+        for (id, replica) in own.sorted(by: { $0.key < $1.key })
+        where groups[id] == nil && openingGroups.insert(id).inserted {
+            let opener = NodeOpener(settings: settings, environment: environment, log: log)
+            let founders = state.founders[id] ?? [:]
+            environment.background.submit { [self] in
+                let made = Result { () throws in try opener.makeStore(id, replica: replica, founders: founders) }
+                home.execute { [self] in open(id, made, opener) }
+            }
+        }
+    }
+
+    private func open(_ id: GroupID, _ made: Result<GroupStore, any Error>, _ opener: NodeOpener) {
+        openingGroups.remove(id)
+        guard !isStopping else { return }
+        do {
+            let store = try made.get()
+            adopt([try opener.openAdded(id, store, host.log, shared, reporter)])
+            if let lostLog { groups[id]?.loseLog(lostLog) }
+            alarms["group-\(id)-opening"] = nil
+            log.notice("opened a group that was added", metadata: ["group": "\(id)"])
+            turnEnd.ask()
+        } catch {
+            // It is tried again with the next look at group 0.
+            alarms["group-\(id)-opening"] = (.groupStopped, "group \(id) cannot be opened on this node: \(error)")
+            log.error("a group that was added cannot be opened", metadata: ["group": "\(id)", "error": "\(error)"])
+        }
+    }
+
+    /// Waits for the barrier of every group, one after the other.
+    func barrier(_ groups: [GroupReplica], _ completion: @escaping @Sendable (ServiceError?) -> Void) {
+        guard let first = groups.first else { return completion(nil) }
+        let rest = Array(groups.dropFirst())
+        first.barrier { [self] error in
+            if let error { completion(error) } else { barrier(rest, completion) }
+        }
+    }
+}

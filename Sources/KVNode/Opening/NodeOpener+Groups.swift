@@ -1,0 +1,118 @@
+import KVBase
+import KVLog
+import KVRaft
+import KVReplication
+import KVStorage
+
+// Builds each group's state machine and Raft core from its manifest and the log.
+
+extension NodeOpener {
+    /// Puts a group together that was added while the node runs and has no tablet yet.
+    ///
+    /// Home scheduler.
+    /// - Throws: where the store cannot be read.
+    func openAdded(
+        _ id: GroupID,
+        _ store: GroupStore,
+        _ nodeLog: NodeLog,
+        _ shared: SharedResources,
+        _ reporter: FlushReporter
+    ) throws -> OpenedGroup {
+        try openGroup(id, store, makeMachine([]), tabletOpener(id, shared, reporter), nodeLog, nil)
+    }
+
+    /// The state machine of a group that can own shards.
+    func makeMachine(_ tablets: [HostedTablet]) -> ShardGroupMachine {
+        let shards = ShardGroupMachine(tablets, readers: environment.readers, home: environment.home)
+        shards.plant(settings.plantedBugs, localClock: environment.clock)
+        return shards
+    }
+
+    func openGroup(
+        _ id: GroupID,
+        _ store: GroupStore,
+        _ machine: any GroupStateMachine,
+        _ openTablet: @escaping TabletOpener,
+        _ nodeLog: NodeLog,
+        _ found: RecoveredLog.Group?
+    ) throws -> OpenedGroup {
+        var membership = try GroupMembership(decoding: store.state.membership)
+        let stored = store.state.replica
+        // The first nodes' replicas have the nodes' numbers. One that was removed goes on until it is told so by a member: until all
+        // others know of it, its vote may be needed.
+        let replica =
+            stored > 0
+            ? ReplicaID(stored) : membership.replica(on: settings.node) ?? ReplicaID(settings.node.rawValue)
+        if settings.standsAlone {
+            membership = GroupMembership(
+                configuration: Configuration(voters: [replica]),
+                nodes: [replica: settings.node]
+            )
+        }
+        let cut = LogCut(index: store.state.cutIndex, term: store.state.cutTerm)
+        var hard = found?.hardState ?? HardState()
+        hard.term = max(hard.term, cut.term)
+        // The commit may be recorded past entries that a torn tail took: it is learned again from the leader.
+        hard.commit = max(cut.index, min(hard.commit, found?.lastIndex ?? cut.index))
+        for hosted in machine.tablets where hosted.tablet.mark.appliedIndex > max(found?.lastIndex ?? 0, cut.index) {
+            throw NodeError(
+                "shard \(hosted.shard) of group \(id) holds index \(hosted.tablet.mark.appliedIndex), the log ends at"
+                    + " \(found?.lastIndex ?? 0): acknowledged entries are lost. This node must not vote with what is left: move its"
+                    + " data directory away and replace the node"
+            )
+        }
+        // What a tablet holds durably was committed.
+        let held = machine.tablets.map(\.tablet.mark.appliedIndex).max() ?? 0
+        hard.commit = max(hard.commit, held)
+        var tail = RecoveredTail(cut: cut, bytesMax: settings.group.logBytesInMemoryMax)
+        try nodeLog.forEachEntry(id, from: cut.index + 1) { entry in
+            tail.take(entry)
+            return true
+        }
+        let restored = RestoredState(
+            replica: replica,
+            hardState: hard,
+            configuration: membership.configuration,
+            cutIndex: cut.index,
+            cutTerm: cut.term,
+            evictedTerms: tail.terms,
+            evictedThrough: tail.evictedThrough,
+            evictedConfigurations: tail.configurations,
+            entries: Array(tail.entries),
+            applied: settings.plantedBugs.contains(.appliedIndexApart) ? hard.commit : cut.index,
+            lastTime: tail.lastTime
+        )
+        let core = try RaftCore(raftSettings(id), restored: restored, seed: environment.randomness.next())
+        return OpenedGroup(
+            id: id,
+            core: core,
+            store: store,
+            membership: membership,
+            machine: machine,
+            openTablet: openTablet
+        )
+    }
+
+    private func raftSettings(_ id: GroupID) -> RaftSettings {
+        var raft = RaftSettings()
+        raft.electionTicks = settings.group.electionTicks
+        raft.heartbeatTicks = settings.group.heartbeatTicks
+        // One may still be missed before anybody campaigns.
+        raft.restingHeartbeatTicks = min(2 * settings.group.heartbeatTicks, settings.group.electionTicks * 2 / 5)
+        raft.messageBytesMax = settings.group.appendBytesMax
+        raft.inflightMessagesMax = settings.group.appendsInFlightMax
+        raft.inflightBytesMax = settings.group.appendBytesInFlightMax
+        raft.uncommittedBytesMax = settings.group.uncommittedBytesMax
+        raft.group = id
+        raft.tellsCommitAtTicks = true
+        if settings.group.leases {
+            raft.isLeaseEnabled = true
+            raft.leaseNanoseconds = RaftSettings.leaseNanoseconds(
+                ticks: raft.electionTicks,
+                of: settings.group.tickNanoseconds
+            )
+        }
+        raft.plantedBugs = settings.plantedBugs
+        return raft
+    }
+}

@@ -1,0 +1,107 @@
+import KVBase
+import KVEnvironment
+import KVRaft
+import KVReplication
+
+// Finds, opens and creates the groups' directories and manifests.
+
+extension NodeOpener {
+    /// The first two groups, those that were added while this node was a member, and those that it joins with.
+    func groupIDs(_ directory: String) throws(FileError) -> [GroupID] {
+        var ids: Set<GroupID> = [.controller, GroupID(1)]
+        for name in try fileSystem.list(directory + "/groups") {
+            // One without a manifest was about to be made: it is made anew where group 0 says so.
+            guard let number = UInt32(name), fileSystem.exists("\(directory)/groups/\(name)/MANIFEST") else { continue }
+            ids.insert(GroupID(number))
+        }
+        if let join = settings.join { ids.formUnion(join.replicas.keys) }
+        return ids.sorted()
+    }
+
+    /// Makes the directory of a group that was added while the node runs.
+    ///
+    /// For a worker. One of the group's first voters starts with that configuration; who came later knows nothing and gets a snapshot.
+    /// - Throws: `GroupStore.Failure`.
+    func makeStore(
+        _ id: GroupID,
+        replica: ReplicaID,
+        founders: [ReplicaID: NodeID]
+    ) throws(GroupStore.Failure) -> GroupStore {
+        var state = GroupManifestState()
+        let first =
+            founders[replica] == nil
+            ? GroupMembership(configuration: Configuration(), nodes: [:])
+            : GroupMembership(configuration: Configuration(voters: founders.keys.sorted()), nodes: founders)
+        state.membership = first.encoded
+        state.replica = replica.rawValue
+        return try GroupStore.open(
+            settings.dataDirectory + "/groups/\(id)",
+            fileSystem: fileSystem,
+            workers: environment.errands,
+            home: environment.home,
+            initial: { state }
+        )
+    }
+
+    func openStore(_ id: GroupID, _ identity: NodeIdentity) throws -> GroupStore {
+        let directory = settings.dataDirectory + "/groups/\(id)"
+        if identity.isFormed, !fileSystem.exists(directory + "/MANIFEST") {
+            throw NodeError(
+                "\(directory)/MANIFEST is missing: the data directory lost a part. Restore it, or move the directory away and"
+                    + " replace the node"
+            )
+        }
+        return try GroupStore.open(
+            directory,
+            fileSystem: fileSystem,
+            workers: environment.errands,
+            home: environment.home,
+            initial: { settings.join.map { joiningState(of: id, $0) } ?? initialState(of: id) }
+        )
+    }
+
+    /// A replica that knows nothing: a snapshot brings the configuration and the tablets.
+    ///
+    /// Group 0's own needs a tablet to stand on.
+    private func joiningState(of id: GroupID, _ join: JoinAnswer) -> GroupManifestState {
+        var state = GroupManifestState()
+        state.membership = GroupMembership(configuration: Configuration(), nodes: [:]).encoded
+        state.replica = join.replicas[id]?.rawValue ?? 0
+        if id == .controller {
+            let name = GroupManifestState.TabletName(shard: ShardID(0), epoch: Epoch(1), number: 1)
+            state.tablets = [name]
+            state.highestEpoch[name.shard] = name.epoch
+            state.nextNumber = 2
+        }
+        return state
+    }
+
+    /// Removes what an earlier life received of snapshots and cannot use.
+    func removeUnfinishedSnapshots(_ directory: String, _ ids: [GroupID]) throws(FileError) {
+        let isFull = try fileSystem.freeSpace(directory) < settings.logSegmentBytes
+        for id in ids {
+            let group = "\(directory)/groups/\(id)"
+            guard fileSystem.exists(group + "/MANIFEST") else { continue }
+            for name in try fileSystem.list(group) where SnapshotCoordinator.isUnderWay(name, isDiskFull: isFull) {
+                try fileSystem.removeTree(group + "/" + name)
+            }
+        }
+    }
+
+    private func initialState(of id: GroupID) -> GroupManifestState {
+        var state = GroupManifestState()
+        let nodes = Dictionary(uniqueKeysWithValues: settings.members.map { (ReplicaID($0.id.rawValue), $0.id) })
+        state.membership =
+            GroupMembership(
+                configuration: Configuration(voters: nodes.keys.sorted()),
+                nodes: nodes
+            ).encoded
+        let shards = id == .controller ? 1 : settings.shardCount
+        state.tablets = (0..<shards).map { number in
+            GroupManifestState.TabletName(shard: ShardID(UInt32(number)), epoch: Epoch(1), number: UInt64(number) + 1)
+        }
+        state.nextNumber = UInt64(shards) + 1
+        for tablet in state.tablets { state.highestEpoch[tablet.shard] = tablet.epoch }
+        return state
+    }
+}

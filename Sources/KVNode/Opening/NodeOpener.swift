@@ -1,0 +1,250 @@
+import KVBase
+import KVController
+import KVEnvironment
+import KVLog
+import KVRaft
+import KVReplication
+import KVStorage
+import Logging
+
+/// Opens what a node stands on, from the bottom up: lock, identity, group manifests, log, tablets, cores.
+struct NodeOpener {
+    let settings: NodeSettings
+    let environment: NodeEnvironment
+    let log: Logger
+
+    var fileSystem: any FileSystem { environment.fileSystem }
+
+    func open() throws -> NodeParts {
+        let directory = settings.dataDirectory
+        try fileSystem.createDurableDirectory(directory)
+        var locks = [try takeLock(directory)]
+        do {
+            // The log by itself is locked too: tools that are told of it only would take it for nobody's.
+            if let separate = settings.logDirectory, separate != directory {
+                try fileSystem.createDurableDirectory(separate)
+                locks.append(try takeLock(separate))
+            }
+            return try open(directory, locks)
+        } catch {
+            for lock in locks { lock.release() }
+            throw error
+        }
+    }
+
+    private func open(_ directory: String, _ locks: [any FileLock]) throws -> NodeParts {
+        let marker = directory + "/" + IdentityStore.restoringName
+        if fileSystem.exists(marker), !fileSystem.exists(directory + "/node.yaml") {
+            throw NodeError(
+                "data directory \(directory) is being restored from a backup and not whole: there is \(marker). Let 'kvctl snapshot"
+                    + " restore' end; where it was interrupted, give the same command again, which begins anew"
+            )
+        }
+        let reserve = try openReserve(directory)
+        try Node.correctIdentity(settings, fileSystem, log)
+        let identity = try IdentityStore.open(
+            directory,
+            cluster: settings.join?.cluster ?? settings.clusterID,
+            node: settings.node,
+            name: settings.clusterName,
+            isJoined: settings.join != nil,
+            fileSystem: fileSystem,
+            workers: environment.errands,
+            home: environment.home,
+            randomness: environment.randomness
+        )
+        try check(identity.identity)
+        var stores: [GroupID: GroupStore] = [:]
+        try fileSystem.createDirectory(directory + "/groups")
+        try fileSystem.synchronizeDirectory(directory)
+        let ids = try groupIDs(directory)
+        try removeUnfinishedSnapshots(directory, ids)
+        for id in ids { stores[id] = try openStore(id, identity.identity) }
+        let (nodeLog, recovered) = try openLog(identity.identity, stores, reserve)
+        if let lost = recovered.groups.keys.sorted().first(where: { stores[$0] == nil }) {
+            throw NodeError(
+                "\(directory)/groups/\(lost)/MANIFEST is missing although the log knows group \(lost): the data directory lost a part."
+                    + " Restore it, or move the directory away and replace the node"
+            )
+        }
+        let outbox = Outbox()
+        let host = GroupHost(
+            fileSystem: fileSystem,
+            home: environment.home,
+            readers: environment.readers,
+            scanners: environment.scanners,
+            clock: environment.clock,
+            randomness: environment.randomness,
+            log: nodeLog,
+            outbox: outbox,
+            turnEnd: TurnEnd(environment.home)
+        )
+        let shared = SharedResources(
+            blockCacheBytes: settings.blockCacheBytes,
+            tablesOpenMax: settings.tablet.tablesOpenMax,
+            memtableBytesMax: min(settings.tablet.memoryBudgetBytes, Int(clamping: reserve.rules.memtableBytesMax)),
+            reserve: reserve
+        )
+        let reporter = FlushReporter(environment.home)
+        var groups: [OpenedGroup] = []
+        var controller: ControllerStateMachine?
+        for id in ids {
+            guard let store = stores[id] else { continue }
+            let opener = tabletOpener(id, shared, reporter)
+            let tablets = try store.state.tablets.sorted { $0.shard < $1.shard }.map { name in
+                HostedTablet(
+                    name: name,
+                    tablet: try openOrCreate(
+                        store.path(name.directory),
+                        name,
+                        opener,
+                        isUncut: store.state.cutIndex == 0,
+                        id,
+                        shared,
+                        reporter
+                    )
+                )
+            }
+            let machine: any GroupStateMachine
+            if id == .controller {
+                guard let hosted = tablets.first else {
+                    throw NodeError("group 0 has no tablet; its manifest is damaged")
+                }
+                let made: ControllerStateMachine
+                do {
+                    made = try ControllerStateMachine(hosted, supportedLevel: settings.featureLevel)
+                } catch let error as ApplyError {
+                    throw NodeError("data directory \(directory): \(error)")
+                }
+                controller = made
+                machine = made
+            } else {
+                machine = makeMachine(tablets)
+            }
+            groups.append(try openGroup(id, store, machine, opener, nodeLog, recovered.groups[id]))
+        }
+        guard let controller else { throw NodeError("group 0 is missing") }
+        noteList(controller.state)
+        if controller.state.shardMap == nil, let held = stores[GroupID(1)]?.state.tablets.count {
+            try checkShardCount(held)
+        }
+        return NodeParts(
+            locks: locks,
+            identityStore: identity,
+            host: host,
+            controller: controller,
+            initialShardMap: try ShardMap(
+                shardCount: settings.join?.shardCount ?? settings.shardCount,
+                group: GroupID(1)
+            ),
+            groups: groups,
+            shared: shared,
+            recovered: recovered,
+            reporter: reporter
+        )
+    }
+
+    /// Says where the configuration lists other nodes than the cluster has: it counts only when a cluster is made.
+    ///
+    /// One who joined may list itself alone.
+    private func noteList(_ state: ControllerState) {
+        let listed = Dictionary(settings.members.map { ($0.id, $0.peerAddress) }) { one, _ in one }
+        let members = state.nodes.mapValues { $0.addresses["peer"] ?? "" }
+        guard state.cluster != nil, settings.join == nil, listed != members, Set(listed.keys) != [settings.node]
+        else { return }
+        func text(_ nodes: [NodeID: String]) -> String {
+            nodes.sorted { $0.key < $1.key }.map { "\($0.key) \($0.value)" }.joined(separator: ", ")
+        }
+        log.warning(
+            "cluster.nodes is not what the cluster has by now: the node goes on as the member that it is",
+            metadata: ["cluster.nodes": "\(text(listed))", "members": "\(text(members))"]
+        )
+    }
+
+    /// Refuses a configuration with another number of shards than a restored directory has, where group 0 does not say it yet.
+    private func checkShardCount(_ held: Int) throws(NodeError) {
+        guard held > 0, settings.join == nil, held != settings.shardCount else { return }
+        throw NodeError(
+            "data directory \(settings.dataDirectory) has \(held) shards, the configuration says \(settings.shardCount): write"
+                + " cluster.shards: \(held), as the cluster had whose backup was restored"
+        )
+    }
+
+    private func takeLock(_ directory: String) throws -> any FileLock {
+        do {
+            return try fileSystem.lock(directory + "/LOCK")
+        } catch  where error.reason == .locked {
+            throw IdentityStore.Failure.inUse(directory: directory)
+        }
+    }
+
+    /// Refuses a directory whose node may not start.
+    private func check(_ identity: NodeIdentity) throws {
+        if identity.isRemoved {
+            throw NodeError(
+                "node \(identity.node) was removed from cluster \(identity.cluster): its data directory takes no part in it any more."
+                    + " To bring the host back as a new member, move \(settings.dataDirectory) away, 'kvctl member add' it, and start"
+                    + " it with --join"
+            )
+        }
+        if identity.isJoined, !identity.isFormed, settings.join == nil {
+            throw NodeError(
+                "node \(identity.node) has not finished joining cluster \(identity.cluster): start it with --join HOST:PORT of a member"
+            )
+        }
+    }
+
+    /// Opens what is kept of the disk for work that makes room, and takes of it what the start writes if the disk is full.
+    private func openReserve(_ directory: String) throws(FileError) -> DiskReserve {
+        // Earlier versions kept one file.
+        let former = directory + "/room"
+        if fileSystem.exists(former) { try fileSystem.remove(former) }
+        let reserve = try DiskReserve(fileSystem, directory: directory + "/reserve")
+        // The first files may give nothing back: one that was kept can have another name in a snapshot.
+        let needed = reserve.rules.leastBytes / 2
+        while reserve.lend(needed), try fileSystem.freeSpace(directory) < needed {}
+        // An earlier version, or another program, may have used the reserve up.
+        if try fileSystem.freeSpace(directory) < reserve.rules.leastBytes / 4 {
+            try LogSlack.cut(fileSystem, directory: settings.logDirectory ?? directory + "/log")
+        }
+        return reserve
+    }
+
+    private func openLog(
+        _ identity: NodeIdentity,
+        _ stores: [GroupID: GroupStore],
+        _ reserve: DiskReserve
+    ) throws -> (NodeLog, RecoveredLog) {
+        var options = NodeLogOptions()
+        options.bytesToLeave = { reserve.rules.bytesToLeave }
+        options.keepsFile = { reserve.keep($0) }
+        options.segmentBytes = settings.logSegmentBytes
+        options.retainedBytes = settings.group.retainedLogBytes
+        options.retainedEntries = settings.group.retainedLogEntries
+        options.retainedNanoseconds = settings.group.retainedLogNanoseconds
+        options.queueBytesMax = settings.group.uncommittedBytesMax * 2
+        options.clock = environment.clock
+        options.plantedBugs = settings.plantedBugs
+        var bytes: [UInt8] = []
+        bytes.append(littleEndian: identity.logCluster.high)
+        bytes.append(littleEndian: identity.logCluster.low)
+        bytes.append(littleEndian: identity.node.rawValue)
+        bytes.append(littleEndian: identity.incarnation.rawValue)
+        let cuts = stores.mapValues { store in
+            ManifestCut(
+                LogCut(index: store.state.cutIndex, term: store.state.cutTerm),
+                isInstalled: store.state.installedIndex == store.state.cutIndex
+            )
+        }
+        return try NodeLog.open(
+            fileSystem,
+            directory: settings.logDirectory ?? settings.dataDirectory + "/log",
+            identity: bytes,
+            home: environment.home,
+            lane: environment.logLane,
+            pool: environment.errands,
+            options: options,
+            cuts: cuts
+        )
+    }
+}

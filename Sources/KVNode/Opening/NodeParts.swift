@@ -1,0 +1,45 @@
+import KVBase
+import KVController
+import KVEnvironment
+import KVRaft
+import KVReplication
+import KVStorage
+
+/// What a node is made of once its data directory is open.
+struct NodeParts {
+    let locks: [any FileLock]
+    let identityStore: IdentityStore
+    let host: GroupHost
+    let controller: ControllerStateMachine
+    let initialShardMap: ShardMap
+    let groups: [OpenedGroup]
+    let shared: SharedResources
+    let recovered: RecoveredLog
+    let reporter: FlushReporter
+}
+
+/// A group whose tablets and log are open and which does not run yet.
+struct OpenedGroup {
+    let id: GroupID
+    let core: RaftCore
+    let store: GroupStore
+    let membership: GroupMembership
+    let machine: any GroupStateMachine
+    let openTablet: TabletOpener
+}
+
+/// Tells the node, on its home scheduler, that a tablet was flushed.
+///
+/// SENDABLE: `notify` is set once on the home scheduler before any flush is reported there.
+final class FlushReporter: @unchecked Sendable {
+    private let home: any Scheduler
+    var notify: ((GroupID) -> Void)?
+
+    init(_ home: any Scheduler) {
+        self.home = home
+    }
+
+    func flushed(_ group: GroupID) {
+        home.execute { self.notify?(group) }
+    }
+}

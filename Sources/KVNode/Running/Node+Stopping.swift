@@ -1,0 +1,96 @@
+import KVBase
+import KVReplication
+package import KVService
+
+extension Node {
+    package func stopNode(force: Bool, completion: @escaping @Sendable (ServiceError?) -> Void) {
+        onHome { [self] in
+            guard let onStopRequested else {
+                return completion(ServiceError(.unavailable, "this process cannot be stopped from here"))
+            }
+            // Who was removed is in nobody's majority.
+            guard !force, !isRemoved else {
+                completion(nil)
+                return onStopRequested()
+            }
+            waitForStandings { [self] in
+                if let reason = quorumLoss(without: settings.node, isRemoval: false) {
+                    return completion(
+                        ServiceError(.conflict, "\(reason); --force (over HTTP \"force\": true) does it all the same")
+                    )
+                }
+                completion(nil)
+                onStopRequested()
+            }
+        }
+    }
+
+    /// How long the writes that were taken have to be committed before the node stops without knowing.
+    private static let drainNanosecondsMax: UInt64 = 1_000_000_000
+    private static let drainCheckNanoseconds: UInt64 = 2_000_000
+
+    /// Stops taking requests, lets the writes that were taken finish, and closes log and tablets.
+    ///
+    /// `completion` is called on the home scheduler when all is closed. Call `handOver` before, so that clients notice nothing.
+    package func stop(completion: @escaping @Sendable () -> Void) {
+        home.execute { [self] in
+            guard !isStopping else { return completion() }
+            isStopping = true
+            for request in waiting.takeAll() { request.origin.fail(stoppingError) }
+            for request in following.takeAll() { request.origin.fail(stoppingError) }
+            for request in held.takeAll() { request.origin.fail(stoppingError) }
+            drain(until: clock.monotonicNanoseconds + Self.drainNanosecondsMax, completion)
+        }
+    }
+
+    private func drain(until deadline: UInt64, _ completion: @escaping @Sendable () -> Void) {
+        let isDrained = sortedGroups.allSatisfy { $0.stopReason != nil || !$0.hasWritesInFlight }
+        guard isDrained || clock.monotonicNanoseconds >= deadline else {
+            _ = home.schedule(afterNanoseconds: Self.drainCheckNanoseconds) { [self] in
+                drain(until: deadline, completion)
+            }
+            return
+        }
+        close(completion)
+    }
+
+    private func close(_ completion: @escaping @Sendable () -> Void) {
+        isClosing = true
+        ticker?.cancel()
+        for group in sortedGroups { group.logCommit() }
+        host.submitWork()
+        for group in sortedGroups { group.stop("the node is stopping") }
+        host.log.close { [self] error in
+            if let error { log.error("the log was not closed cleanly", metadata: ["error": "\(error)"]) }
+            closeFiles(of: sortedGroups[...]) { [self] in
+                environment.background.submit { [self] in
+                    for lock in directoryLocks { lock.release() }
+                    home.execute(completion)
+                }
+            }
+        }
+    }
+
+    /// Closes the groups' tablets and manifests, one group after the other.
+    private func closeFiles(of groups: ArraySlice<GroupReplica>, _ completion: @escaping @Sendable () -> Void) {
+        guard let group = groups.first else { return completion() }
+        group.closeFiles { [self] in closeFiles(of: groups.dropFirst(), completion) }
+    }
+
+    /// Why this node serves nobody any more; nil where it does.
+    var retirement: ServiceError? {
+        if isStopping { return stoppingError }
+        if isCopy {
+            return ServiceError(
+                .unavailable,
+                "this process is a copy of node \(settings.node) and takes no part; ask another"
+            )
+        }
+        guard isRemoved else { return nil }
+        return ServiceError(.unavailable, "node \(settings.node) was removed from the cluster; ask another")
+    }
+
+    var stoppingError: ServiceError {
+        ServiceError(.unavailable, "node \(settings.node) is stopping; ask another")
+    }
+}
