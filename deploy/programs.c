@@ -1,5 +1,5 @@
-// All programs in one file, as `make dist` ships them: what they share is there once. It is called by the names that are links to it, and each name is
-// the program that it is in the sources.
+// The entry point of the single executable that `make dist` ships, which stores the programs' shared code only once.
+// As in BusyBox, each program is a symbolic link to the executable, and the link's name selects what runs.
 #include <stdio.h>
 #include <string.h>
 
@@ -24,7 +24,7 @@ int main(int count, char **arguments) {
     for (size_t i = 0; i < sizeof programs / sizeof *programs; i++) {
         if (strcmp(name, programs[i].name) == 0) return programs[i].run(count, arguments);
     }
-    fputs("This file is several programs. Run it by the name of one, which is a link to it:", stderr);
+    fputs("This file contains several programs. Run it through one of these links:", stderr);
     for (size_t i = 0; i < sizeof programs / sizeof *programs; i++) fprintf(stderr, " %s", programs[i].name);
     fputs("\n", stderr);
     return 64;

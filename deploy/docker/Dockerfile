@@ -1,7 +1,7 @@
 # syntax=docker/dockerfile:1
-# An image with kvnode and its tools and nothing else: no shell, no package manager, not root. From the project's folder:
+# An image with only kvnode and its tools: no shell, no package manager, no root. Build it from the repository root:
 #   docker build -f deploy/docker/Dockerfile -t kv .
-# scripts/check-dist walks the same steps without Docker and prints what the image holds.
+# scripts/check-dist runs the same steps without Docker and lists the image's files.
 
 FROM swift:6.3-bookworm AS build
 RUN apt-get update \
@@ -20,6 +20,6 @@ EXPOSE 6400 8080 9080 7400
 ENV PATH=/usr/bin
 HEALTHCHECK --interval=5s --timeout=3s --start-period=30s --retries=3 \
     CMD ["/usr/bin/kvnode", "--config", "/etc/kv/kvnode.yaml", "--probe", "livez"]
-# SIGTERM: answer what waits, hand leadership over, close.
+# On SIGTERM, the node hands over leadership, finishes pending requests and exits.
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["/usr/bin/kvnode", "--config", "/etc/kv/kvnode.yaml"]

@@ -1,14 +1,14 @@
-# Three nodes, Prometheus and Grafana, with certificates and passwords of their own:
+# Three secured nodes, Prometheus and Grafana:
 #   scripts/secrets compose
 #   docker build -f deploy/docker/Dockerfile -t kv .
 #   docker compose -f deploy/docker/compose.yaml up
-# Redis protocol on 6401 6402 6403, HTTP on 8081 8082 8083, gRPC on 9081 9082 9083, all with TLS; Prometheus on 9090; Grafana on 3000, where
-# the dashboards need no login. The administrator's password is in deploy/secrets/compose/kv1/password.
+# Ports: Redis 6401-6403, HTTP 8081-8083, gRPC 9081-9083 (all with TLS), Prometheus 9090, Grafana 3000. The dashboards
+# need no login. The kv administrator's password is in deploy/secrets/compose/kv1/password.
 name: kv
 
 x-node: &node
   image: kv
-  # It is made here, once for all of them.
+  # The image is built locally and shared by all nodes.
   pull_policy: never
   restart: unless-stopped
   read_only: true
@@ -29,7 +29,7 @@ x-cluster: &cluster
   KVNODE_AUTH_REQUIRED: "true"
   KVNODE_AUTH_BOOTSTRAP_FILE: /run/kv/administrator
 
-# For `docker compose exec kv1 kvctl status --password-file /run/kv/password`, too.
+# Also used by `docker compose exec kv1 kvctl status --password-file /run/kv/password`.
 x-kvctl: &kvctl
   KVCTL_ENDPOINTS: "kv1:6400,kv2:6400,kv3:6400"
   KVCTL_HTTP_ENDPOINTS: "kv1:8080,kv2:8080,kv3:8080"
@@ -76,7 +76,7 @@ services:
       - kv3:/data
       - {type: bind, source: ../secrets/compose/kv3, target: /run/kv, read_only: true, bind: {create_host_path: false}}
     ports: ["127.0.0.1:6403:6400", "127.0.0.1:8083:8080", "127.0.0.1:9083:9080"]
-  # Makes the user that Prometheus asks as, and ends; where it is there already, it says so.
+  # Creates the user for Prometheus and exits. If the user exists, it only reports that.
   users:
     <<: *node
     restart: on-failure:5
@@ -105,7 +105,7 @@ services:
     environment:
       GF_AUTH_ANONYMOUS_ENABLED: "true"
       GF_AUTH_ANONYMOUS_ORG_ROLE: Viewer
-      # Of its user admin.
+      # The password of Grafana's admin user.
       GF_SECURITY_ADMIN_PASSWORD__FILE: /run/kv/password
       GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /var/lib/grafana/dashboards/overview.json
     volumes:

@@ -1,8 +1,9 @@
-# The configuration inside the image: everything in /data, every listener on all addresses of the container. What differs between
-# containers comes by variables (KVNODE_NODE_ID, KVNODE_CLUSTER_NODES) or by a file in this one's place.
+# The image's default configuration: data in /data, listeners on all addresses. Override it with environment variables
+# (KVNODE_NODE_ID, KVNODE_CLUSTER_NODES), or mount another file over this one.
 #
-# As it stands it is refused: such listeners need TLS and users, which compose.yaml gives them by variables. To try one node without,
-# behind ports that only this machine reaches: docker run -e KVNODE_INSECURE=true -p 127.0.0.1:6400:6400 kv
+# A node does not start with this file alone, because these listeners need TLS and authentication. compose.yaml enables
+# both. To try an insecure node that only this machine can reach:
+#   docker run -e KVNODE_INSECURE=true -p 127.0.0.1:6400:6400 kv
 node:
   id: 1
   data_dir: /data

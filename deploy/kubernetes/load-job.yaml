@@ -1,5 +1,6 @@
-# Load from inside the cluster:  kubectl apply -f deploy/kubernetes/load-job.yaml && kubectl -n kv logs -f job/kv-load
-# Its user may write the keys of redis-benchmark and no others. Make it once:
+# Runs a load test from inside Kubernetes:
+#   kubectl apply -f deploy/kubernetes/load-job.yaml && kubectl -n kv logs -f job/kv-load
+# First create its user, who can access only the keys of redis-benchmark:
 #   kubectl -n kv exec kv-1 -- kvctl user add load --grant rw:key: --grant rw:counter: \
 #     --new-password-file /run/kv/load --password-file /run/kv/password
 apiVersion: batch/v1

@@ -1,4 +1,4 @@
-# Scrapes the three nodes of deploy/docker/compose.yaml. Elsewhere: name your nodes under targets, or see deploy/kubernetes.
+# Scrapes the three nodes of deploy/docker/compose.yaml. For other setups, edit the targets or see deploy/kubernetes.
 global:
   scrape_interval: 5s
   evaluation_interval: 5s
@@ -11,7 +11,7 @@ scrape_configs:
     scheme: https
     tls_config:
       ca_file: /run/kv/ca.pem
-    # A user without any rights: it sees the metrics and no key.
+    # This user has no grants, so it can read metrics but no keys.
     basic_auth:
       username: prometheus
       password_file: /run/kv/password

@@ -1,4 +1,4 @@
-# What to be woken for. Every alert has a section in docs/operations/alarms.md under its name.
+# Alert rules for kv. docs/operations/alarms.md has a section for each alert.
 groups:
   - name: kv-availability
     rules:
@@ -8,17 +8,17 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} does not answer"
-          description: "A cluster of three goes on with two nodes; a second loss stops writes."
-      # By what the replicas know: the leader itself may be the one node that Prometheus cannot reach.
+          description: "A cluster of three keeps working with two nodes, but a second failure stops writes."
+      # Uses the leader id that all replicas report, because Prometheus may be unable to reach the leader itself.
       - alert: KVNoLeader
         expr: max by (group) (raft_leader_id{job="kv"}) == 0
         for: 15s
         labels: {severity: critical}
         annotations:
           summary: "group {{ $labels.group }} has no leader"
-          description: "Nothing in this group can be read (but stale) or written."
-      # A node that Prometheus cannot reach may serve well: the node that is connected to most others counts them and itself. Where no node
-      # answers there is nothing else to go by.
+          description: "This group serves only stale reads until it elects a leader."
+      # A node may be healthy even if Prometheus cannot reach it, so count the best-connected node and its peers. The
+      # last clause covers the case that no node answers.
       - alert: KVQuorumAtRisk
         expr: >-
           max(sum by (instance) (kv_peer_connected{job="kv"})) + 1
@@ -29,48 +29,48 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "only {{ $value }} nodes are up: there is no majority, or one more loss ends it"
-          description: "Bring a node back before anything else is touched."
+          summary: "only {{ $value }} nodes are up: quorum is lost, or one more failure will lose it"
+          description: "Bring a node back before you change anything else."
       - alert: KVNothingWatched
         expr: absent(up{job="kv"})
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "Prometheus finds no node to ask"
-          description: "All nodes are gone, or what finds them is wrong: the other alerts are blind."
+          summary: "Prometheus has no kv targets"
+          description: "All nodes are gone, or service discovery is misconfigured. No other kv alert can fire."
       - alert: KVNodeUnhealthy
         expr: raft_node_health{job="kv"} == 0
         for: 30s
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} does not serve"
-          description: "It knows no leader, or one of its groups stopped: GET /readyz says which."
+          summary: "{{ $labels.instance }} cannot serve requests"
+          description: "The node knows no leader, or one of its groups has stopped. See GET /readyz."
       - alert: KVLeaderFlapping
         expr: max by (group) (increase(raft_leader_changes_total{job="kv"}[10m])) > 5
         labels: {severity: warning}
         annotations:
           summary: "group {{ $labels.group }} changed its leader {{ $value | humanize }} times in ten minutes"
-          description: "A slow disk, a slow network or too little processor for raft.election_timeout."
+          description: "The disk, network or CPU may be too slow for raft.election_timeout."
       - alert: KVPeerDisconnected
         expr: kv_peer_connected{job="kv"} == 0
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has no connection to node {{ $labels.peer }}"
-          description: "If that node is up, the network or its certificate is the reason; the log of both says more."
+          description: "If that node is up, check the network, the certificates and the logs of both nodes."
       - alert: KVReplicaBehind
         expr: max by (group, peer) (raft_replication_lag{job="kv"}) > 100000
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: "node {{ $labels.peer }} lacks {{ $value | humanize }} entries of group {{ $labels.group }}"
-          description: "It is slow, or was away for long; past log.retain.bytes it is sent a snapshot."
+          description: "The node is slow or was offline. If it lags by more than log.retain.bytes, it gets a snapshot."
       - alert: KVNodeRestarted
         expr: changes(process_start_time_seconds{job="kv"}[10m]) > 2
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} restarted {{ $value }} times in ten minutes"
-          description: "Its log says why it ended."
+          description: "Check the node's log to see why it exited."
 
   - name: kv-alarms
     rules:
@@ -80,13 +80,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} raised {{ $labels.alarm }}"
-          description: "GET /readyz or kvctl status has the text."
+          description: "See kvctl status or GET /readyz for details."
       - alert: KVAlarmCritical
         expr: kv_alarm{job="kv", alarm=~"group_stopped|tablet_failing|log_disk_full|commit_stalled"} == 1
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} raised {{ $labels.alarm }}"
-          description: "GET /readyz or kvctl status has the text."
+          description: "See kvctl status or GET /readyz for details."
       - alert: KVDiskFillsUp
         expr: >-
           predict_linear(kv_disk_free_bytes{job="kv"}[1h], 6 * 3600) < 0
@@ -94,8 +94,8 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "the disk of {{ $labels.instance }} ({{ $labels.place }}) is full within six hours"
-          description: "At a full disk writes are refused; they resume by themselves when there is room."
+          summary: "the disk of {{ $labels.instance }} ({{ $labels.place }}) will be full within six hours"
+          description: "Add space. A node with a full disk accepts no writes until space is freed."
 
   - name: kv-requests
     rules:
@@ -105,8 +105,8 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "99th percentile at {{ $labels.instance }} is {{ $value | humanizeDuration }}"
-          description: "The stages on the dashboard kv: Raft say where the time goes."
+          summary: "p99 latency at {{ $labels.instance }} is {{ $value | humanizeDuration }}"
+          description: "The Raft dashboard shows which stage of a write is slow."
       - alert: KVErrors
         expr: >-
           sum by (instance) (rate(kv_operations_total{job="kv", outcome=~"failed|unknown"}[5m]))
@@ -115,14 +115,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value | humanizePercentage }} of the operations at {{ $labels.instance }} fail"
-          description: "kv_rejected_total has the reasons."
+          description: "kv_rejected_total counts the failures by reason."
       - alert: KVOverloaded
         expr: sum by (instance) (rate(kv_rejected_total{job="kv", reason="overloaded"}[5m])) > 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} turns {{ $value | humanize }} requests a second away as overloaded"
-          description: "Clients retry and lose nothing; more load than this cluster takes."
+          summary: "{{ $labels.instance }} rejects {{ $value | humanize }} requests per second because of overload"
+          description: "The load exceeds the cluster's capacity. Rejected requests are safe to retry."
       - alert: KVSlowSync
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(kv_log_sync_seconds_bucket{job="kv"}[5m]))) > 0.1
         for: 5m
@@ -139,35 +139,35 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "writes at {{ $labels.instance }} wait for storage {{ $value | humanizePercentage }} of the time"
-          description: "Flush or compaction does not keep up with what is written."
+          description: "Flushes or compactions cannot keep up with the write load."
       - alert: KVCompactionBehind
         expr: kv_compaction_backlog_bytes{job="kv"} > 8 * 1024 * 1024 * 1024
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value | humanize1024 }}B wait for compaction at {{ $labels.instance }}"
-          description: "Reads get slower and the disk fuller; give it a faster disk or more background threads."
+          summary: "{{ $value | humanize1024 }}B of compaction backlog at {{ $labels.instance }}"
+          description: "Reads slow down and disk usage grows. Use a faster disk or raise storage.threads.background."
       - alert: KVStorageFailures
         expr: increase(kv_storage_failures_total{job="kv"}[15m]) > 3
         labels: {severity: warning}
         annotations:
           summary: "flushes or compactions fail at {{ $labels.instance }}"
-          description: "They are retried; the node's log has the reason."
+          description: "The node keeps retrying. Its log names the file and the error."
       - alert: KVSnapshotsFail
         expr: increase(kv_snapshots_failed_total{job="kv"}[30m]) > 3
         labels: {severity: warning}
         annotations:
-          summary: "snapshots from {{ $labels.instance }} do not arrive"
-          description: "A follower that needs one stays behind until one arrives."
+          summary: "snapshots from {{ $labels.instance }} keep failing"
+          description: "The follower cannot catch up until a snapshot arrives. Check its disk and the network."
       - alert: KVDamagedMessages
         expr: sum by (instance) (increase(raft_messages_refused_total{job="kv", reason="damaged"}[1h])) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} received entries that fail their checksum"
-          description: "Memory or network hardware damages data; nothing damaged was stored."
+          description: "Check the memory and network hardware. The damaged entries were not stored."
       - alert: KVMetricsDropped
         expr: kv_metrics_dropped_total{job="kv"} > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has more series than it shows"
-          description: "Please report it: labels are meant to be bounded."
+          summary: "{{ $labels.instance }} exceeded its limit on metric series"
+          description: "Some series are not exported. This is a bug; please report it."

@@ -1,4 +1,5 @@
-# `promtool test rules deploy/prometheus/rules_test.yml`: each alert fires when it should and is silent when all is well.
+# Checks that each alert fires when it should, and that a healthy cluster raises none:
+#   promtool test rules deploy/prometheus/rules_test.yml
 rule_files: [rules.yml]
 evaluation_interval: 15s
 
@@ -30,7 +31,7 @@ tests:
       - {eval_time: 15m, alertname: KVNodeRestarted}
       - {eval_time: 15m, alertname: KVDamagedMessages}
 
-  - name: Prometheus does not reach the leader and another node, which serve well
+  - name: Prometheus cannot reach two healthy nodes, including the leader
     interval: 15s
     input_series:
       - {series: 'up{job="kv", instance="a"}', values: "1x4 0x36"}
@@ -51,11 +52,11 @@ tests:
           - exp_labels: {severity: warning, job: kv, instance: a}
             exp_annotations:
               summary: "a does not answer"
-              description: "A cluster of three goes on with two nodes; a second loss stops writes."
+              description: "A cluster of three keeps working with two nodes, but a second failure stops writes."
           - exp_labels: {severity: warning, job: kv, instance: c}
             exp_annotations:
               summary: "c does not answer"
-              description: "A cluster of three goes on with two nodes; a second loss stops writes."
+              description: "A cluster of three keeps working with two nodes, but a second failure stops writes."
 
   - name: a node is lost
     interval: 15s
@@ -74,35 +75,35 @@ tests:
           - exp_labels: {severity: warning, job: kv, instance: c}
             exp_annotations:
               summary: "c does not answer"
-              description: "A cluster of three goes on with two nodes; a second loss stops writes."
+              description: "A cluster of three keeps working with two nodes, but a second failure stops writes."
       - eval_time: 5m
         alertname: KVQuorumAtRisk
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              summary: "only 2 nodes are up: there is no majority, or one more loss ends it"
-              description: "Bring a node back before anything else is touched."
+              summary: "only 2 nodes are up: quorum is lost, or one more failure will lose it"
+              description: "Bring a node back before you change anything else."
       - eval_time: 5m
         alertname: KVPeerDisconnected
         exp_alerts:
           - exp_labels: {severity: warning, job: kv, instance: a, peer: "3"}
             exp_annotations:
               summary: "a has no connection to node 3"
-              description: "If that node is up, the network or its certificate is the reason; the log of both says more."
+              description: "If that node is up, check the network, the certificates and the logs of both nodes."
       - eval_time: 5m
         alertname: KVNoLeader
         exp_alerts:
           - exp_labels: {severity: critical, group: "1"}
             exp_annotations:
               summary: "group 1 has no leader"
-              description: "Nothing in this group can be read (but stale) or written."
+              description: "This group serves only stale reads until it elects a leader."
       - eval_time: 5m
         alertname: KVNodeUnhealthy
         exp_alerts:
           - exp_labels: {severity: warning, job: kv, instance: a}
             exp_annotations:
-              summary: "a does not serve"
-              description: "It knows no leader, or one of its groups stopped: GET /readyz says which."
+              summary: "a cannot serve requests"
+              description: "The node knows no leader, or one of its groups has stopped. See GET /readyz."
 
   - name: alarms
     interval: 15s
@@ -117,14 +118,14 @@ tests:
           - exp_labels: {severity: warning, job: kv, instance: a, alarm: disk_low}
             exp_annotations:
               summary: "a raised disk_low"
-              description: "GET /readyz or kvctl status has the text."
+              description: "See kvctl status or GET /readyz for details."
       - eval_time: 3m
         alertname: KVAlarmCritical
         exp_alerts:
           - exp_labels: {severity: critical, job: kv, instance: a, alarm: log_disk_full}
             exp_annotations:
               summary: "a raised log_disk_full"
-              description: "GET /readyz or kvctl status has the text."
+              description: "See kvctl status or GET /readyz for details."
 
   - name: all nodes are down
     interval: 15s
@@ -138,10 +139,10 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              summary: "only 0 nodes are up: there is no majority, or one more loss ends it"
-              description: "Bring a node back before anything else is touched."
+              summary: "only 0 nodes are up: quorum is lost, or one more failure will lose it"
+              description: "Bring a node back before you change anything else."
 
-  - name: a pod is gone and Prometheus does not ask it any more
+  - name: a pod is gone and Prometheus no longer scrapes it
     interval: 15s
     input_series:
       - {series: 'up{job="kv", instance="a"}', values: "1x40"}
@@ -154,10 +155,10 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              summary: "only 2 nodes are up: there is no majority, or one more loss ends it"
-              description: "Bring a node back before anything else is touched."
+              summary: "only 2 nodes are up: quorum is lost, or one more failure will lose it"
+              description: "Bring a node back before you change anything else."
 
-  - name: there is nothing to ask
+  - name: there are no targets
     interval: 15s
     input_series:
       - {series: 'up{job="other", instance="a"}', values: "1x40"}
@@ -167,8 +168,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: kv}
             exp_annotations:
-              summary: "Prometheus finds no node to ask"
-              description: "All nodes are gone, or what finds them is wrong: the other alerts are blind."
+              summary: "Prometheus has no kv targets"
+              description: "All nodes are gone, or service discovery is misconfigured. No other kv alert can fire."
 
   - name: one of four is down, which leaves just a majority
     interval: 15s
@@ -186,10 +187,10 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              summary: "only 3 nodes are up: there is no majority, or one more loss ends it"
-              description: "Bring a node back before anything else is touched."
+              summary: "only 3 nodes are up: quorum is lost, or one more failure will lose it"
+              description: "Bring a node back before you change anything else."
 
-  - name: one of five is down, which leaves one to lose
+  - name: one of five is down, so one more may fail
     interval: 15s
     input_series:
       - {series: 'up{job="kv", instance="a"}', values: "1x40"}
@@ -221,49 +222,49 @@ tests:
           - exp_labels: {severity: warning, group: "1"}
             exp_annotations:
               summary: "group 1 changed its leader 20 times in ten minutes"
-              description: "A slow disk, a slow network or too little processor for raft.election_timeout."
+              description: "The disk, network or CPU may be too slow for raft.election_timeout."
       - eval_time: 20m
         alertname: KVNodeRestarted
         exp_alerts:
           - exp_labels: {severity: warning, job: kv, instance: a}
             exp_annotations:
               summary: "a restarted 10 times in ten minutes"
-              description: "Its log says why it ended."
+              description: "Check the node's log to see why it exited."
       - eval_time: 20m
         alertname: KVReplicaBehind
         exp_alerts:
           - exp_labels: {severity: warning, group: "1", peer: "2"}
             exp_annotations:
               summary: "node 2 lacks 200k entries of group 1"
-              description: "It is slow, or was away for long; past log.retain.bytes it is sent a snapshot."
+              description: "The node is slow or was offline. If it lags by more than log.retain.bytes, it gets a snapshot."
       - eval_time: 20m
         alertname: KVDamagedMessages
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
             exp_annotations:
               summary: "a received entries that fail their checksum"
-              description: "Memory or network hardware damages data; nothing damaged was stored."
+              description: "Check the memory and network hardware. The damaged entries were not stored."
       - eval_time: 25m
         alertname: KVSnapshotsFail
         exp_alerts:
           - exp_labels: {severity: warning, job: kv, instance: a}
             exp_annotations:
-              summary: "snapshots from a do not arrive"
-              description: "A follower that needs one stays behind until one arrives."
+              summary: "snapshots from a keep failing"
+              description: "The follower cannot catch up until a snapshot arrives. Check its disk and the network."
       - eval_time: 20m
         alertname: KVStorageFailures
         exp_alerts:
           - exp_labels: {severity: warning, job: kv, instance: a}
             exp_annotations:
               summary: "flushes or compactions fail at a"
-              description: "They are retried; the node's log has the reason."
+              description: "The node keeps retrying. Its log names the file and the error."
       - eval_time: 20m
         alertname: KVMetricsDropped
         exp_alerts:
           - exp_labels: {severity: warning, job: kv, instance: a}
             exp_annotations:
-              summary: "a has more series than it shows"
-              description: "Please report it: labels are meant to be bounded."
+              summary: "a exceeded its limit on metric series"
+              description: "Some series are not exported. This is a bug; please report it."
 
   - name: slow and overloaded
     interval: 15s
@@ -285,8 +286,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
             exp_annotations:
-              summary: "99th percentile at a is 497.5ms"
-              description: "The stages on the dashboard kv: Raft say where the time goes."
+              summary: "p99 latency at a is 497.5ms"
+              description: "The Raft dashboard shows which stage of a write is slow."
       - eval_time: 15m
         alertname: KVSlowSync
         exp_alerts:
@@ -300,28 +301,28 @@ tests:
           - exp_labels: {severity: warning, instance: a}
             exp_annotations:
               summary: "10% of the operations at a fail"
-              description: "kv_rejected_total has the reasons."
+              description: "kv_rejected_total counts the failures by reason."
       - eval_time: 15m
         alertname: KVOverloaded
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
             exp_annotations:
-              summary: "a turns 4 requests a second away as overloaded"
-              description: "Clients retry and lose nothing; more load than this cluster takes."
+              summary: "a rejects 4 requests per second because of overload"
+              description: "The load exceeds the cluster's capacity. Rejected requests are safe to retry."
       - eval_time: 15m
         alertname: KVWritesStalled
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
             exp_annotations:
               summary: "writes at a wait for storage 50% of the time"
-              description: "Flush or compaction does not keep up with what is written."
+              description: "Flushes or compactions cannot keep up with the write load."
       - eval_time: 18m
         alertname: KVCompactionBehind
         exp_alerts:
           - exp_labels: {severity: warning, job: kv, instance: a}
             exp_annotations:
-              summary: "10GiB wait for compaction at a"
-              description: "Reads get slower and the disk fuller; give it a faster disk or more background threads."
+              summary: "10GiB of compaction backlog at a"
+              description: "Reads slow down and disk usage grows. Use a faster disk or raise storage.threads.background."
 
   - name: a disk that fills up
     interval: 1m
@@ -334,5 +335,5 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: kv, instance: a, place: data}
             exp_annotations:
-              summary: "the disk of a (data) is full within six hours"
-              description: "At a full disk writes are refused; they resume by themselves when there is room."
+              summary: "the disk of a (data) will be full within six hours"
+              description: "Add space. A node with a full disk accepts no writes until space is freed."

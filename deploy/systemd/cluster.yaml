@@ -1,4 +1,5 @@
-# One of three hosts, closed to everyone else. docs/operations/install.md, "Three hosts", makes the other two from it and brings them there.
+# Node 1 of a secured cluster of three. "Three hosts" in docs/operations/install.md shows how to derive and install the
+# files for all nodes.
 node:
   id: 1
   data_dir: /var/lib/kv

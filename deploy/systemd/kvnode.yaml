@@ -1,5 +1,5 @@
-# One node as a service. Every setting is in the kvnode.yaml beside the documentation; a mistake is told with its line.
+# A single node under systemd. share/doc/kv/config/kvnode.yaml documents every setting.
 node:
   id: 1
   data_dir: /var/lib/kv
-# For a cluster of three begin with cluster.yaml beside this file in share/deploy; docs/operations/install.md, "Three hosts", leads through it.
+# For a cluster, start from share/deploy/systemd/cluster.yaml. See "Three hosts" in docs/operations/install.md.

@@ -1,5 +1,5 @@
-# What is the same for every pod; what differs comes by variables in the StatefulSet. A mistake here ends a pod at once, and its log
-# says the line, the column and what was expected.
+# Settings shared by all pods. Per-pod settings are environment variables in the StatefulSet. If a setting is invalid,
+# the pod exits and logs the line, the column and the expected value.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -12,7 +12,7 @@ data:
       data_dir: /data
     cluster:
       name: kv
-      # The first nodes, by which the cluster knows itself: never change this. Those that come later join (docs/operations/install.md).
+      # The founding members. Do not add later nodes here; they use --join (docs/operations/install.md).
       nodes:
         - {id: 1, peer: "kv-1.kv-peers.kv.svc.cluster.local:7400"}
         - {id: 2, peer: "kv-2.kv-peers.kv.svc.cluster.local:7400"}
@@ -29,10 +29,10 @@ data:
     peer:
       listen: 0.0.0.0:7400
       tls: true
-    # For the probes: however many clients there are, these get through.
+    # A separate listener, so that probes get through even at the client connection limit.
     metrics:
       listen: 0.0.0.0:9100
-    # What the Secret kv-nodes holds; each pod's certificate and key come by variables.
+    # Files from the Secret kv-nodes. Environment variables select each pod's certificate and key.
     tls:
       ca: /run/kv/ca.pem
     auth:

@@ -1,4 +1,4 @@
-# Hosts are drained one at a time: a majority stays.
+# Evict only one pod at a time, so that a majority keeps running.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

@@ -1,5 +1,5 @@
-# Nodes talk to each other on 7400 and nobody else does. Clients reach 6400, 8080 and 9080 from pods labelled kv-client=true and from
-# outside through the NodePort; Prometheus from namespaces labelled kv-monitoring=true.
+# Only kv nodes can reach port 7400. Clients can reach 6400, 8080 and 9080 from pods labelled kv-client=true, or through
+# the NodePort. Prometheus can connect from namespaces labelled kv-monitoring=true.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -20,7 +20,7 @@ spec:
         - namespaceSelector: {}
           podSelector:
             matchLabels: {kv-client: "true"}
-        # What comes through the NodePort has a host's address: put your hosts' network here, and not that of the pods.
+        # NodePort traffic comes from host addresses. Enter your hosts' network here, not the pod network.
         - ipBlock: {cidr: 10.0.0.0/8}
       ports:
         - {protocol: TCP, port: 6400}

@@ -1,4 +1,4 @@
-# For the pods among themselves: names also for pods that are not ready, or a cluster could never form.
+# For peer traffic. It also publishes pods that are not ready, because the cluster could not form otherwise.
 apiVersion: v1
 kind: Service
 metadata:
@@ -12,7 +12,7 @@ spec:
   ports:
     - {name: peer, port: 7400, targetPort: peer}
 ---
-# For clients in the cluster: any ready node takes any request.
+# For clients inside Kubernetes. Any ready node accepts any request.
 apiVersion: v1
 kind: Service
 metadata:
@@ -26,7 +26,7 @@ spec:
     - {name: http, port: 8080, targetPort: http}
     - {name: grpc, port: 9080, targetPort: grpc}
 ---
-# For clients outside: Redis protocol on port 30000 of every host.
+# For external clients: the Redis protocol on port 30000 of every host.
 apiVersion: v1
 kind: Service
 metadata:

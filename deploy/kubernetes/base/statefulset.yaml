@@ -1,4 +1,4 @@
-# Three nodes, kv-1 kv-2 kv-3: ordinals start at 1, so that a pod's number is its node's id (Kubernetes 1.28 or newer).
+# Three nodes, kv-1 to kv-3. Ordinals start at 1, so that they equal the node ids (Kubernetes 1.28 or newer).
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -9,9 +9,9 @@ spec:
   serviceName: kv-peers
   replicas: 3
   ordinals: {start: 1}
-  # All at once: nodes need each other to become ready.
+  # Start all pods together, because nodes need each other to become ready.
   podManagementPolicy: Parallel
-  # One by one, each waits until the one before is ready again.
+  # Update one pod at a time, after the previous one is ready again.
   updateStrategy: {type: RollingUpdate}
   selector:
     matchLabels: {app.kubernetes.io/name: kv}
@@ -19,10 +19,10 @@ spec:
     metadata:
       labels: {app.kubernetes.io/name: kv}
     spec:
-      # Longer than a graceful stop takes: hand leadership over, answer what waits, close.
+      # Enough time to hand over leadership, finish pending requests and close the files.
       terminationGracePeriodSeconds: 60
       automountServiceAccountToken: false
-      # Settings come from variables too: nobody needs those that tell of other Services.
+      # kvnode reads settings from the environment, so keep unrelated Service variables out of it.
       enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
@@ -33,7 +33,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       affinity:
         podAntiAffinity:
-          # Two nodes on one host would be lost together; ../single-host leaves this out.
+          # Two nodes on one host would fail together. ../single-host removes this rule.
           requiredDuringSchedulingIgnoredDuringExecution:
             - labelSelector:
                 matchLabels: {app.kubernetes.io/name: kv}
@@ -82,7 +82,7 @@ spec:
             - {name: grpc, containerPort: 9080}
             - {name: peer, containerPort: 7400}
             - {name: metrics, containerPort: 9100}
-          # Recovery of a large log takes time: up to ten minutes before anything is judged.
+          # Allow up to ten minutes for replaying a large log.
           startupProbe:
             httpGet: {path: /livez, port: metrics, scheme: HTTPS}
             periodSeconds: 2
@@ -100,8 +100,8 @@ spec:
           lifecycle:
             preStop:
               exec:
-                # Leadership goes to another node, then Services have time to forget this one. SIGTERM, which follows, hands over
-                # whatever came back meanwhile. It needs an administrator: the one in auth.bootstrap_file.
+                # Hands over leadership, then gives Services time to drop this pod. If the node is re-elected meanwhile,
+                # SIGTERM hands over again. The hook logs in with auth.bootstrap_file.
                 command: ["/usr/bin/kvnode", "--config", "/etc/kv/kvnode.yaml", "--probe", "hand-over"]
           resources:
             requests: {cpu: "1", memory: 1Gi}
@@ -113,12 +113,12 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: config, mountPath: /etc/kv, readOnly: true}
-            # The whole folder, so that a renewed Secret is taken over without a restart.
+            # Mount the whole directory, so that a renewed Secret takes effect without a restart.
             - {name: secrets, mountPath: /run/kv, readOnly: true}
       volumes:
         - name: config
           configMap: {name: kv}
-        # Made by scripts/secrets. Where it is missing, the pod waits and its events say so.
+        # Created by scripts/secrets. If it is missing, the pod waits and reports that in its events.
         - name: secrets
           secret: {secretName: kv-nodes, defaultMode: 0440}
   volumeClaimTemplates:

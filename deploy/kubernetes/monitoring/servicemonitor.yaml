@@ -1,5 +1,5 @@
-# For clusters with the Prometheus operator. Its Prometheus must select this: kube-prometheus-stack looks for the label `release` with the name
-# under which Helm installed it. Its own namespace needs the label kv-monitoring=true (NetworkPolicy).
+# For clusters with the Prometheus operator. kube-prometheus-stack selects this object only if the label `release`
+# matches its Helm release name. The NetworkPolicy requires the label kv-monitoring=true on Prometheus's namespace.
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:

@@ -14,9 +14,9 @@ data:
         scheme: https
         tls_config:
           ca_file: /run/kv/ca.pem
-          # Pods are asked by their addresses; every node's certificate has the service's name, too.
+          # Pods are scraped by IP address, so verify the Service name, which is in every node's certificate.
           server_name: kv
-        # A user without any rights: it sees the metrics and no key.
+        # This user has no grants, so it can read metrics but no keys.
         basic_auth:
           username: prometheus
           password_file: /run/kv/password
@@ -94,7 +94,7 @@ spec:
   ports:
     - {name: web, port: 9090, targetPort: web}
 ---
-# It asks nobody for a password: pods labelled kv-monitoring=true reach it, such as Grafana, and `kubectl port-forward`.
+# Prometheus has no login, so allow only `kubectl port-forward` and pods labelled kv-monitoring=true, such as Grafana.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -1,4 +1,4 @@
-# A plain Prometheus finds the pods by asking the API: it may read pods of this namespace and nothing else.
+# Prometheus discovers the nodes through the Kubernetes API. It may read only the pods in this namespace.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

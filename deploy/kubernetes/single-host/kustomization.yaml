@@ -1,4 +1,5 @@
-# For a cluster with a single host (kind, MicroK8s): all three pods may share it.  kubectl apply -k deploy/kubernetes/single-host
+# Lets all three pods share one host, for kind or MicroK8s:
+#   kubectl apply -k deploy/kubernetes/single-host
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [../base]
