@@ -24,18 +24,12 @@ package final class Node: KeyValueService, @unchecked Sendable {
     let identity: NodeIdentity
     let identityStore: IdentityStore
     let snapshots: SnapshotCoordinator
-    let directoryLocks: [any FileLock]
+    let storage: NodeStorage
 
     /// What the cluster's controller says of shards; what the configuration says until it is heard.
     var shardMap: ShardMap
     var controller: ControllerStateMachine
-    var groups: [GroupID: GroupReplica] = [:]
-    /// The state machines of the groups that own shards.
-    var shardMachines: [GroupID: ShardGroupMachine] = [:]
-    /// The groups in the order of their ids.
-    var sortedGroups: [GroupReplica] = []
-    /// Groups that were added and whose directory is being made.
-    var openingGroups: Set<GroupID> = []
+    var groups = HostedGroups()
     /// How far shards are on their way from group to group.
     var moving = MovingShards()
     /// Requests whose shard moves.
@@ -61,16 +55,8 @@ package final class Node: KeyValueService, @unchecked Sendable {
     package var onStopRequested: (@Sendable () -> Void)?
     /// Whether no more requests are taken.
     var isStopping = false
-    /// Whether a compaction that an operator asked for is under way.
-    var isCompactingOnRequest = false
     /// Whether what was taken is answered, or given up, and the groups end.
     var isClosing = false
-    /// Looks for tables that decayed.
-    let checker: SSTableChecker
-    /// Snapshots that are held for backups.
-    var backups = OpenBackups()
-    /// Why no group takes part here any more, where the log lacks what was acknowledged.
-    var lostLog: String?
     /// What an operator should look at, by a name that clears it.
     var alarms: [String: (alarm: NodeAlarm, text: String)] = [:]
     /// What the host watches for.
@@ -79,8 +65,6 @@ package final class Node: KeyValueService, @unchecked Sendable {
     var hostDisks: [NodeStatus.Disk] = []
     /// The newest slow request that was logged.
     var slowLogged: UInt64 = 0
-    let shared: SharedResources
-    let reporter: FlushReporter
     var ticker: (any ScheduledJob)?
     var tickCount: UInt64 = 0
     /// How many ticks were taken at the last wake, and how many turns ended since.
@@ -88,8 +72,6 @@ package final class Node: KeyValueService, @unchecked Sendable {
     var turnsSinceTick = 0
     /// How often the node woke for ticks, of which several may pass at once; for tests.
     package var tickWakes: UInt64 = 0
-    /// Whether the end of the log was torn when it was opened, and cut.
-    package let hasCutTornTail: Bool
 
     /// The users, for the edges of this node.
     package let access: AccessControl
@@ -115,7 +97,6 @@ package final class Node: KeyValueService, @unchecked Sendable {
             own: parts.host.clock.hostOffset,
             now: environment.clock.monotonicNanoseconds
         )
-        shared = parts.shared
         host.timings = GroupTimings(
             slowNanoseconds: settings.slowRequestNanoseconds,
             isTiming: settings.timesRequests
@@ -123,13 +104,7 @@ package final class Node: KeyValueService, @unchecked Sendable {
         identity = parts.identityStore.identity
         identityStore = parts.identityStore
         participation = Participation(identity)
-        directoryLocks = parts.locks
-        checker = SSTableChecker(
-            bytesPerSecond: settings.checkedBytesPerSecond,
-            workers: environment.background,
-            home: environment.home,
-            now: environment.clock.monotonicNanoseconds
-        )
+        storage = NodeStorage(parts, checkedBytesPerSecond: settings.checkedBytesPerSecond, environment: environment)
         controller = parts.controller
         shardMap = parts.controller.state.shardMap ?? parts.initialShardMap
         snapshots = SnapshotCoordinator(
@@ -149,13 +124,12 @@ package final class Node: KeyValueService, @unchecked Sendable {
         requestLimits = settings.limits
         peers = Peers(idleNanoseconds: settings.peerIdleNanoseconds)
         access = AccessControl(isDemanded: settings.demandsAuthentication)
-        reporter = parts.reporter
-        hasCutTornTail = parts.recovered.tornTail != nil
-        if let place = parts.recovered.tornTail {
-            log.warning("the log's last write was torn and is cut", metadata: ["at": "\(place)"])
+        if let position = parts.recovered.tornTail {
+            log.warning("the log's last write was torn and is cut", metadata: ["at": "\(position)"])
         }
     }
 
+    var sortedGroups: [GroupReplica] { groups.sorted }
     var home: any Scheduler { environment.home }
     var clock: any Clock { environment.clock }
     var outbox: Outbox { host.outbox }
@@ -171,7 +145,7 @@ package final class Node: KeyValueService, @unchecked Sendable {
         controller.onChange = { [weak self] in self?.controllerChanged() }
         controller.onAccessChange = { [weak self] in self?.accessChanged() }
         accessChanged()
-        reporter.notify = { [weak self] id in self?.groups[id]?.noteFlushes() }
+        storage.reporter.notify = { [weak self] id in self?.groups[id]?.noteFlushes() }
         host.log.setEvents(
             NodeLogEvents(
                 failed: { [weak self] error in self?.logFailed(error) },

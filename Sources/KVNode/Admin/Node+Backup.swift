@@ -12,9 +12,9 @@ extension Node: BackupService {
     ) {
         onHome { [self] in
             if let refusal = backupRefusal(cut) { return completion(.failure(refusal)) }
-            backups.makingCount += 1
+            storage.backups.makingCount += 1
             let finish: @Sendable (Result<BackupDescription, ServiceError>) -> Void = { [self] result in
-                backups.makingCount -= 1
+                storage.backups.makingCount -= 1
                 completion(result)
             }
             guard cut == .current else { return cutBackup(cut, finish) }
@@ -46,7 +46,7 @@ extension Node: BackupService {
                 + " 'kvctl member transfer-leader --to \(settings.node)' hands it over"
             return ServiceError(.notLeader, text, leader: other.leaderNode)
         }
-        guard isCounted || backups.hasRoom else {
+        guard isCounted || storage.backups.hasRoom else {
             let text = "\(OpenBackups.countMax) snapshots are held for backups already; end one, or wait"
             return ServiceError(.overloaded, text)
         }
@@ -82,7 +82,7 @@ extension Node: BackupService {
 
     /// Whether no shard is on its way here, so that this node's replicas have each of them, and have it once.
     private var holdsEachShardOnce: Bool {
-        let tablets = sortedGroups.filter { $0.id != .controller }.flatMap(\.tablets)
+        let tablets = groups.data.flatMap(\.tablets)
         guard sortedGroups.count > 2 || tablets.contains(where: \.isFrozen) else { return true }
         let served = tablets.filter { !$0.isFrozen }.map(\.shard)
         return served.count == shardMap.shardCount && Set(served).count == served.count
@@ -106,7 +106,7 @@ extension Node: BackupService {
             remove(found.values.map(\.folder))
             return completion(.failure(ServiceError(.unavailable, "no snapshot can be made now: \(failure)")))
         }
-        backups.add(id, found.mapValues(\.folder), now: clock.monotonicNanoseconds)
+        storage.backups.add(id, found.mapValues(\.folder), now: clock.monotonicNanoseconds)
         log.info("made a snapshot for a backup", metadata: ["snapshot": "\(id)"])
         let groups = found.sorted { $0.key < $1.key }.map { group, checkpoint in
             BackupDescription.Group(
@@ -158,7 +158,7 @@ extension Node: BackupService {
             else {
                 return completion(.failure(ServiceError(.badRequest, "'\(path)' is no file of a snapshot")))
             }
-            guard let folder = backups.folder(id, GroupID(group), now: clock.monotonicNanoseconds) else {
+            guard let folder = storage.backups.folder(id, GroupID(group), now: clock.monotonicNanoseconds) else {
                 let text =
                     "node \(settings.node) holds no snapshot \(id) of group \(group): it was ended, or not read for long"
                 return completion(.failure(ServiceError(.notFound, text)))
@@ -204,7 +204,7 @@ extension Node: BackupService {
     package func endBackup(_ id: String, completion: @escaping @Sendable (ServiceError?) -> Void) {
         onHome { [self] in
             // Asking again is no error: the first answer may have been lost.
-            remove(backups.remove(id) ?? [])
+            remove(storage.backups.remove(id) ?? [])
             completion(nil)
         }
     }
@@ -243,7 +243,7 @@ extension Node: BackupService {
     }
 
     /// Ends backups that nobody reads.
-    func expireBackups() { remove(backups.takeIdle(now: clock.monotonicNanoseconds)) }
+    func expireBackups() { remove(storage.backups.takeIdle(now: clock.monotonicNanoseconds)) }
 
     private func remove(_ folders: [String]) {
         guard !folders.isEmpty else { return }

@@ -14,16 +14,16 @@ extension Node {
     ) {
         onHome { [self] in
             if let retirement { return completion(.failure(retirement)) }
-            guard !isCompactingOnRequest else {
+            guard storage.beginManualCompaction() else {
                 return completion(.failure(ServiceError(.overloaded, "a compaction that was asked for is under way")))
             }
-            let chosen = sortedGroups.filter { $0.id != .controller }.flatMap { group in
+            let chosen = groups.data.flatMap { group in
                 group.tablets.filter { shard == nil || $0.shard == shard }.map { (group: group.id, hosted: $0) }
             }
             if let shard, chosen.isEmpty {
+                storage.endManualCompaction()
                 return completion(.failure(ServiceError(.notFound, "node \(settings.node) has no shard \(shard)")))
             }
-            isCompactingOnRequest = true
             compactNext(ArraySlice(chosen), [], completion)
         }
     }
@@ -35,7 +35,7 @@ extension Node {
         _ completion: @escaping @Sendable (Result<[CompactedShard], ServiceError>) -> Void
     ) {
         guard let next = rest.first, !isStopping else {
-            isCompactingOnRequest = false
+            storage.endManualCompaction()
             return completion(rest.isEmpty ? .success(done) : .failure(stoppingError))
         }
         let tablet = next.hosted.tablet
@@ -46,7 +46,7 @@ extension Node {
             onHome { [self] in
                 switch result {
                 case .failure(let error):
-                    isCompactingOnRequest = false
+                    storage.endManualCompaction()
                     let text = "group \(next.group) shard \(next.hosted.shard): \(error)"
                     completion(.failure(ServiceError(error.isNoSpace ? .diskFull : .unavailable, text)))
                 case .success:

@@ -30,8 +30,7 @@ extension Node: GroupObserver {
     }
 
     package func groupLostLog(_ group: GroupReplica, reason: String) {
-        lostLog = reason
-        for other in sortedGroups where other.id != group.id { other.loseLog(reason) }
+        for other in groups.noteLogLoss(foundBy: group.id, reason: reason) { other.loseLog(reason) }
     }
 
     package func groupQuarantined(_ group: GroupReplica, reason: String) {

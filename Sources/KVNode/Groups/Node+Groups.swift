@@ -21,12 +21,9 @@ extension Node {
                 openTablet: group.openTablet,
                 observer: self
             )
-            groups[group.id] = replica
-            sortedGroups.append(replica)
+            groups.add(replica, machine: group.machine)
             snapshots.host(replica)
-            if let machine = group.machine as? ShardGroupMachine { shardMachines[group.id] = machine }
         }
-        sortedGroups.sort { $0.id < $1.id }
     }
 
     /// Whether a group is needed for requests: group 0, and who owns a shard.
@@ -39,7 +36,7 @@ extension Node {
             let own = state.replicas(of: settings.node, identity.incarnation)
         else { return }
         for (id, replica) in own.sorted(by: { $0.key < $1.key })
-        where groups[id] == nil && openingGroups.insert(id).inserted {
+        where groups.beginOpening(id) {
             let opener = NodeOpener(settings: settings, environment: environment, log: log)
             let founders = state.founders[id] ?? [:]
             environment.background.submit { [self] in
@@ -50,12 +47,12 @@ extension Node {
     }
 
     private func open(_ id: GroupID, _ made: Result<GroupStore, any Error>, _ opener: NodeOpener) {
-        openingGroups.remove(id)
+        groups.endOpening(id)
         guard !isStopping else { return }
         do {
             let store = try made.get()
-            adopt([try opener.openAdded(id, store, host.log, shared, reporter)])
-            if let lostLog { groups[id]?.loseLog(lostLog) }
+            adopt([try opener.openAdded(id, store, host.log, storage.shared, storage.reporter)])
+            if let reason = groups.logLoss { groups[id]?.loseLog(reason) }
             alarms["group-\(id)-opening"] = nil
             log.notice("opened a group that was added", metadata: ["group": "\(id)"])
             turnEnd.ask()

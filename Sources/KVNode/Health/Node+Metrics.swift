@@ -86,6 +86,7 @@ extension Node {
     }
 
     private func addShared(to storage: inout NodeMeasurements.Storage) {
+        let shared = self.storage.shared
         storage.memtableBytes = UInt64(max(0, shared.memtableBytes))
         storage.memtableBytesMax = UInt64(max(0, shared.memtableBytesMax))
         let lookups = shared.blockCache.lookups
@@ -93,7 +94,7 @@ extension Node {
         storage.cacheMisses = lookups.misses
         storage.cacheBytes = UInt64(max(0, shared.blockCache.bytes))
         storage.cacheBytesMax = UInt64(max(0, shared.blockCache.bytesMax))
-        storage.checkedBytes = checker.checkedBytes
+        storage.checkedBytes = self.storage.checkedBytes
         storage.filterNegatives = shared.blockCache.filterNegatives
         storage.filterFalsePositives = shared.blockCache.filterFalsePositives
     }

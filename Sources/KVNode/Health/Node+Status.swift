@@ -159,6 +159,9 @@ extension Node {
         sortedGroups.compactMap { group in group.stopReason.map { (group.id, $0) } }
     }
 
+    /// Whether opening the log truncated a torn write.
+    package var hasCutTornTail: Bool { storage.hasCutTornTail }
+
     /// The feature level that the cluster uses.
     package var clusterFeatureLevel: UInt32 { controller.state.featureLevel }
 

@@ -64,7 +64,7 @@ extension Node {
 
     /// Whether the leader here cannot serve a shard now, though it is its group's.
     func isHeld(_ shard: ShardID, _ epoch: Epoch, _ group: GroupID) -> Bool {
-        moving.isBusy && shardMachines[group]?.serves(shard, epoch) != true
+        moving.isBusy && groups.shardMachine(of: group)?.serves(shard, epoch) != true
             && !settings.plantedBugs.contains(.writesFrozenShard)
     }
 

@@ -67,7 +67,7 @@ extension Node {
         let shard = shardMap.shard(of: item.slot)
         let owner = shardMap.owner(of: shard)
         guard let group = groups[owner.group] else {
-            guard !openingGroups.contains(owner.group) else { return hold(bytes, item: item, origin: origin) }
+            guard !groups.isOpening(owner.group) else { return hold(bytes, item: item, origin: origin) }
             origin.fail(ServiceError(.unavailable, "group \(owner.group) has no replica on node \(settings.node)"))
             return
         }

@@ -27,8 +27,10 @@ extension Node {
     package func digest(completion: @escaping @Sendable (Result<[ShardDigest], ServiceError>) -> Void) {
         onHome { [self] in
             // What was let go is nobody's data.
-            let pinned = dataGroups.compactMap { group in
-                shardMachine(of: group).map { (group.id, $0.pin().filter { !$0.mark.flags.contains(.released) }) }
+            let pinned = groups.data.compactMap { group in
+                groups.shardMachine(of: group.id).map {
+                    (group.id, $0.pin().filter { !$0.mark.flags.contains(.released) })
+                }
             }
             environment.scanners.submit {
                 do {
@@ -42,10 +44,6 @@ extension Node {
             }
         }
     }
-
-    private var dataGroups: [GroupReplica] { sortedGroups.filter { $0.id != .controller } }
-
-    private func shardMachine(of group: GroupReplica) -> ShardGroupMachine? { shardMachines[group.id] }
 
     /// A read over pinned shards, for a worker.
     private typealias ShardsRead<Value> = @Sendable ([PinnedShard<Tablet>], inout ScanClock) throws -> Value
@@ -77,7 +75,7 @@ extension Node {
         _ body: @escaping ShardsRead<Value>
     ) {
         // Of all groups, whatever the slots: only one that has heard the newest knows that a shard went on from it.
-        barrier(dataGroups) { [self] error in
+        barrier(groups.data) { [self] error in
             if let error { completion(.failure(error)) } else { readShards(slots, clock, completion, body) }
         }
     }
@@ -122,9 +120,9 @@ extension Node {
         _ body: @escaping ShardsRead<Value>
     ) {
         var found: [PinnedShard<Tablet>] = []
-        for group in dataGroups {
+        for group in groups.data {
             if let error = group.quarantineError { return completion(.failure(error)) }
-            guard group.stopReason == nil, let machine = shardMachine(of: group) else {
+            guard group.stopReason == nil, let machine = groups.shardMachine(of: group.id) else {
                 return completion(
                     .failure(ServiceError(.unavailable, "group \(group.id) stopped on node \(settings.node)"))
                 )
@@ -140,7 +138,7 @@ extension Node {
         found.removeAll { !wanted.contains($0.shard) }
         var pinned = found
         // A group that has a shard now may not be open here yet: what this node froze or let go says so.
-        if dataGroups.count > 1 || found.contains(where: { $0.mark.flags.contains(.frozen) }) {
+        if groups.data.count > 1 || found.contains(where: { $0.mark.flags.contains(.frozen) }) {
             pinned = Self.newest(found)
             guard pinned.count == wanted.count else {
                 let text = "node \(settings.node) does not hold every shard now, since some are moving; try again"

@@ -64,7 +64,7 @@ extension Node {
             if let error { log.error("the log was not closed cleanly", metadata: ["error": "\(error)"]) }
             closeFiles(of: sortedGroups[...]) { [self] in
                 environment.background.submit { [self] in
-                    for lock in directoryLocks { lock.release() }
+                    storage.unlock()
                     home.execute(completion)
                 }
             }

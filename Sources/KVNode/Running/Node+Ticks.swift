@@ -1,6 +1,5 @@
 import KVBase
 import KVReplication
-import KVStorage
 
 extension Node {
     func scheduleTick() {
@@ -61,7 +60,9 @@ extension Node {
         func isTime(every ticks: UInt64) -> Bool { before / ticks != tickCount / ticks }
         if isTime(every: 20) {
             compareClocks()
-            maintain()
+            logSlowRequests()
+            expireBackups()
+            storage.maintain(groups, now: clock.monotonicNanoseconds)
             let isGoingOn = !isTime(every: 100)
             for group in sortedGroups { group.sweep(on: environment.background, isGoingOn: isGoingOn) }
         }
@@ -73,24 +74,5 @@ extension Node {
         retryWaiting()
         retryHeld()
         turnEnd.ask()
-    }
-
-    /// What is seen to now and then: logs that grow past their bound, jobs that failed and are due again.
-    private func maintain() {
-        logSlowRequests()
-        expireBackups()
-        let isDiskFull = groups.values.contains(where: \.isOwnDiskFull)
-        shared.noteLogFull(host.log.isDiskFull)
-        host.log.noteFullDisk(isDiskFull ? shared.roomForMemtables : nil)
-        host.log.dropExpired()
-        for pinned in host.log.oldestPinned { groups[pinned.group]?.flush(through: pinned.throughIndex) }
-        for group in sortedGroups {
-            group.noteFlushes()
-            for hosted in group.tablets {
-                hosted.tablet.flushIfDue()
-                hosted.tablet.maintain()
-            }
-        }
-        checker.tick(sortedGroups.flatMap { $0.tablets.map(\.tablet) }, now: clock.monotonicNanoseconds)
     }
 }

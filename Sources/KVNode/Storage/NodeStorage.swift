@@ -1,0 +1,65 @@
+import KVEnvironment
+import KVReplication
+import KVStorage
+
+/// The disk resources that all groups of a node share, and their upkeep.
+///
+/// SENDABLE: touched on the home scheduler only, except for `unlock`, which reads a constant.
+final class NodeStorage: @unchecked Sendable {
+    let shared: SharedResources
+    let reporter: FlushReporter
+    /// Whether opening the log truncated a torn write.
+    let hasCutTornTail: Bool
+    var backups = OpenBackups()
+    private let log: NodeLog
+    private let locks: [any FileLock]
+    private let checker: SSTableChecker
+    private var isCompactingOnRequest = false
+
+    init(_ parts: NodeParts, checkedBytesPerSecond: UInt64, environment: NodeEnvironment) {
+        shared = parts.shared
+        reporter = parts.reporter
+        hasCutTornTail = parts.recovered.tornTail != nil
+        log = parts.host.log
+        locks = parts.locks
+        checker = SSTableChecker(
+            bytesPerSecond: checkedBytesPerSecond,
+            workers: environment.background,
+            home: environment.home,
+            now: environment.clock.monotonicNanoseconds
+        )
+    }
+
+    /// How many bytes of tables were verified in the background.
+    var checkedBytes: UInt64 { checker.checkedBytes }
+
+    /// Trims the log, flushes the tablets that pin it, retries failed jobs and verifies the next table.
+    func maintain(_ groups: HostedGroups, now: UInt64) {
+        let isDiskFull = groups.sorted.contains(where: \.isOwnDiskFull)
+        shared.noteLogFull(log.isDiskFull)
+        log.noteFullDisk(isDiskFull ? shared.roomForMemtables : nil)
+        log.dropExpired()
+        for pinned in log.oldestPinned { groups[pinned.group]?.flush(through: pinned.throughIndex) }
+        for group in groups.sorted {
+            group.noteFlushes()
+            for hosted in group.tablets {
+                hosted.tablet.flushIfDue()
+                hosted.tablet.maintain()
+            }
+        }
+        checker.tick(groups.sorted.flatMap { $0.tablets.map(\.tablet) }, now: now)
+    }
+
+    /// Returns false if another manual compaction is running.
+    func beginManualCompaction() -> Bool {
+        defer { isCompactingOnRequest = true }
+        return !isCompactingOnRequest
+    }
+
+    func endManualCompaction() { isCompactingOnRequest = false }
+
+    /// Releases the locks on the node's directories; blocks, so call it on a worker.
+    func unlock() {
+        for lock in locks { lock.release() }
+    }
+}
