@@ -44,41 +44,19 @@ package final class Node: KeyValueService, @unchecked Sendable {
     var participation: Participation
     /// How the clocks of the cluster's hosts compare.
     var clocks: ClockWatch
-    /// Whether it is being found out which replicas have left their groups.
-    var isCheckingDepartures = false
-    var transport: (any PeerTransport)?
     /// Whether every group has applied what was committed when it was asked, and nothing speaks against it since.
     var readiness = Readiness()
-    /// Whether leadership is given away and not taken, since the node is about to stop.
-    var isHandingOver = false
     /// Stops the process gracefully, where an administrator asks for it; nil where nobody can.
     package var onStopRequested: (@Sendable () -> Void)?
-    /// Whether no more requests are taken.
-    var isStopping = false
-    /// Whether what was taken is answered, or given up, and the groups end.
-    var isClosing = false
-    /// What an operator should look at, by a name that clears it.
-    var alarms: [String: (alarm: NodeAlarm, text: String)] = [:]
-    /// What the host watches for.
-    var hostAlarms: [NodeAlarm: String] = [:]
-    /// Its disks, as the host found them last.
-    var hostDisks: [NodeStatus.Disk] = []
-    /// The newest slow request that was logged.
-    var slowLogged: UInt64 = 0
-    var ticker: (any ScheduledJob)?
-    var tickCount: UInt64 = 0
-    /// How many ticks were taken at the last wake, and how many turns ended since.
-    var ticksTaken = 1
-    var turnsSinceTick = 0
-    /// How often the node woke for ticks, of which several may pass at once; for tests.
-    package var tickWakes: UInt64 = 0
+    var ticks = TickSchedule()
+    var shutdown = Shutdown()
+    var duties = ControllerDuties()
+    var health = HealthReports()
 
     /// The users, for the edges of this node.
     package let access: AccessControl
-    /// The administrator whom this node is to make, and whether that is a recovery.
-    var firstAdministrator: (name: String, hash: String, isRecovery: Bool)?
     /// The sizes that edges enforce.
-    package let requestLimits: RequestLimits
+    package var requestLimits: RequestLimits { settings.limits }
     /// Sees every entry that is applied here; for tests.
     package var onApply: ((GroupID, AppliedEntry) -> Void)?
 
@@ -121,7 +99,6 @@ package final class Node: KeyValueService, @unchecked Sendable {
         waiting = WaitingRequests(countMax: settings.leaderWaitersMax)
         following = WaitingRequests(countMax: settings.leaderWaitersMax)
         held = WaitingRequests(countMax: settings.leaderWaitersMax)
-        requestLimits = settings.limits
         peers = Peers(idleNanoseconds: settings.peerIdleNanoseconds)
         access = AccessControl(isDemanded: settings.demandsAuthentication)
         if let position = parts.recovered.tornTail {
@@ -130,6 +107,7 @@ package final class Node: KeyValueService, @unchecked Sendable {
     }
 
     var sortedGroups: [GroupReplica] { groups.sorted }
+    var isStopping: Bool { shutdown.refusesRequests }
     var home: any Scheduler { environment.home }
     var clock: any Clock { environment.clock }
     var outbox: Outbox { host.outbox }
@@ -140,7 +118,6 @@ package final class Node: KeyValueService, @unchecked Sendable {
     /// Home scheduler, once.
     package func start(_ transport: any PeerTransport) {
         outbox.attach(transport)
-        self.transport = transport
         turnEnd.onEnd { [weak self] in self?.endTurn() }
         controller.onChange = { [weak self] in self?.controllerChanged() }
         controller.onAccessChange = { [weak self] in self?.accessChanged() }

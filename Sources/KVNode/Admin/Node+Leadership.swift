@@ -101,8 +101,7 @@ extension Node {
     /// `completion` is called on the home scheduler, at the latest after two seconds.
     package func handOver(completion: @escaping @Sendable () -> Void) {
         onHome { [self] in
-            guard !isStopping, !isHandingOver else { return completion() }
-            isHandingOver = true
+            guard shutdown.advance(to: .handingOver) else { return completion() }
             let until = clock.monotonicNanoseconds + Self.handOverNanosecondsMax
             wait(until: until) { [self] in
                 for group in sortedGroups where group.isLeader && !group.isTransferring {

@@ -45,18 +45,18 @@ extension Node: AccessAdministration {
     ///
     /// Any thread.
     package func makeAdministrator(_ name: String, hash: String, isRecovery: Bool) {
-        onHome { [self] in firstAdministrator = (name, hash, isRecovery) }
+        onHome { [self] in duties.enqueue(.init(name: name, hash: hash, isRecovery: isRecovery)) }
     }
 
     func accessChanged() { access.update(controller.access) }
 
     /// Proposes the administrator that is to be made; nothing is remembered, so that the next leader's file does no harm.
     func makeFirstAdministrator() {
-        guard let (name, hash, isRecovery) = firstAdministrator, let group = groups[.controller], group.isLeader,
-            controller.state.cluster != nil, group.hasAppliedItsTerm
+        guard duties.hasPendingAdministrator, let group = groups[.controller], group.isLeader,
+            controller.state.cluster != nil, group.hasAppliedItsTerm,
+            let pending = duties.takeAdministrator(clusterHasOne: controller.access.hasAdministrator)
         else { return }
-        firstAdministrator = nil
-        guard isRecovery || !controller.access.hasAdministrator else { return }
+        let (name, hash, isRecovery) = (pending.name, pending.hash, pending.isRecovery)
         change(.bootstrap(name, hash: hash, isRecovery: isRecovery)) { [log, weak self] error in
             if let error {
                 log.warning(

@@ -50,7 +50,7 @@ extension Node {
     /// Keeps connections to whom group 0 names, and to nobody else.
     func syncPeers() {
         let state = controller.state
-        guard let transport, state.cluster != nil, !isRemoved, !isStopping else { return }
+        guard let transport = outbox.transport, state.cluster != nil, !isRemoved, !isStopping else { return }
         if state.isRemoved(settings.node, identity.incarnation) {
             return becomeRemoved("group 0 says so")
         }
@@ -81,7 +81,7 @@ extension Node {
         participation.markRemoved()
         let text =
             "node \(settings.node) was removed from the cluster (\(reason)); stop it and keep or delete its data directory"
-        alarms["removed"] = (.removed, text)
+        health.raise(.removed, text)
         log.critical("\(text)")
         identityStore.markRemoved { [log] error in
             if let error { log.error("cannot store that the node was removed", metadata: ["error": "\(error)"]) }
@@ -100,7 +100,7 @@ extension Node {
         if let group = groups[.controller], group.isLeader, !group.hasControlInFlight, !group.isTransferring {
             if let command = announcement() ?? risenLevel() {
                 group.proposeControl(command.encoded)
-            } else if !isCheckingDepartures {
+            } else if !duties.isCheckingDepartures {
                 reportDepartures()
             }
         }
@@ -133,9 +133,9 @@ extension Node {
     /// stop while its vote is counted.
     private func reportDepartures() {
         guard let seen = departures() else { return }
-        isCheckingDepartures = true
+        duties.beginDepartureCheck()
         check(Array(Set(seen.map(\.group)).sorted())[...]) { [self] isCertain in
-            isCheckingDepartures = false
+            duties.endDepartureCheck()
             guard isCertain, let group = groups[.controller], group.isLeader, !group.hasControlInFlight,
                 let left = departures()?.filter(seen.contains), !left.isEmpty
             else { return }

@@ -25,7 +25,7 @@ extension Node: GroupObserver {
     package func groupStopped(_ group: GroupReplica, reason: String) {
         // The node said so itself.
         guard !isStopping, !isRemoved, !isCopy else { return }
-        alarms["group-\(group.id)-stopped"] = (.groupStopped, "group \(group.id) stopped on this node: \(reason)")
+        health.raise(.groupStopped, of: group.id, "group \(group.id) stopped on this node: \(reason)")
         log.critical("group stopped", metadata: ["group": "\(group.id)", "reason": "\(reason)"])
     }
 

@@ -52,13 +52,13 @@ extension Node {
         do {
             let store = try made.get()
             adopt([try opener.openAdded(id, store, host.log, storage.shared, storage.reporter)])
+            health.clear(.groupStopped, of: id)
             if let reason = groups.logLoss { groups[id]?.loseLog(reason) }
-            alarms["group-\(id)-opening"] = nil
             log.notice("opened a group that was added", metadata: ["group": "\(id)"])
             turnEnd.ask()
         } catch {
             // It is tried again with the next look at group 0.
-            alarms["group-\(id)-opening"] = (.groupStopped, "group \(id) cannot be opened on this node: \(error)")
+            health.raise(.groupStopped, of: id, "group \(id) cannot be opened on this node: \(error)")
             log.error("a group that was added cannot be opened", metadata: ["group": "\(id)", "error": "\(error)"])
         }
     }

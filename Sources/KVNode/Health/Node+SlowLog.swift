@@ -6,20 +6,13 @@ import Logging
 // The slow-request log: groups note what was slow, the node says it now and then, off the request path.
 
 extension Node {
-    /// How many lines one look may write; what is beyond is only counted in the last line.
-    private static let linesMax = 4
-
     /// Logs what became slow since the last look.
     func logSlowRequests() {
-        let fresh = host.timings.slow.after(slowLogged)
-        guard let newest = fresh.last else { return }
-        let all = newest.id - slowLogged
-        slowLogged = newest.id
-        // Those that took longest say most.
-        let told = fresh.sorted { $0.stages.total > $1.stages.total }.prefix(Self.linesMax)
-        for (place, request) in told.enumerated() {
+        let fresh = host.timings.slow.after(health.lastSlowID)
+        let (picked, omittedCount) = health.pickSlowest(of: fresh)
+        for (index, request) in picked.enumerated() {
             var metadata = request.metadata
-            if place == told.count - 1, all > UInt64(told.count) { metadata["more"] = "\(all - UInt64(told.count))" }
+            if index == picked.count - 1, omittedCount > 0 { metadata["more"] = "\(omittedCount)" }
             log.notice("slow request", metadata: metadata)
         }
     }

@@ -32,7 +32,7 @@ extension Node {
             storage: storageCounters
         )
         status.isRemoved = isRemoved
-        status.disks = hostDisks
+        status.disks = health.disks
         status.snapshots = snapshots.deliveries.map { delivery in
             NodeStatus.Snapshot(
                 group: delivery.target.group,

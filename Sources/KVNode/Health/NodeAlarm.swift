@@ -74,11 +74,11 @@ extension Node {
     /// Any thread.
     package func setHostAlarm(_ alarm: NodeAlarm, _ text: String?) {
         onHome { [self] in
-            let old = hostAlarms[alarm]
-            hostAlarms[alarm] = text
-            if let text, old == nil {
+            switch health.setHostAlarm(alarm, text) {
+            case .unchanged: break
+            case .raised(let text):
                 log.warning("alarm raised", metadata: ["alarm": "\(alarm.rawValue)", "reason": "\(text)"])
-            } else if text == nil, old != nil {
+            case .cleared:
                 log.notice("alarm cleared", metadata: ["alarm": "\(alarm.rawValue)"])
             }
         }
@@ -88,7 +88,7 @@ extension Node {
     ///
     /// Any thread.
     package func setHostDisks(_ disks: [NodeStatus.Disk]) {
-        onHome { [self] in hostDisks = disks }
+        onHome { [self] in health.disks = disks }
     }
 
     /// What keeps this node from the members that it has not met.
@@ -105,7 +105,7 @@ extension Node {
     ///
     /// Home scheduler.
     package var standingAlarms: [(alarm: NodeAlarm, text: String)] {
-        var found = alarms.sorted { $0.key < $1.key }.map(\.value)
+        var found = health.eventAlarms
         if !isFormed {
             found.append(
                 (.notFormed, "this node has not met every member yet and takes no part before it has: \(unmet)")
@@ -171,10 +171,7 @@ extension Node {
                 + " second, or give it an empty data directory and a node.id of its own"
             found.append((.nodeDuplicated, text))
         }
-        for alarm in NodeAlarm.allCases {
-            if let text = hostAlarms[alarm] { found.append((alarm, text)) }
-        }
-        return found
+        return found + health.hostAlarms
     }
 
     /// Nodes of another cluster that take this one for a member, where it has no others of its own.

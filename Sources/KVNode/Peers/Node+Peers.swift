@@ -58,7 +58,7 @@ extension Node: PeerReceiver {
         guard !isCopy, !isRemoved, !isStopping else { return }
         participation.markCopy()
         let text = "node \(node) says: \(reason)"
-        alarms["copy"] = (.nodeDuplicated, "this process takes no part any more: \(text)")
+        health.raise(.nodeDuplicated, "this process takes no part any more: \(text)")
         log.critical("this process takes no part any more: \(text)")
         for group in sortedGroups { group.stop("this process is a copy of node \(settings.node)") }
         if let retirement { for request in waiting.takeAll() { request.origin.fail(retirement) } }

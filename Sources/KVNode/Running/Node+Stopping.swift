@@ -34,8 +34,7 @@ extension Node {
     /// `completion` is called on the home scheduler when all is closed. Call `handOver` before, so that clients notice nothing.
     package func stop(completion: @escaping @Sendable () -> Void) {
         home.execute { [self] in
-            guard !isStopping else { return completion() }
-            isStopping = true
+            guard shutdown.advance(to: .draining) else { return completion() }
             for request in waiting.takeAll() { request.origin.fail(stoppingError) }
             for request in following.takeAll() { request.origin.fail(stoppingError) }
             for request in held.takeAll() { request.origin.fail(stoppingError) }
@@ -55,8 +54,8 @@ extension Node {
     }
 
     private func close(_ completion: @escaping @Sendable () -> Void) {
-        isClosing = true
-        ticker?.cancel()
+        shutdown.advance(to: .closing)
+        ticks.timer?.cancel()
         for group in sortedGroups { group.logCommit() }
         host.submitWork()
         for group in sortedGroups { group.stop("the node is stopping") }

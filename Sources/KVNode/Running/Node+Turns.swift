@@ -11,7 +11,7 @@ extension Node {
     ///
     /// Disks and other nodes have their work before this node applies: it takes as long as they do.
     func endTurn() {
-        turnsSinceTick += 1
+        ticks.turnEnded()
         if isFormed {
             for group in sortedGroups { group.endTurn() }
         }

@@ -6,7 +6,8 @@ package import KVBase
 /// SENDABLE: touched on the home scheduler only.
 package final class Outbox: @unchecked Sendable {
     private var queued: [NodeID: [PeerMessage]] = [:]
-    private var transport: (any PeerTransport)?
+    /// Nil until the node starts.
+    package private(set) var transport: (any PeerTransport)?
 
     /// An outbox that drops everything until a transport is attached.
     package init() {}

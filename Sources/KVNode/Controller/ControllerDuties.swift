@@ -1,0 +1,27 @@
+/// Unfinished work that this node does only while it leads group 0.
+struct ControllerDuties {
+    /// An administrator that the node was started with.
+    struct Administrator {
+        let name: String
+        let hash: String
+        /// Whether to create the user even if the cluster has an administrator.
+        let isRecovery: Bool
+    }
+
+    private var administrator: Administrator?
+    private(set) var isCheckingDepartures = false
+
+    var hasPendingAdministrator: Bool { administrator != nil }
+
+    mutating func enqueue(_ administrator: Administrator) { self.administrator = administrator }
+
+    /// Removes the pending administrator, and returns it if it must be created.
+    mutating func takeAdministrator(clusterHasOne: Bool) -> Administrator? {
+        defer { administrator = nil }
+        return administrator.flatMap { $0.isRecovery || !clusterHasOne ? $0 : nil }
+    }
+
+    mutating func beginDepartureCheck() { isCheckingDepartures = true }
+
+    mutating func endDepartureCheck() { isCheckingDepartures = false }
+}

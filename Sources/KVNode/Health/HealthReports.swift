@@ -1,0 +1,63 @@
+import KVBase
+import KVService
+
+/// What a node must remember in order to report on its health.
+///
+/// Most alarms are not stored here: `Node.standingAlarms` derives them from the current state.
+struct HealthReports {
+    typealias Alarm = (alarm: NodeAlarm, text: String)
+
+    /// What a report from the host changed.
+    enum Change: Equatable {
+        case raised(String)
+        case cleared
+        case unchanged
+    }
+
+    private struct Key: Hashable {
+        let alarm: NodeAlarm
+        let group: GroupID?
+
+        var rank: (String, UInt32) { (alarm.rawValue, group?.rawValue ?? 0) }
+    }
+
+    private static let slowLinesMax = 4
+
+    /// The node's disks, as the host last measured them.
+    var disks: [NodeStatus.Disk] = []
+    /// The id of the newest slow request that was logged or counted.
+    private(set) var lastSlowID: UInt64 = 0
+    private var eventTexts: [Key: String] = [:]
+    private var hostTexts: [NodeAlarm: String] = [:]
+
+    /// The alarms that events raised, by name and group.
+    var eventAlarms: [Alarm] { eventTexts.sorted { $0.key.rank < $1.key.rank }.map { ($0.key.alarm, $0.value) } }
+
+    /// The alarms about the host's disk, memory, descriptors and certificates.
+    var hostAlarms: [Alarm] { NodeAlarm.allCases.compactMap { alarm in hostTexts[alarm].map { (alarm, $0) } } }
+
+    mutating func raise(_ alarm: NodeAlarm, of group: GroupID? = nil, _ text: String) {
+        eventTexts[Key(alarm: alarm, group: group)] = text
+    }
+
+    mutating func clear(_ alarm: NodeAlarm, of group: GroupID? = nil) {
+        eventTexts[Key(alarm: alarm, group: group)] = nil
+    }
+
+    /// Sets or clears a host alarm; a new text for a raised alarm does not count as a change.
+    mutating func setHostAlarm(_ alarm: NodeAlarm, _ text: String?) -> Change {
+        let wasRaised = hostTexts[alarm] != nil
+        hostTexts[alarm] = text
+        guard let text else { return wasRaised ? .cleared : .unchanged }
+        return wasRaised ? .unchanged : .raised(text)
+    }
+
+    /// Picks the slowest of the requests after `lastSlowID` for the log, and counts the rest.
+    mutating func pickSlowest(of fresh: [SlowRequest]) -> (picked: [SlowRequest], omittedCount: UInt64) {
+        guard let newest = fresh.last else { return ([], 0) }
+        let count = newest.id - lastSlowID
+        lastSlowID = newest.id
+        let picked = Array(fresh.sorted { $0.stages.total > $1.stages.total }.prefix(Self.slowLinesMax))
+        return (picked, count - min(count, UInt64(picked.count)))
+    }
+}
