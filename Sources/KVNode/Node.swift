@@ -31,13 +31,9 @@ package final class Node: KeyValueService, @unchecked Sendable {
     var controller: ControllerStateMachine
     var groups = HostedGroups()
     /// How far shards are on their way from group to group.
-    var moving = MovingShards()
-    /// Requests whose shard moves.
-    var held: WaitingRequests
+    var moving: MovingShards
     var peers: Peers
-    var waiting: WaitingRequests
-    /// Writes of clients whose earlier ones are under way to a former leader.
-    var following: WaitingRequests
+    var parked: ParkedRequests
     var proxies: OutgoingProxies
     var repliesReady: [IncomingProxy] = []
     let scanPositions: ScanPositions
@@ -96,9 +92,8 @@ package final class Node: KeyValueService, @unchecked Sendable {
             random: environment.randomness.next()
         )
         proxies = OutgoingProxies(countMax: settings.proxiedRequestsMax, firstID: environment.randomness.next())
-        waiting = WaitingRequests(countMax: settings.leaderWaitersMax)
-        following = WaitingRequests(countMax: settings.leaderWaitersMax)
-        held = WaitingRequests(countMax: settings.leaderWaitersMax)
+        moving = MovingShards(frozenNanosecondsMax: settings.moveFreezeNanosecondsMax)
+        parked = ParkedRequests(countMax: settings.leaderWaitersMax)
         peers = Peers(idleNanoseconds: settings.peerIdleNanoseconds)
         access = AccessControl(isDemanded: settings.demandsAuthentication)
         if let position = parts.recovered.tornTail {

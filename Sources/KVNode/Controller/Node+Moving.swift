@@ -13,47 +13,14 @@ import KVStorage
 //
 // Nothing but times is remembered between two looks (docs/decisions/0050).
 
-/// How far shards are on their way, as far as this node saw.
-struct MovingShards {
-    /// The move that is carried out now.
-    struct Watch {
-        let shard: ShardID
-        let epoch: Epoch
-        let beganAt: UInt64
-        /// When it was seen frozen here.
-        var frozenAt: UInt64?
-    }
-
-    /// Whether something may be left to do.
-    var isBusy = true
-    var watch: Watch?
-    /// What was flushed ahead of a freeze, so that little is left to be flushed after it.
-    var flushed: [ShardID: (epoch: Epoch, index: LogIndex, at: UInt64)] = [:]
-    /// Shards of whose requests some are held back: later ones are not to overtake them.
-    var heldShards: Set<ShardID> = []
-    /// Moves that this node, as leader of group 0, finished and gave up.
-    var finishedCount: UInt64 = 0
-    var givenUpCount: UInt64 = 0
-    /// Why the last move of a shard was given up, and when.
-    var givenUp: [ShardID: (reason: String, at: UInt64)] = [:]
-}
-
 extension Node {
-    /// How long a move may take before the shard is frozen, in nanoseconds.
-    private static let patienceNanoseconds: UInt64 = 30_000_000_000
-    /// How long an alarm says that a move was given up.
-    private static let alarmNanoseconds: UInt64 = 600_000_000_000
-    /// How long a flush ahead of the freeze is waited for.
-    private static let flushNanosecondsMax: UInt64 = 3_000_000_000
-
     // MARK: Moves
 
     /// Brings shards nearer to where group 0 says they belong; called with each tick, and does nothing where nothing moves.
     func pursueMoves(isTimeToLook: Bool) {
         if isTimeToLook {
             syncGroups()
-            let now = clock.monotonicNanoseconds
-            moving.givenUp = moving.givenUp.filter { now < $0.value.at + Self.alarmNanoseconds }
+            moving.expireAlarms(now: clock.monotonicNanoseconds)
         }
         guard moving.isBusy || isTimeToLook, isFormed, !isStopping else { return }
         let state = controller.state
@@ -108,13 +75,15 @@ extension Node {
 
     /// Whether what a tablet held when its move was first seen is in tables, or that takes too long; has it flushed once.
     private func isFlushed(_ hosted: HostedTablet, _ group: GroupReplica, ahead epoch: Epoch) -> Bool {
-        let now = clock.monotonicNanoseconds
-        guard let begun = moving.flushed[hosted.shard], begun.epoch == epoch else {
-            moving.flushed[hosted.shard] = (epoch, group.appliedIndex, now)
-            hosted.tablet.flush()
-            return false
-        }
-        return (hosted.tablet.firstUnflushedIndex ?? .max) > begun.index || now > begun.at + Self.flushNanosecondsMax
+        let step = moving.flushStep(
+            hosted.shard,
+            epoch,
+            applied: group.appliedIndex,
+            firstUnflushed: hosted.tablet.firstUnflushedIndex,
+            now: clock.monotonicNanoseconds
+        )
+        if step == .begin { hosted.tablet.flush() }
+        return step == .done
     }
 
     /// Whether a majority of the owner's replicas has taken a shard over.
@@ -130,47 +99,41 @@ extension Node {
         guard let (shard, move) = state.currentMove, let control = groups[.controller], control.hasAppliedItsTerm,
             !control.hasControlInFlight, !control.isTransferring
         else {
-            if state.moves.isEmpty || groups[.controller]?.isLeader != true { moving.watch = nil }
+            if state.moves.isEmpty || groups[.controller]?.isLeader != true { moving.stopWatching() }
             return
         }
-        let now = clock.monotonicNanoseconds
-        let known = moving.watch.flatMap { $0.shard == shard && $0.epoch == move.epoch ? $0 : nil }
-        var watch = known ?? MovingShards.Watch(shard: shard, epoch: move.epoch, beganAt: now)
-        moving.givenUp[shard] = nil
-        defer { moving.watch = watch }
-        let source = groups[map.owner(of: shard).group]
-        if let source, let tablet = source.tablet(of: shard), tablet.isFrozen, tablet.presentEpoch == move.epoch {
-            let frozenAt = watch.frozenAt ?? now
-            watch.frozenAt = frozenAt
-            let mark = tablet.tablet.mark
-            if source.isAgreed(shard), groups[move.target]?.leaderNode.map(isReachable) == true {
-                let command = ControllerCommand.shardMoved(
-                    shard,
-                    move.epoch,
-                    revision: mark.revision,
-                    chainedHash: mark.chainedHash
-                )
-                control.proposeControl(command.encoded)
-                moving.finishedCount += 1
-                log.notice("a shard has moved", metadata: ["shard": "\(shard)", "to": "\(move.target)"])
-            } else if now > frozenAt + settings.moveFreezeNanosecondsMax {
-                giveUp(
-                    shard,
-                    move,
-                    control,
-                    "group \(source.id) does not agree on what it froze, or nobody leads group \(move.target)"
-                )
-            }
-        } else if now > watch.beganAt + Self.patienceNanoseconds {
-            giveUp(shard, move, control, "it was not frozen in time")
+        let owner = map.owner(of: shard).group
+        var progress = MovingShards.Progress.notFrozen
+        var mark = TabletMark()
+        if let source = groups[owner], let tablet = source.tablet(of: shard), tablet.isFrozen,
+            tablet.presentEpoch == move.epoch
+        {
+            mark = tablet.tablet.mark
+            let isReady = source.isAgreed(shard) && groups[move.target]?.leaderNode.map(isReachable) == true
+            progress = isReady ? .ready : .frozen
+        }
+        switch moving.judge(shard, move.epoch, progress, now: clock.monotonicNanoseconds) {
+        case .wait: break
+        case .finish:
+            let command = ControllerCommand.shardMoved(
+                shard,
+                move.epoch,
+                revision: mark.revision,
+                chainedHash: mark.chainedHash
+            )
+            control.proposeControl(command.encoded)
+            log.notice("a shard has moved", metadata: ["shard": "\(shard)", "to": "\(move.target)"])
+        case .abortFrozenTooLong:
+            let reason = "group \(owner) does not agree on what it froze, or nobody leads group \(move.target)"
+            giveUp(shard, move, control, reason)
+        case .abortNotFrozen: giveUp(shard, move, control, "it was not frozen in time")
         }
     }
 
     private func giveUp(_ shard: ShardID, _ move: ControllerState.Move, _ control: GroupReplica, _ reason: String) {
         control.proposeControl(ControllerCommand.moveGivenUp(shard, move.epoch).encoded)
-        moving.givenUpCount += 1
         let text = "the move of shard \(shard) to group \(move.target) was given up: \(reason); it stays where it was"
-        moving.givenUp[shard] = (text, clock.monotonicNanoseconds)
+        moving.noteAbort(of: shard, text: text, now: clock.monotonicNanoseconds)
         log.warning("a move was given up", metadata: ["shard": "\(shard)", "reason": "\(reason)"])
     }
 }

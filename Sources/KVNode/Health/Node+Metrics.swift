@@ -32,7 +32,7 @@ extension Node {
         found.snapshotBytes = (snapshots.sentBytes, snapshots.reusedBytes, snapshots.keptBytes)
         found.featureLevel = clusterFeatureLevel
         found.moves = (controller.state.moves.count, moving.finishedCount, moving.givenUpCount)
-        found.queues.leader = waiting.count
+        found.queues.leader = parked.count(.leader)
         found.queues.proxied = proxies.count
         found.queues.logBytes = host.log.queuedBytes
         for group in sortedGroups {

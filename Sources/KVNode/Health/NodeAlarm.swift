@@ -155,7 +155,7 @@ extension Node {
                 found.append((.tabletFailing, text))
             }
         }
-        for (_, move) in moving.givenUp.sorted(by: { $0.key < $1.key }) { found.append((.moveGivenUp, move.reason)) }
+        for text in moving.alarmTexts { found.append((.moveGivenUp, text)) }
         for text in clocks.problems { found.append((.clockBehind, text)) }
         if !aloneAmongOthers.isEmpty {
             let names = aloneAmongOthers.map { "\($0)" }.joined(separator: ", ")

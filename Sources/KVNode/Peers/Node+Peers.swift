@@ -61,7 +61,7 @@ extension Node: PeerReceiver {
         health.raise(.nodeDuplicated, "this process takes no part any more: \(text)")
         log.critical("this process takes no part any more: \(text)")
         for group in sortedGroups { group.stop("this process is a copy of node \(settings.node)") }
-        if let retirement { for request in waiting.takeAll() { request.origin.fail(retirement) } }
+        if let retirement { for request in parked.takeAll(.leader) { request.origin.fail(retirement) } }
     }
 
     package func peerSaysRemoved(_ node: NodeID, reason: String) {

@@ -5,27 +5,52 @@ import KVService
 // Parks requests that cannot be served yet, and retries them.
 
 extension Node {
+    private func park(
+        _ bytes: UnsafeRawBufferPointer,
+        item: RequestBatch.Item,
+        origin: Origin,
+        for cause: ParkedRequests.Cause,
+        until: UInt64
+    ) -> Bool {
+        parked.add(bytes, item: item, origin: origin, shard: shardMap.shard(of: item.slot), for: cause, until: until)
+    }
+
+    /// Fails the requests that have waited too long for a leader or for earlier writes.
+    func expireParked(at now: UInt64) {
+        guard let first = parked.takeExpired(at: now) else { return }
+        let error = noLeaderError
+        first.fail(error)
+        while let next = parked.takeExpired(at: now) { next.fail(error) }
+    }
+
     /// Puts a request that nobody can serve now into the queue of those that try again when a leader is known.
     func wait(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin) {
         let until = min(origin.deadline, clock.monotonicNanoseconds + settings.leaderWaitNanoseconds)
-        guard waiting.add(bytes, item: item, origin: origin, until: until) else {
-            origin.fail(ServiceError(.overloaded, "\(waiting.count) requests wait for a leader already; send less"))
+        guard park(bytes, item: item, origin: origin, for: .leader, until: until) else {
+            origin.fail(
+                ServiceError(.overloaded, "\(parked.count(.leader)) requests wait for a leader already; send less")
+            )
             return
         }
     }
 
     /// Keeps a write until those that its client sent before are answered, or back here, as a former leader did not take them.
     func follow(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin) {
-        guard following.add(bytes, item: item, origin: origin, until: origin.deadline) else {
-            origin.fail(ServiceError(.overloaded, "\(following.count) writes wait for earlier ones already; send less"))
+        guard park(bytes, item: item, origin: origin, for: .earlierWrites, until: origin.deadline) else {
+            origin.fail(
+                ServiceError(
+                    .overloaded,
+                    "\(parked.count(.earlierWrites)) writes wait for earlier ones already; send less"
+                )
+            )
             return
         }
     }
 
     /// Sends on what waited for earlier writes of its client, behind those that are back.
     func releaseFollowing() {
-        guard proxies.takeCaughtUp(), following.count > 0 else { return }
-        for request in following.takeAll() {
+        guard proxies.takeCaughtUp(), parked.count(.earlierWrites) > 0 else { return }
+        for request in parked.takeAll(.earlierWrites) {
             request.bytes.withUnsafeBytes { route($0, item: request.item, origin: request.origin) }
         }
         turnEnd.ask()
@@ -33,9 +58,9 @@ extension Node {
 
     /// Tries again what waits for a leader.
     func retryWaiting() {
-        guard waiting.count > 0 else { return }
+        guard parked.count(.leader) > 0 else { return }
         let now = clock.monotonicNanoseconds
-        for request in waiting.takeAll() {
+        for request in parked.takeAll(.leader) {
             guard request.until > now else {
                 request.origin.fail(noLeaderError)
                 continue
@@ -44,7 +69,7 @@ extension Node {
                 let group = groups[shardMap.owner(of: shardMap.shard(of: request.item.slot)).group]
                 if let group, group.isLeader || group.leaderNode.map(isConnected) == true {
                     route(bytes, item: request.item, origin: request.origin, isRetry: true)
-                } else if !waiting.add(bytes, item: request.item, origin: request.origin, until: request.until) {
+                } else if !park(bytes, item: request.item, origin: request.origin, for: .leader, until: request.until) {
                     request.origin.fail(noLeaderError)
                 }
             }
@@ -76,16 +101,16 @@ extension Node {
     func hold(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin, until: UInt64? = nil) {
         let shard = shardMap.shard(of: item.slot)
         let until = until ?? min(origin.deadline, clock.monotonicNanoseconds + settings.leaderWaitNanoseconds)
-        guard held.add(bytes, item: item, origin: origin, until: until) else { return origin.fail(movingError(shard)) }
-        moving.heldShards.insert(shard)
+        guard park(bytes, item: item, origin: origin, for: .shard, until: until) else {
+            return origin.fail(movingError(shard))
+        }
     }
 
     /// Tries again what waits for a shard.
     func retryHeld() {
-        guard held.count > 0 else { return }
+        guard parked.count(.shard) > 0 else { return }
         let now = clock.monotonicNanoseconds
-        let requests = held.takeAll()
-        moving.heldShards = []
+        let requests = parked.takeAll(.shard)
         for request in requests {
             let shard = shardMap.shard(of: request.item.slot)
             guard request.until > now else {
@@ -95,7 +120,7 @@ extension Node {
             let owner = shardMap.owner(of: shard)
             request.bytes.withUnsafeBytes { bytes in
                 let isHere = groups[owner.group]?.isLeader == true
-                if moving.heldShards.contains(shard) || groups[owner.group] == nil
+                if parked.holds(shard) || groups[owner.group] == nil
                     || (isHere && isHeld(shard, owner.epoch, owner.group))
                 {
                     hold(bytes, item: request.item, origin: request.origin, until: request.until)

@@ -63,42 +63,60 @@ extension Node {
     ///
     /// The caller asks for the turn's end.
     func route(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin, isRetry: Bool = false) {
-        if let retirement { return origin.fail(retirement) }
         let shard = shardMap.shard(of: item.slot)
         let owner = shardMap.owner(of: shard)
-        guard let group = groups[owner.group] else {
-            guard !groups.isOpening(owner.group) else { return hold(bytes, item: item, origin: origin) }
-            origin.fail(ServiceError(.unavailable, "group \(owner.group) has no replica on node \(settings.node)"))
-            return
-        }
-        if moving.isBusy || held.count > 0, item.consistency != .stale || item.isWrite,
-            !isRetry && moving.heldShards.contains(shard) || (group.isLeader && isHeld(shard, owner.epoch, group.id))
-        {
-            return hold(bytes, item: item, origin: origin)
-        }
+        let group = groups[owner.group]
         let request = RoutedRequest(bytes: bytes, item: item, shard: shard, epoch: owner.epoch)
-        if item.consistency == .stale, !item.isWrite {
-            group.readStale(request, origin: origin)
-        } else if proxies.hasOutdatedWrites, item.isWrite, proxies.isBehind(origin.sink) {
-            // What came back from a former leader stands before what has not left yet.
-            if isRetry { wait(bytes, item: item, origin: origin) } else { follow(bytes, item: item, origin: origin) }
-        } else if !isRetry, waiting.count > 0 {
-            wait(bytes, item: item, origin: origin)
-        } else if group.isLeader {
-            group.submit(request, origin: origin)
-        } else if item.redirects, let leader = group.leaderNode, leader != settings.node {
-            origin.fail(ServiceError(.notLeader, "node \(leader) leads this shard", leader: leader, slot: item.slot))
-        } else if let leader = group.leaderNode, leader != settings.node, isConnected(leader) {
+        switch Route.decide(facts(for: request, origin: origin, isRetry: isRetry, owner.group, group)) {
+        case .submit: group?.submit(request, origin: origin)
+        case .readStale: group?.readStale(request, origin: origin)
+        case .forward(let leader):
             guard proxies.hasRoom(for: item) else {
-                origin.fail(
-                    ServiceError(.overloaded, "\(proxies.count) requests wait for node \(leader) already; send less")
-                )
-                return
+                let text = "\(proxies.count) requests wait for node \(leader) already; send less"
+                return origin.fail(ServiceError(.overloaded, text))
             }
-            proxies.add(request, origin: origin, target: leader, group: group.id, joinsPrevious: item.joinsPrevious)
-        } else {
-            wait(bytes, item: item, origin: origin)
+            proxies.add(request, origin: origin, target: leader, group: owner.group, joinsPrevious: item.joinsPrevious)
+        case .redirect(let leader):
+            origin.fail(ServiceError(.notLeader, "node \(leader) leads this shard", leader: leader, slot: item.slot))
+        case .awaitLeader, .awaitTurn, .awaitFormerLeader: wait(bytes, item: item, origin: origin)
+        case .followEarlierWrites: follow(bytes, item: item, origin: origin)
+        case .awaitGroup, .awaitShard: hold(bytes, item: item, origin: origin)
+        case .refuseRetired: origin.fail(retirement ?? stoppingError)
+        case .refuseNoReplica:
+            origin.fail(ServiceError(.unavailable, "group \(owner.group) has no replica on node \(settings.node)"))
         }
+    }
+
+    /// Gathers what the route depends on.
+    ///
+    /// Every request passes here, so each lookup is guarded by a flag that is usually false.
+    @inline(__always)
+    private func facts(
+        for request: RoutedRequest,
+        origin: Origin,
+        isRetry: Bool,
+        _ id: GroupID,
+        _ group: GroupReplica?
+    ) -> Route.Facts {
+        let item = request.item
+        var facts = Route.Facts(isRetry: isRetry, wantsRedirect: item.redirects)
+        if case .some = retirement { facts.isRetired = true }
+        guard let group else {
+            facts.replica = groups.isOpening(id) ? .opening : .absent
+            return facts
+        }
+        facts.isStaleRead = item.consistency == .stale && !item.isWrite
+        if facts.isStaleRead { return facts }
+        if group.isLeader {
+            facts.leader = .here
+            facts.isShardFrozen = moving.isBusy && isHeld(request.shard, request.epoch, id)
+        } else if let leader = group.leaderNode, leader != settings.node {
+            facts.leader = isConnected(leader) ? .connected(leader) : .disconnected(leader)
+        }
+        facts.hasShardQueue = parked.count(.shard) > 0 && parked.holds(request.shard)
+        facts.hasLeaderQueue = parked.count(.leader) > 0
+        facts.wouldOvertakeWrites = proxies.hasOutdatedWrites && item.isWrite && proxies.isBehind(origin.sink)
+        return facts
     }
 }
 

@@ -5,7 +5,9 @@ import KVService
 
 /// Requests that found no leader or a frozen shard and wait, bounded in number and time, for another try.
 struct WaitingRequests {
-    private var requests: Deque<(bytes: [UInt8], item: RequestBatch.Item, origin: Origin, until: UInt64)> = []
+    typealias Request = (bytes: [UInt8], item: RequestBatch.Item, origin: Origin, until: UInt64)
+
+    private var requests: Deque<Request> = []
     private let countMax: Int
     private var tookLast = false
 
@@ -26,16 +28,14 @@ struct WaitingRequests {
     }
 
     /// Takes out all that waits, for another try.
-    mutating func takeAll() -> Deque<(bytes: [UInt8], item: RequestBatch.Item, origin: Origin, until: UInt64)> {
+    mutating func takeAll() -> Deque<Request> {
         defer { requests = [] }
         return requests
     }
 
-    /// Answers those whose time is up with `error`.
-    mutating func expire(at now: UInt64, _ error: ServiceError) {
-        while let first = requests.first, first.until <= now {
-            requests.removeFirst()
-            first.origin.fail(error)
-        }
+    /// Removes the oldest request if its time is up.
+    mutating func takeExpired(at now: UInt64) -> Origin? {
+        guard let first = requests.first, first.until <= now else { return nil }
+        return requests.removeFirst().origin
     }
 }

@@ -35,9 +35,9 @@ extension Node {
     package func stop(completion: @escaping @Sendable () -> Void) {
         home.execute { [self] in
             guard shutdown.advance(to: .draining) else { return completion() }
-            for request in waiting.takeAll() { request.origin.fail(stoppingError) }
-            for request in following.takeAll() { request.origin.fail(stoppingError) }
-            for request in held.takeAll() { request.origin.fail(stoppingError) }
+            for cause in ParkedRequests.Cause.allCases {
+                for request in parked.takeAll(cause) { request.origin.fail(stoppingError) }
+            }
             drain(until: clock.monotonicNanoseconds + Self.drainNanosecondsMax, completion)
         }
     }

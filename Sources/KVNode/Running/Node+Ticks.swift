@@ -33,7 +33,8 @@ extension Node {
 
     /// With how many ticks after the last something may happen.
     private var ticksUntilDue: Int {
-        guard isFormed, readiness.hasCaughtUp, waiting.count == 0, held.count == 0, proxies.count == 0,
+        guard isFormed, readiness.hasCaughtUp, parked.count(.leader) == 0, parked.count(.shard) == 0,
+            proxies.count == 0,
             snapshots.transferCount == 0,
             !moving.isBusy
         else { return 1 }
@@ -50,8 +51,7 @@ extension Node {
             for group in sortedGroups { group.tick(count) }
             followReadiness(now)
         }
-        if waiting.count > 0 { waiting.expire(at: now, noLeaderError) }
-        if following.count > 0 { following.expire(at: now, noLeaderError) }
+        expireParked(at: now)
         for id in proxies.expired(at: now) { failProxied(id, because: "the leader did not answer in time") }
         releaseFollowing()
         snapshots.tick(now: now)

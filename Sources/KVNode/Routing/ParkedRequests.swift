@@ -1,0 +1,74 @@
+import DequeModule
+import KVBase
+import KVReplication
+import KVService
+
+/// Requests that cannot be served yet, in one bounded queue for each cause.
+struct ParkedRequests {
+    /// What a request waits for.
+    enum Cause: CaseIterable {
+        /// A leader that this node can reach.
+        case leader
+        /// The answers to writes that the same client sent to a former leader.
+        case earlierWrites
+        /// The end of its shard's move.
+        case shard
+    }
+
+    private var forLeader: WaitingRequests
+    private var forEarlierWrites: WaitingRequests
+    private var forShard: WaitingRequests
+    private var heldShards: Set<ShardID> = []
+
+    /// Each queue holds up to `countMax` requests.
+    init(countMax: Int) {
+        forLeader = WaitingRequests(countMax: countMax)
+        forEarlierWrites = WaitingRequests(countMax: countMax)
+        forShard = WaitingRequests(countMax: countMax)
+    }
+
+    @inline(__always)
+    func count(_ cause: Cause) -> Int {
+        switch cause {
+        case .leader: forLeader.count
+        case .earlierWrites: forEarlierWrites.count
+        case .shard: forShard.count
+        }
+    }
+
+    /// Whether requests wait for this shard, so that later ones must not overtake them.
+    func holds(_ shard: ShardID) -> Bool { heldShards.contains(shard) }
+
+    /// Parks a request for `shard`; returns false if the queue is full.
+    mutating func add(
+        _ bytes: UnsafeRawBufferPointer,
+        item: RequestBatch.Item,
+        origin: Origin,
+        shard: ShardID,
+        for cause: Cause,
+        until: UInt64
+    ) -> Bool {
+        guard withQueue(cause, { $0.add(bytes, item: item, origin: origin, until: until) }) else { return false }
+        if cause == .shard { heldShards.insert(shard) }
+        return true
+    }
+
+    /// Empties a queue, and returns its requests oldest first.
+    mutating func takeAll(_ cause: Cause) -> Deque<WaitingRequests.Request> {
+        if cause == .shard { heldShards = [] }
+        return withQueue(cause) { $0.takeAll() }
+    }
+
+    /// Removes the next request that has waited too long for a leader or for earlier writes.
+    mutating func takeExpired(at now: UInt64) -> Origin? {
+        forLeader.takeExpired(at: now) ?? forEarlierWrites.takeExpired(at: now)
+    }
+
+    private mutating func withQueue<Result>(_ cause: Cause, _ body: (inout WaitingRequests) -> Result) -> Result {
+        switch cause {
+        case .leader: body(&forLeader)
+        case .earlierWrites: body(&forEarlierWrites)
+        case .shard: body(&forShard)
+        }
+    }
+}

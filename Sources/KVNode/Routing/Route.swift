@@ -1,0 +1,78 @@
+import KVBase
+
+/// What a node does with one request.
+enum Route: Equatable {
+    /// Hand it to the local replica, which leads.
+    case submit
+    /// Read from the local replica, whatever its role.
+    case readStale
+    /// Send it to the leader, and relay the answer.
+    case forward(to: NodeID)
+    /// Tell the client which node leads.
+    case redirect(to: NodeID)
+    /// Wait until a leader is known and connected.
+    case awaitLeader
+    /// Queue behind the requests that already wait for a leader.
+    case awaitTurn
+    /// Keep a write that a former leader returned, until that node has answered the client's other writes.
+    case awaitFormerLeader
+    /// Keep a new write behind those that its client sent to a former leader.
+    case followEarlierWrites
+    /// Wait until the group has been opened on this node.
+    case awaitGroup
+    /// Wait until the shard's move has ended.
+    case awaitShard
+    /// Refuse it, because this node serves no more requests.
+    case refuseRetired
+    /// Refuse it, because the group has no replica on this node.
+    case refuseNoReplica
+
+    /// The state of the group's replica on this node.
+    enum Replica {
+        case open, opening, absent
+    }
+
+    /// The group's leader, as this node knows it.
+    enum Leader {
+        case here
+        case connected(NodeID)
+        case disconnected(NodeID)
+        case unknown
+    }
+
+    /// Everything that a route depends on; plain values, so that they stay in registers.
+    struct Facts {
+        var isRetired = false
+        var replica = Replica.open
+        var leader = Leader.unknown
+        var isStaleRead = false
+        /// Whether the request has already had its turn in a queue.
+        var isRetry = false
+        var wantsRedirect = false
+        /// Whether this node leads the group but cannot serve the shard, because the shard is leaving or arriving.
+        var isShardFrozen = false
+        /// Whether earlier requests wait for the same shard.
+        var hasShardQueue = false
+        /// Whether earlier requests wait for a leader.
+        var hasLeaderQueue = false
+        /// Whether this is a write, and a former leader has not answered all writes of the same client.
+        var wouldOvertakeWrites = false
+    }
+
+    /// Chooses the route; the order of the rules keeps each client's writes in order.
+    @inline(__always)
+    static func decide(_ facts: Facts) -> Route {
+        if facts.isRetired { return .refuseRetired }
+        if facts.replica != .open { return facts.replica == .opening ? .awaitGroup : .refuseNoReplica }
+        if facts.isStaleRead { return .readStale }
+        if facts.isShardFrozen || (facts.hasShardQueue && !facts.isRetry) { return .awaitShard }
+        if facts.wouldOvertakeWrites { return facts.isRetry ? .awaitFormerLeader : .followEarlierWrites }
+        if facts.hasLeaderQueue, !facts.isRetry { return .awaitTurn }
+        switch facts.leader {
+        case .here: return .submit
+        case .connected(let node): return facts.wantsRedirect ? .redirect(to: node) : .forward(to: node)
+        case .disconnected(let node): return facts.wantsRedirect ? .redirect(to: node) : .awaitLeader
+        case .unknown: return .awaitLeader
+        }
+    }
+}
