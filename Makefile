@@ -52,7 +52,7 @@ test: build-debug
 	@code=0; for part in test-units test-computing test-programs; do $(MAKE) --no-print-directory $$part || code=1; done; exit $$code
 
 # Tests that compute for minutes would keep those that wait for sockets from the few threads that tasks have.
-COMPUTING = SimulationTests|CrashTests|FuzzTests|KVStorageTests|KVRaftTests|KVReplicationTests|KVScriptTests|KVBenchTests
+COMPUTING = SimulationTests|CrashTests|FuzzTests|KVStorageTests|KVStandaloneTests|KVRaftTests|KVReplicationTests|KVScriptTests|KVBenchTests
 
 test-units:
 	SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH=16 swift test --skip-build --skip 'EndToEndTests|$(COMPUTING)'

@@ -136,6 +136,8 @@ let modules: [Module] = [
     Module("KVPosix", .library, ["KVBase", "KVEnvironment", "CMemory"]),
     Module("KVLog", .library, ["KVBase", "KVEnvironment"]),
     Module("KVStorage", .library, ["KVBase", "KVEnvironment", "KVLog", "CLibZstd", "CMemory"], collections),
+    // A tablet with its own write-ahead log, for benchmarks, offline tools and tests.
+    Module("KVStandalone", .library, ["KVBase", "KVEnvironment", "KVLog", "KVStorage"]),
     Module("KVRaft", .library, ["KVBase"], collections),
     Module("KVController", .library, ["KVBase"]),
     Module("KVService", .library, ["KVBase"]),
@@ -234,7 +236,7 @@ let modules: [Module] = [
     Module(
         "KVInspection",
         .library,
-        ["KVBase", "KVEnvironment", "KVLog", "KVStorage", "KVRaft", "KVReplication", "KVService"]
+        ["KVBase", "KVEnvironment", "KVLog", "KVStorage", "KVRaft", "KVReplication", "KVService", "KVStandalone"]
     ),
     // Backups: their folders, checking and restoring them.
     Module(
@@ -257,7 +259,7 @@ let modules: [Module] = [
     Module(
         "kvbench",
         .executable,
-        ["CEpoll", "KVBase", "KVEnvironment", "KVPosix", "KVLog", "KVStorage", "KVRaft"],
+        ["CEpoll", "KVBase", "KVEnvironment", "KVPosix", "KVLog", "KVStorage", "KVRaft", "KVStandalone"],
         arguments + [("Histogram", "hdrhistogram-swift")]
     ),
 
@@ -267,6 +269,13 @@ let modules: [Module] = [
         .library,
         ["KVBase", "KVEnvironment"],
         in: "Tests/KVSimulation"
+    ),
+    // A tablet on the simulated disk, with a model of what it should hold.
+    Module(
+        "KVTabletHarness",
+        .library,
+        ["KVBase", "KVEnvironment", "KVStorage", "KVSimulation"],
+        in: "Tests/KVTabletHarness"
     ),
     Module("KVLinearizability", .library, [], in: "Tests/KVLinearizability"),
     // A dictionary behind the service's interface, for the tests of the edges.
@@ -297,13 +306,18 @@ let modules: [Module] = [
         [
             "KVBase", "KVEnvironment", "KVLog", "KVStorage", "KVRaft", "KVController", "KVService", "KVReplication",
             "KVPeer", "KVRESP", "KVScript", "KVConfiguration", "KVSimulation",
-            "KVHTTP", "KVTelemetry", "KVFakeService",
+            "KVHTTP", "KVTelemetry", "KVFakeService", "KVStandalone",
         ],
         [("NIOCore", "swift-nio"), ("NIOEmbedded", "swift-nio")] + logging,
         in: "Tests/KVFuzzing"
     ),
     // Writes to a real tablet until it is killed, and says what it was told is kept.
-    Module("kvcrash", .executable, ["KVBase", "KVEnvironment", "KVPosix", "KVStorage"], in: "Tests/kvcrash"),
+    Module(
+        "kvcrash",
+        .executable,
+        ["KVBase", "KVEnvironment", "KVPosix", "KVStorage", "KVStandalone"],
+        in: "Tests/kvcrash"
+    ),
     Module("kvsim", .executable, ["KVClusterSimulation", "KVBase"], arguments, in: "Tests/kvsim"),
     // The example, so that the tests run it; it is a package of its own for its readers.
     Module("kvquickstart", .executable, ["KVClient"], in: "Examples/Quickstart/Sources/quickstart"),
@@ -311,7 +325,11 @@ let modules: [Module] = [
     Module("KVBaseTests", .test, ["KVBase", "CCRC32C"]),
     Module("KVEnvironmentTests", .test, ["KVBase", "KVEnvironment", "KVSimulation", "KVPosix"]),
     Module("KVLogTests", .test, ["KVBase", "KVEnvironment", "KVLog", "KVSimulation", "KVPosix"]),
-    Module("KVStorageTests", .test, ["KVBase", "KVEnvironment", "KVLog", "KVStorage", "KVSimulation", "KVPosix"]),
+    Module(
+        "KVStorageTests",
+        .test,
+        ["KVBase", "KVEnvironment", "KVLog", "KVStorage", "KVSimulation", "KVPosix", "KVStandalone", "KVTabletHarness"]
+    ),
     Module(
         "KVInspectionTests",
         .test,
@@ -327,6 +345,11 @@ let modules: [Module] = [
             "KVBase", "KVEnvironment", "KVLog", "KVStorage", "KVRaft", "KVService", "KVReplication", "KVInspection",
             "KVBackup", "KVSimulation",
         ]
+    ),
+    Module(
+        "KVStandaloneTests",
+        .test,
+        ["KVBase", "KVEnvironment", "KVLog", "KVStorage", "KVStandalone", "KVSimulation", "KVPosix", "KVTabletHarness"]
     ),
     Module("KVRaftTests", .test, ["KVBase", "KVRaft"]),
     Module("KVControllerTests", .test, ["KVBase", "KVController"]),
@@ -422,7 +445,7 @@ let settings: [SwiftSetting] =
 /// What the tests compute with for minutes, simulated clusters above all: optimized in debug builds too, with all its assertions.
 let computing: Set<String> = [
     "KVBase", "KVEnvironment", "KVLog", "KVStorage", "KVRaft", "KVController", "KVService", "KVReplication", "KVNode",
-    "KVScript", "KVSimulation", "KVLinearizability", "KVClusterSimulation",
+    "KVScript", "KVStandalone", "KVSimulation", "KVLinearizability", "KVClusterSimulation",
 ]
 
 /// What runs once and for a person: made small rather than fast.

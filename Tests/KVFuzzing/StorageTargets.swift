@@ -2,6 +2,7 @@ import KVBase
 import KVEnvironment
 import KVLog
 import KVSimulation
+import KVStandalone
 
 @testable import KVStorage
 
@@ -152,7 +153,7 @@ enum StorageTargets {
 
     /// Opens the tablet and reads all of it.
     private static func open(_ disk: SimulatedFileSystem) {
-        consume(TabletInspection.verify(disk, "t").findings.count)
+        consume(JournalInspection.verifyTablet(disk, "t").findings.count)
         let world = SimulatedWorld(seed: 1)
         var options = TabletOptions(
             fileSystem: disk,
@@ -163,9 +164,7 @@ enum StorageTargets {
             shared: SharedResources(blockCacheBytes: 0, tablesOpenMax: 2)
         )
         options.memtableBytes = 64 << 10
-        options.durability = .log(synchronizes: true)
-        options.logSegmentBytes = 16 << 10
-        options.preparesLogSegments = false
+        options.journal = JournalOptions(synchronizes: true, segmentBytes: 16 << 10, preparesSegments: false)
         guard let tablet = try? Tablet.open(options) else { return }
         consume(try? tablet.get([1]))
         if let iterator = try? tablet.makeIterator() {

@@ -1,6 +1,7 @@
 import KVEnvironment
 import KVLog
 import KVSimulation
+import KVTabletHarness
 import Testing
 
 @testable import KVStorage

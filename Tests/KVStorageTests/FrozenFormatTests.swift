@@ -2,6 +2,8 @@ import Foundation
 import KVBase
 import KVPosix
 import KVSimulation
+import KVStandalone
+import KVTabletHarness
 import Testing
 
 @testable import KVStorage
@@ -74,14 +76,13 @@ struct FrozenFormatTests {
                 SeededRandomness(seed: 1),
                 TabletHarness.Durable()
             ) {
-                $0.durability = .log(synchronizes: true)
-                $0.logSegmentBytes = 8 << 10
+                $0.journal = JournalOptions(synchronizes: true, segmentBytes: 8 << 10)
             }
         )
     }
 
     @Test func `a tablet of version 1 is read whole`() throws {
-        let report = TabletInspection.verify(try disk(), "t")
+        let report = JournalInspection.verifyTablet(try disk(), "t")
         #expect(report.findings == [])
         #expect(report.tableCount >= 3)
         let codecs = try Self.codecs(of: try disk())
@@ -128,9 +129,7 @@ struct FrozenFormatTests {
     @Test(.enabled(if: ProcessInfo.processInfo.environment["KV_MAKE_FIXTURE"] != nil))
     func `make the fixture`() throws {
         let adjust: (inout TabletOptions) -> Void = {
-            $0.durability = .log(synchronizes: true)
-            $0.logSegmentBytes = 8 << 10
-            $0.preparesLogSegments = false
+            $0.journal = JournalOptions(synchronizes: true, segmentBytes: 8 << 10, preparesSegments: false)
             $0.compactsAutomatically = false
             $0.memtableBytes = 1 << 20
         }

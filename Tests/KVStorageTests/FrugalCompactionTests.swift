@@ -1,5 +1,6 @@
 import KVEnvironment
 import KVSimulation
+import KVTabletHarness
 import Testing
 
 @testable import KVStorage

@@ -1,5 +1,7 @@
 import KVEnvironment
 import KVSimulation
+import KVStandalone
+import KVTabletHarness
 import Testing
 
 @testable import KVStorage
@@ -149,9 +151,9 @@ struct IngestTests {
     func `after a crash at any operation all tables are in, or none`(_ survival: CrashSurvival) throws {
         for ownLog in [false, true] {
             let adjust: (inout TabletOptions) -> Void = {
-                if ownLog { $0.durability = .log(synchronizes: true) }
-                $0.logSegmentBytes = 4 << 10
-                $0.preparesLogSegments = false
+                if ownLog {
+                    $0.journal = JournalOptions(synchronizes: true, segmentBytes: 4 << 10, preparesSegments: false)
+                }
             }
             var operation = 0
             var isDone = false

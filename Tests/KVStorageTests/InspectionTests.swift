@@ -1,6 +1,7 @@
 import KVBase
 import KVEnvironment
 import KVSimulation
+import KVTabletHarness
 import Testing
 
 @testable import KVStorage

@@ -110,12 +110,12 @@ struct KeyListTests {
         case scattered
         case upThenScattered
 
-        func number(_ child: UInt64, of count: UInt64) -> UInt64 {
+        func number(_ index: UInt64, of count: UInt64) -> UInt64 {
             switch self {
-            case .up: child
-            case .down: count - child
-            case .scattered: child &* 7919 % count
-            case .upThenScattered: child < count / 2 ? 2 * child : (child &* 7919 % count) | 1
+            case .up: index
+            case .down: count - index
+            case .scattered: index &* 7919 % count
+            case .upThenScattered: index < count / 2 ? 2 * index : (index &* 7919 % count) | 1
             }
         }
     }
@@ -126,22 +126,22 @@ struct KeyListTests {
         let memtable = Memtable(capacity: 4 << 20)
         let list = memtable.list
         var keys: Set<[UInt8]> = []
-        for child in 0..<count {
-            let key = shape.key(arrival.number(child, of: count))
-            key.withView { memtable.insert($0, EntryTag.make(child + 1, EntryKind.put), $0) }
+        for index in 0..<count {
+            let key = shape.key(arrival.number(index, of: count))
+            key.withView { memtable.insert($0, EntryTag.make(index + 1, EntryKind.put), $0) }
             keys.insert(key)
         }
         let model = keys.sorted { compareKeys($0, $1) < 0 }
         var node = list.first()
-        for (child, key) in model.enumerated() {
+        for (index, key) in model.enumerated() {
             let (at, before, found) = key.withView {
                 (list.firstNotBefore($0, .max), list.lastBefore($0, .max), list.find($0, .max))
             }
             #expect(at != 0 && at == found && list.key(at).array == key)
-            #expect(child == 0 ? before == 0 : before != 0 && list.key(before).array == model[child - 1])
+            #expect(index == 0 ? before == 0 : before != 0 && list.key(before).array == model[index - 1])
             // What sorts right behind it.
             let after = (key + [0]).withView { (list.firstNotBefore($0, .max), list.find($0, .max)) }
-            let next = child + 1 < model.count ? model[child + 1] : nil
+            let next = index + 1 < model.count ? model[index + 1] : nil
             #expect((after.0 == 0 ? nil : list.key(after.0).array) == next)
             #expect((after.1 == 0) == (next != key + [0]))
             #expect(list.key(node).array == key)
@@ -154,15 +154,15 @@ struct KeyListTests {
     func `what is said to fit fits, up to the last entry`(shape: Shape, arrival: Arrival) {
         for capacity in [4096, 5000, 40_000, 1 << 20] {
             let memtable = Memtable(capacity: capacity)
-            var child: UInt64 = 0
+            var index: UInt64 = 0
             while true {
-                let key = shape.key(arrival.number(child, of: 12_000))
+                let key = shape.key(arrival.number(index, of: 12_000))
                 // An overrun would trap.
                 guard memtable.fits(entries: 1, bytes: key.count) else { break }
-                child += 1
-                key.withView { memtable.insert($0, EntryTag.make(child, EntryKind.put), ByteView($0.base, 0)) }
+                index += 1
+                key.withView { memtable.insert($0, EntryTag.make(index, EntryKind.put), ByteView($0.base, 0)) }
             }
-            #expect(child > 5)
+            #expect(index > 5)
             #expect(memtable.used <= capacity)
         }
     }

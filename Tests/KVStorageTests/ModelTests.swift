@@ -1,5 +1,6 @@
 import KVBase
 import KVSimulation
+import KVTabletHarness
 import Testing
 
 @testable import KVStorage

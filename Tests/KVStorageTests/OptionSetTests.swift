@@ -1,5 +1,7 @@
 import KVBase
 import KVSimulation
+import KVStandalone
+import KVTabletHarness
 import Testing
 
 @testable import KVStorage
@@ -120,7 +122,9 @@ private struct ScriptRun {
         harness.tablet.flush()
         harness.run()
         try scan(nil, nil, nil, true)
-        if TabletInspection.verify(harness.disk, "t").findings != [] { problem = "an inspection finds something" }
+        if JournalInspection.verifyTablet(harness.disk, "t").findings != [] {
+            problem = "an inspection finds something"
+        }
     }
 
     private mutating func write(_ items: [(key: Int, length: Int?)]) throws {

@@ -1,3 +1,4 @@
+import KVStandalone
 import Testing
 
 @testable import KVStorage
@@ -77,21 +78,17 @@ struct OptionSet: Sendable, CustomTestStringConvertible {
             $0.memtablesBytesMax = 3 << 10
         },
         OptionSet("own log, synced") {
-            $0.durability = .log(synchronizes: true)
-            $0.logSegmentBytes = 8 << 10
+            $0.journal = JournalOptions(synchronizes: true, segmentBytes: 8 << 10)
         },
         OptionSet("own log, written") {
-            $0.durability = .log(synchronizes: false)
-            $0.logSegmentBytes = 4 << 10
+            $0.journal = JournalOptions(synchronizes: false, segmentBytes: 4 << 10)
         },
         OptionSet("own log, segments made when needed, small memtable") {
-            $0.durability = .log(synchronizes: true)
-            $0.logSegmentBytes = 4 << 10
-            $0.preparesLogSegments = false
+            $0.journal = JournalOptions(synchronizes: true, segmentBytes: 4 << 10, preparesSegments: false)
             $0.memtableBytes = 512
         },
         OptionSet("own log, everything in the memtable") {
-            $0.durability = .log(synchronizes: false)
+            $0.journal = JournalOptions(synchronizes: false)
             $0.memtableBytes = 4 << 20
         },
     ]

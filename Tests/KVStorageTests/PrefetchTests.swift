@@ -1,4 +1,5 @@
 import KVSimulation
+import KVTabletHarness
 import Testing
 
 @testable import KVStorage

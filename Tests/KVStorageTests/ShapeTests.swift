@@ -1,3 +1,4 @@
+import KVTabletHarness
 import Testing
 
 @testable import KVStorage

@@ -1,4 +1,6 @@
 import KVSimulation
+import KVStandalone
+import KVTabletHarness
 import Testing
 
 @testable import KVStorage
@@ -11,8 +13,7 @@ struct SoakTests {
         let harness = try TabletHarness(seed: seed) {
             $0.sealedHardMax = 6
             if hasLog {
-                $0.durability = .log(synchronizes: true)
-                $0.logSegmentBytes = 8 << 10
+                $0.journal = JournalOptions(synchronizes: true, segmentBytes: 8 << 10)
             }
         }
         let randomness = harness.randomness
@@ -56,7 +57,7 @@ struct SoakTests {
             try harness.reopen()
             #expect(harness.tablet.mark.appliedIndex >= durable, "life \(life)")
             #expect(try harness.contents() == harness.model, "life \(life)")
-            #expect(TabletInspection.verify(harness.disk, "t").findings == [], "life \(life)")
+            #expect(JournalInspection.verifyTablet(harness.disk, "t").findings == [], "life \(life)")
         }
     }
 }

@@ -1,5 +1,6 @@
 import Foundation
 import KVPosix
+import KVStandalone
 import Testing
 
 @testable import KVStorage
@@ -153,14 +154,14 @@ extension SpeedTests {
             shared: SharedResources()
         )
         options.memtableBytes = 64 << 20
-        options.durability = .log(synchronizes: false)
+        options.journal = JournalOptions(synchronizes: false)
         // No flush happens: everything is in the log.
         let idle = ThreadWorkerPool(name: "idle", count: 1)
         let hold = DispatchSemaphore(value: 0)
         idle.submit { hold.wait() }
         var held = options
         held.workers = idle
-        held.preparesLogSegments = false
+        held.journal?.preparesSegments = false
         let tablet = try Tablet.create(held)
         let queue = CommitQueue(tablet)
         var generator = SystemRandomNumberGenerator()

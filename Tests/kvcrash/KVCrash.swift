@@ -1,5 +1,6 @@
 import Foundation
 import KVPosix
+import KVStandalone
 import KVStorage
 
 /// What `scripts/kill-loop` kills.
@@ -124,7 +125,7 @@ struct KVCrash {
         let done = DispatchSemaphore(value: 0)
         tablet.close { done.signal() }
         done.wait()
-        let findings = TabletInspection.verify(options.fileSystem, options.directory).findings
+        let findings = JournalInspection.verifyTablet(options.fileSystem, options.directory).findings
         guard findings.isEmpty else { throw Problem("after batches \(counts): \(findings)") }
         say("holds " + counts.map(String.init).joined(separator: " "))
     }

@@ -1,6 +1,7 @@
 import KVBase
 import KVEnvironment
 import KVPosix
+import KVStandalone
 import KVStorage
 
 /// Batches that follow from a seed and their number alone, so that whoever knows the number knows what a tablet must hold.
@@ -95,11 +96,11 @@ enum Mode: String, CaseIterable {
 
     var writerCount: Int { self == .queued ? 4 : 1 }
 
-    var durability: TabletOptions.Durability {
+    var journal: JournalOptions? {
         switch self {
-        case .synced, .queued, .lying: .log(synchronizes: true)
-        case .written: .log(synchronizes: false)
-        case .external: .external
+        case .synced, .queued, .lying: JournalOptions(synchronizes: true)
+        case .written: JournalOptions(synchronizes: false)
+        case .external: nil
         }
     }
 }
@@ -114,8 +115,8 @@ func makeOptions(_ directory: String, _ mode: Mode, _ pool: ThreadWorkerPool) ->
         randomness: SystemRandomness(),
         shared: SharedResources(blockCacheBytes: 256 << 10, tablesOpenMax: 8)
     )
-    options.durability = mode.durability
-    options.logSegmentBytes = 128 << 10
+    options.journal = mode.journal
+    options.journal?.segmentBytes = 128 << 10
     options.memtableBytes = 32 << 10
     options.blockBytes = 1 << 10
     options.tableBytes = 32 << 10

@@ -1,6 +1,7 @@
 import KVBase
 import KVLog
 import KVReplication
+import KVStandalone
 import KVStorage
 
 /// What a record of any log of this project holds.

@@ -3,6 +3,7 @@ import KVEnvironment
 import KVLog
 import KVRaft
 import KVReplication
+import KVStandalone
 import KVStorage
 
 extension WALReplay {

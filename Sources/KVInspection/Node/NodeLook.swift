@@ -2,6 +2,7 @@ import KVBase
 import KVEnvironment
 import KVLog
 import KVReplication
+import KVStandalone
 import KVStorage
 
 /// A node's data directory as a tool sees it: what each file says, and what is wrong.
@@ -266,7 +267,7 @@ struct NodeLook {
                 notes.append("\(path) is not made yet; the log holds all of it")
                 continue
             }
-            let report = TabletInspection.verify(fileSystem, path)
+            let report = JournalInspection.verifyTablet(fileSystem, path)
             tables.add(report)
             tabletsRead.insert(path)
             findings += report.findings
@@ -323,7 +324,7 @@ extension WALReplay {
                 files += node.fileCount
                 bytes += node.byteCount
             } else if paths.isDirectory(path), ManifestInspection.isTablet(fileSystem, path) {
-                let report = TabletInspection.verify(fileSystem, path)
+                let report = JournalInspection.verifyTablet(fileSystem, path)
                 findings += report.findings
                 tornTails += report.tornTails
                 notes += report.notes

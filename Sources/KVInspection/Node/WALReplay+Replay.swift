@@ -3,6 +3,7 @@ import KVEnvironment
 import KVLog
 import KVRaft
 import KVReplication
+import KVStandalone
 import KVStorage
 
 extension WALReplay {
@@ -165,7 +166,7 @@ private struct ReplaySource {
             var report = ManifestReport()
             if ManifestInspection.isTablet(fileSystem, path) {
                 report = ManifestInspection.read(fileSystem, path)
-                let whole = TabletInspection.verify(fileSystem, path)
+                let whole = JournalInspection.verifyTablet(fileSystem, path)
                 if let finding = whole.findings.first { throw Self.failure(finding) }
             } else if manifest.state?.cutIndex != 0 {
                 throw ToolFailure(.damage, "\(path): the tablet is missing; the log no longer holds all of it")

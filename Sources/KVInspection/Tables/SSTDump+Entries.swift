@@ -1,6 +1,7 @@
 import KVBase
 import KVEnvironment
 import KVReplication
+import KVStandalone
 import KVStorage
 
 extension SSTDump {
@@ -162,7 +163,7 @@ extension SSTDump {
 
     private func noteOwnLog(_ directory: String, _ manifest: ManifestReport) {
         var batches = 0
-        _ = OwnLogInspection.read(fileSystem, tablet: directory, identity: manifest.identity) { batch, _ in
+        _ = JournalInspection.read(fileSystem, tablet: directory, identity: manifest.identity) { batch, _ in
             if batch.firstSequence > manifest.lastSequence { batches += 1 }
         }
         guard batches > 0 else { return }
@@ -233,7 +234,7 @@ extension SSTDump {
     func ownLogOperations(_ target: SSTableTarget, _ key: [UInt8]) -> [(InspectedOperation, String)] {
         guard let directory = target.directory, let manifest = target.manifest else { return [] }
         var found: [(InspectedOperation, String)] = []
-        _ = OwnLogInspection.read(fileSystem, tablet: directory, identity: manifest.identity) { batch, record in
+        _ = JournalInspection.read(fileSystem, tablet: directory, identity: manifest.identity) { batch, record in
             for operation in batch.operations {
                 let isHit =
                     operation.kind == .deleteRange

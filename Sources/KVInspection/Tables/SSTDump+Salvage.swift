@@ -1,4 +1,5 @@
 import KVEnvironment
+import KVStandalone
 import KVStorage
 
 extension SSTDump {
@@ -62,7 +63,7 @@ extension SSTDump {
                         + " new tablet may hold more than its mark says"
                 )
             }
-            if let directory = target.directory, fileSystem.exists(OwnLogInspection.directory(of: directory)) {
+            if let directory = target.directory, fileSystem.exists(JournalInspection.directory(of: directory)) {
                 output.note("\(directory)/log was not read into it: walreplay salvage \(directory)/log")
             }
         }

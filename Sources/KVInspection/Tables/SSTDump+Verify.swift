@@ -1,4 +1,5 @@
 import KVReplication
+import KVStandalone
 import KVStorage
 
 extension SSTDump {
@@ -26,7 +27,7 @@ extension SSTDump {
         for target in try targets(names, below: nodes) {
             if let directory = target.directory {
                 guard read.insert(directory).inserted else { continue }
-                let report = TabletInspection.verify(fileSystem, directory)
+                let report = JournalInspection.verifyTablet(fileSystem, directory)
                 findings += report.findings
                 total.add(report)
                 total.tornTails += report.tornTails

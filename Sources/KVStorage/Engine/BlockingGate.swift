@@ -4,10 +4,10 @@ import Glibc
 ///
 /// `Synchronization.Mutex` has no condition and is slow where threads contend for it.
 // SENDABLE: pthread's own objects are for any thread.
-final class BlockingGate: @unchecked Sendable {
+package final class BlockingGate: @unchecked Sendable {
     private let mutex: UnsafeMutablePointer<pthread_mutex_t>
 
-    init() {
+    package init() {
         mutex = .allocate(capacity: 1)
         mutex.initialize(to: pthread_mutex_t())
         let result = pthread_mutex_init(mutex, nil)
@@ -20,13 +20,13 @@ final class BlockingGate: @unchecked Sendable {
     }
 
     @inline(__always)
-    func lock() {
+    package func lock() {
         let result = pthread_mutex_lock(mutex)
         precondition(result == 0, "cannot lock: error \(result)")
     }
 
     @inline(__always)
-    func unlock() {
+    package func unlock() {
         let result = pthread_mutex_unlock(mutex)
         precondition(result == 0, "cannot unlock: error \(result)")
     }
@@ -34,21 +34,21 @@ final class BlockingGate: @unchecked Sendable {
     /// Waits for a signal of `condition`, with the gate let go meanwhile.
     ///
     /// Wakes without cause too.
-    func wait(for condition: BlockingCondition) {
+    package func wait(for condition: BlockingCondition) {
         let result = pthread_cond_wait(condition.pointer, mutex)
         precondition(result == 0, "cannot wait: error \(result)")
     }
 
     /// Lets other threads run.
-    static func yield() { sched_yield() }
+    package static func yield() { sched_yield() }
 }
 
 /// A pthread condition at one fixed place in memory.
 // SENDABLE: as `BlockingGate`.
-final class BlockingCondition: @unchecked Sendable {
+package final class BlockingCondition: @unchecked Sendable {
     fileprivate let pointer: UnsafeMutablePointer<pthread_cond_t>
 
-    init() {
+    package init() {
         pointer = .allocate(capacity: 1)
         pointer.initialize(to: pthread_cond_t())
         let result = pthread_cond_init(pointer, nil)
@@ -60,7 +60,7 @@ final class BlockingCondition: @unchecked Sendable {
         pointer.deallocate()
     }
 
-    func signal() { pthread_cond_signal(pointer) }
+    package func signal() { pthread_cond_signal(pointer) }
 
-    func broadcast() { pthread_cond_broadcast(pointer) }
+    package func broadcast() { pthread_cond_broadcast(pointer) }
 }

@@ -1,19 +1,19 @@
-import KVBase
+package import KVBase
 
-/// The operations of a batch where they lie: a view that whoever staged them keeps alive.
+/// A borrowed view of the encoded operations of a batch.
 ///
 /// SAFETY: `bytes` holds whole operations, as `WriteBatch` or `init(validating:)` saw to; the holder of the memory
 /// waits until the view is no longer used.
-struct StagedBatch {
+package struct StagedBatch {
     let bytes: ByteView
     /// How many operations there are.
-    let count: Int
+    package let count: Int
     /// How many bytes keys and values take.
-    let payloadBytes: Int
+    package let payloadBytes: Int
 
     /// A batch in memory.
-    init(_ bytes: ByteView, count: Int, payloadBytes: Int) {
-        self.bytes = bytes
+    package init(_ bytes: UnsafeRawBufferPointer, count: Int, payloadBytes: Int) {
+        self.bytes = ByteView(bytes)
         self.count = count
         self.payloadBytes = payloadBytes
     }
@@ -21,7 +21,7 @@ struct StagedBatch {
     /// Operations found in a log.
     ///
     /// - Throws: where they are not whole operations.
-    init(validating bytes: UnsafeRawBufferPointer) throws(DecodingError) {
+    package init(validating bytes: UnsafeRawBufferPointer) throws(DecodingError) {
         var reader = ByteReader(bytes)
         var count = 0
         var payloadBytes = 0
@@ -40,15 +40,17 @@ struct StagedBatch {
             count += 1
             payloadBytes += Int(keyLength + valueLength)
         }
-        self.init(ByteView(bytes), count: count, payloadBytes: payloadBytes)
+        self.init(bytes, count: count, payloadBytes: payloadBytes)
     }
 
+    /// The encoded operations.
+    package var buffer: UnsafeRawBufferPointer { bytes.buffer }
     /// How many bytes the operations take.
-    var byteCount: Int { bytes.count }
+    package var byteCount: Int { bytes.count }
     /// Whether there are none.
-    var isEmpty: Bool { count == 0 }
+    package var isEmpty: Bool { count == 0 }
     /// The room that they may take in a memtable.
-    var memtableBytes: Int { Memtable.worstCase(entries: count, bytes: payloadBytes) }
+    package var memtableBytes: Int { Memtable.worstCase(entries: count, bytes: payloadBytes) }
 }
 
 extension WriteBatch {
@@ -57,7 +59,7 @@ extension WriteBatch {
         let (count, payloadBytes) = (count, payloadBytes)
         return try bytes.withUnsafeBufferPointer { (buffer) throws(E) -> R in
             try body(
-                StagedBatch(ByteView(UnsafeRawBufferPointer(buffer)), count: count, payloadBytes: payloadBytes)
+                StagedBatch(UnsafeRawBufferPointer(buffer), count: count, payloadBytes: payloadBytes)
             )
         }
     }

@@ -135,7 +135,7 @@ extension Tablet {
     private func finishClose() {
         removeObsoleteFiles()
         manifest.close()
-        journal?.close()
+        log?.close()
         let (completion, pending, compactAll) = background.withLock { state in
             defer {
                 state.closeCompletion = nil

@@ -81,9 +81,7 @@ extension Tablet {
             counters.flushedBytes.add(bytes, ordering: .relaxed)
             recover()
             options.onDurable?(mark)
-            if options.durability != .external {
-                TabletJournal.removeSegments(options, before: background.withLock { $0.logNumber })
-            }
+            log?.removeSegments(before: background.withLock { $0.logNumber })
         case .failure: counters.failures.add(1, ordering: .relaxed)
         }
         // Only now may the next flush start: marks are told in order.

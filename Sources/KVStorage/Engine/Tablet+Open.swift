@@ -109,9 +109,7 @@ extension Tablet {
             active: active,
             lastSequence: contents.lastSequence
         )
-        if case .log(let synchronizes) = options.durability {
-            try tablet.openJournal(synchronizes: synchronizes)
-        }
+        tablet.log = try options.logProvider?.openLog(for: tablet, firstSegment: contents.logNumber)
         tablet.background.withLock { $0.isRecovering = false }
         tablet.scheduleWork()
         return tablet

@@ -2,84 +2,51 @@ package import KVBase
 import Synchronization
 
 extension Tablet {
-    /// Applies a batch: all of it becomes visible at once, and `mark` is the tablet's from then on.
+    /// Applies a batch atomically and moves the tablet to `mark`.
     ///
-    /// An empty batch moves the mark. Home scheduler only. Not durable at return, unless the tablet has a log of its
-    /// own that synchronizes.
-    /// - Precondition: `mark.appliedIndex` is not below the present one.
-    /// - Throws: `batchTooLong`, `memtablesFull`, `readOnly`, `closed`, and in the log mode `file`; nothing was
-    ///   applied then.
+    /// An empty batch only moves the mark. The batch is not durable on return, unless a `TabletLog` made it so. Home scheduler only.
+    /// - Precondition: `mark.appliedIndex` is not below the current one.
+    /// - Throws: `batchTooLong`, `memtablesFull`, `readOnly`, `closed`, or the log's error. Nothing was applied then.
     package func write(_ batch: borrowing WriteBatch, mark: TabletMark) throws(StorageError) {
         try checkLength(batch.byteCount)
         try batch.withStaged { (staged) throws(StorageError) in
             try prepare(memtableBytes: staged.memtableBytes)
-            try log(staged, after: 0, mark: mark)
-            try makeLogged()
-            apply(staged, firstSequence: visible.load(ordering: .relaxed) + 1, mark: mark)
+            precondition(
+                mark.appliedIndex >= active.mark.appliedIndex,
+                "applied index \(mark.appliedIndex) after \(active.mark.appliedIndex)"
+            )
+            do throws(StorageError) {
+                try log?.write(staged, firstSequence: lastSequence + 1, mark: mark)
+            } catch { throw logFailed(error) }
+            apply(staged, mark: mark)
         }
         sealIfFull()
     }
 
-    // A write in its steps; `CommitQueue` takes each once for many batches, so that one sync covers them all.
+    // The steps of a write: checkLength, prepare, apply, sealIfFull. A writer that logs several batches with one sync calls them itself.
 
     /// - Throws: `batchTooLong`.
-    func checkLength(_ byteCount: Int) throws(StorageError) {
-        // A log of its own has records of that length.
-        let bytesMax = journal == nil ? Limits.stagedBytesMax : Limits.batchBytesMax
+    package func checkLength(_ byteCount: Int) throws(StorageError) {
+        // With a log, the batch must fit into one record.
+        let bytesMax = log == nil ? Limits.stagedBytesMax : Limits.batchBytesMax
         guard byteCount <= bytesMax else { throw .batchTooLong(bytes: byteCount, bytesMax: bytesMax) }
     }
 
-    /// Sees to it that the active memtable has room.
+    /// Makes room in the active memtable and returns the applied index of the last batch.
     ///
-    /// - Throws: `memtablesFull`, `readOnly`, `closed`, `ingesting`, and in the log mode `file`.
-    func prepare(memtableBytes: Int) throws(StorageError) {
+    /// - Throws: `memtablesFull`, `readOnly`, `closed`, `ingesting`, or the log's error.
+    @discardableResult
+    package func prepare(memtableBytes: Int) throws(StorageError) -> LogIndex {
         if refusesWrites.load(ordering: .acquiring) { throw refusal() }
         if isIngesting.load(ordering: .acquiring) { throw .ingesting }
         adoptIngested()
         if !active.fits(bytes: memtableBytes) { try seal(room: memtableBytes) }
-    }
-
-    /// Puts a batch into the log's buffer, where the tablet has a log of its own; nothing is written yet.
-    ///
-    /// - Parameters:
-    ///   - batch: The batch.
-    ///   - staged: How many operations before it are in the buffer and not yet applied.
-    ///   - mark: The mark that it moves the tablet to.
-    /// - Throws: `file`: then nothing of this batch is in the log.
-    func log(_ batch: StagedBatch, after staged: Int, mark: TabletMark) throws(StorageError) {
-        precondition(
-            mark.appliedIndex >= active.mark.appliedIndex,
-            "applied index \(mark.appliedIndex) after \(active.mark.appliedIndex)"
-        )
-        guard let journal else { return }
-        let first = visible.load(ordering: .relaxed) + UInt64(staged) + 1
-        do throws(StorageError) {
-            try journal.append(batch, firstSequence: first, mark: mark)
-        } catch { throw journalFailed(error) }
-    }
-
-    /// Writes what is in the log's buffer, and synchronizes if the tablet was set up so.
-    ///
-    /// - Throws: `file`; whether the batches are on the disk is unknown then, and the tablet is read-only.
-    func makeLogged() throws(StorageError) {
-        guard let journal else { return }
-        do throws(StorageError) { try journal.commit() } catch { throw journalFailed(error) }
-    }
-
-    /// Logs and applies a batch with the next applied index, which it returns; `prepare` made room.
-    ///
-    /// - Throws: `file`: then it was not applied.
-    func writeNext(_ batch: StagedBatch) throws(StorageError) -> LogIndex {
-        let index = active.mark.appliedIndex + 1
-        let mark = TabletMark(appliedIndex: index)
-        try log(batch, after: 0, mark: mark)
-        try makeLogged()
-        apply(batch, firstSequence: visible.load(ordering: .relaxed) + 1, mark: mark)
-        return index
+        return active.mark.appliedIndex
     }
 
     /// Puts a batch into the active memtable, which has room, and makes it visible.
-    func apply(_ batch: StagedBatch, firstSequence: UInt64, mark: TabletMark) {
+    package func apply(_ batch: StagedBatch, mark: TabletMark) {
+        let firstSequence = visible.load(ordering: .relaxed) + 1
         var sequence = firstSequence
         let memtable = active
         if batch.count > 1, !isAnnounced, memtable.isWorthPrefetching {
@@ -110,7 +77,7 @@ extension Tablet {
     private static let rangesMax = 128
 
     /// Seals the active memtable once it is full, if another may be sealed.
-    func sealIfFull() {
+    package func sealIfFull() {
         // Closed or read-only: the log may be closing on a worker.
         guard !refusesWrites.load(ordering: .acquiring) else { return }
         let isFull = active.used >= (active.isInOrder ? sealInOrderAt : sealAt) || active.rangeCount >= Self.rangesMax
@@ -133,10 +100,10 @@ extension Tablet {
             scheduleWork()
             throw .memtablesFull
         }
-        if let journal, !sealed.isClean {
+        if let log, !sealed.isClean {
             do throws(StorageError) {
-                sealed.logNumberAfter = try journal.roll()
-            } catch { throw journalFailed(error) }
+                sealed.logNumberAfter = try log.roll()
+            } catch { throw logFailed(error) }
         }
         let next = Memtable(
             id: nextMemtableID,

@@ -6,7 +6,7 @@ import Synchronization
 /// of what was written, named by a mark.
 ///
 /// 1. `write` (home scheduler only) puts a batch into the active memtable and then makes it visible at once. Nothing
-///    of it is durable yet: the Raft log is (or the tablet's own log, see `TabletOptions.Durability`).
+///    of it is durable yet: the Raft log is (or a `TabletLog`).
 /// 2. A full memtable is sealed; workers write sealed memtables to level 0, strictly in order. The manifest edit that
 ///    names the table records the mark at which that memtable was sealed, so after any crash `mark` says exactly what
 ///    the data holds.
@@ -19,7 +19,8 @@ import Synchronization
 // SENDABLE: what is marked "writer" is touched only on the home scheduler; `manifest` only by whoever holds the
 // install turn; everything else is in a mutex or atomic.
 package final class Tablet: @unchecked Sendable {
-    let options: TabletOptions
+    /// How the tablet was set up.
+    package let options: TabletOptions
     let environment: SSTableEnvironment
     let picker: CompactionPicker
     let snapshots = SnapshotRegistry()
@@ -56,7 +57,10 @@ package final class Tablet: @unchecked Sendable {
     /// Tables of such memtables overlap nothing and so may be smaller: some are flushed while the next fills, although two whole ones are
     /// more than there may be.
     var sealInOrderAt: Int
-    var journal: TabletJournal?
+    /// The log from `TabletOptions.logProvider`.
+    ///
+    /// Set once, before any background job runs.
+    package internal(set) var log: (any TabletLog)?
 
     init(
         options: TabletOptions,
@@ -89,7 +93,7 @@ package final class Tablet: @unchecked Sendable {
     /// Home scheduler only.
     package var mark: TabletMark { ingested.withLock { $0?.mark } ?? active.mark }
 
-    /// The mark that a crash now would come back to (external durability).
+    /// The mark that a crash now would come back to, before any log is replayed.
     ///
     /// Any thread.
     package var durableMark: TabletMark { background.withLock { $0.durableMark } }

@@ -64,7 +64,7 @@ enum TabletMarkFormat {
 
 extension TabletMark {
     /// Appends the fields that are not zero: what is absent reads as zero.
-    func encode(into bytes: inout [UInt8]) {
+    package func encode(into bytes: inout [UInt8]) {
         func append(_ tag: UInt64, _ value: UInt64) {
             if value != 0 { TagLength.append(tag, value, to: &bytes) }
         }
@@ -77,7 +77,7 @@ extension TabletMark {
         append(TabletMarkFormat.chainedHash, chainedHash)
     }
 
-    init(decoding bytes: UnsafeRawBufferPointer) throws(DecodingError) {
+    package init(decoding bytes: UnsafeRawBufferPointer) throws(DecodingError) {
         self.init()
         var reader = ByteReader(bytes)
         while !reader.isAtEnd {

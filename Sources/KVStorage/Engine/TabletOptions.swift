@@ -4,16 +4,6 @@ package import KVEnvironment
 ///
 /// What is stored on disk does not depend on these: a tablet may be opened with others.
 package struct TabletOptions: Sendable {
-    /// What makes the newest writes durable.
-    package enum Durability: Sendable, Equatable {
-        /// The Raft log does: the tablet has no log of its own, and after a crash it is at the mark of its last
-        /// flush.
-        case external
-        /// A log of its own, in the tablet's directory; with `synchronizes`, a write returns after it is on stable
-        /// storage.
-        case log(synchronizes: Bool)
-    }
-
     /// The files.
     package var fileSystem: any FileSystem
     /// The tablet's directory.
@@ -30,12 +20,10 @@ package struct TabletOptions: Sendable {
     package var randomness: any Randomness
     /// What tablets of a node share.
     package var shared: SharedResources
-    /// What makes writes durable.
-    package var durability = Durability.external
-    /// The size of a segment of the tablet's own log.
-    package var logSegmentBytes: UInt64 = 64 << 20
-    /// Whether segments are made ahead of their use, with zeros where syncs are small.
-    package var preparesLogSegments = true
+    /// Opens a write-ahead log for this tablet alone.
+    ///
+    /// Nil in a node, whose Raft log serves all tablets.
+    package var logProvider: (any TabletLogProvider)?
     /// A memtable is sealed at this size.
     package var memtableBytes = 16 << 20
     /// The first memtable after opening is sealed at this size already; at most `memtableBytes`.
@@ -46,7 +34,7 @@ package struct TabletOptions: Sendable {
     package var sealedMax = 3
     /// How many sealed memtables there may be before writes fail with `memtablesFull`.
     package var sealedHardMax = 8
-    /// While the memtables take more bytes than this, a writer who may sleep (`CommitQueue`) waits for a flush.
+    /// While the memtables take more bytes than this, `Tablet.isBehind` tells blocking writers to wait for a flush.
     package var memtablesBytesMax = Int.max
     /// A data block is ended at this raw size.
     package var blockBytes = 8 << 10

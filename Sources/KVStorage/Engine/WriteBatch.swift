@@ -9,39 +9,17 @@ import KVBase
 /// value`.
 package struct WriteBatch: Sendable {
     /// The staged operations.
-    private(set) var bytes: [UInt8] = []
+    package private(set) var bytes: [UInt8] = []
     /// How many operations are staged.
     package private(set) var count = 0
     /// How many bytes the keys and values of point operations take.
-    private(set) var payloadBytes = 0
+    package private(set) var payloadBytes = 0
 
     /// The longest stored key: the longest user key and what its owner puts before it.
     package static let keyBytesMax = Limits.keyBytesMax + 1024
 
     /// An empty batch.
     package init() {}
-
-    /// A batch whose operations are `bytes`, found in a log.
-    ///
-    /// - Throws: where they are not whole operations.
-    init(decoding bytes: UnsafeRawBufferPointer) throws(DecodingError) {
-        var reader = ByteReader(bytes)
-        while !reader.isAtEnd {
-            let at = reader.offset
-            let kind = try reader.readByte()
-            guard kind <= EntryKind.deleteRange else { throw .invalid(offset: at, what: "operation kind \(kind)") }
-            let keyLength = try reader.readVarint()
-            let valueLength = try reader.readVarint()
-            guard keyLength <= UInt64(Self.keyBytesMax), keyLength <= UInt64(reader.remaining),
-                valueLength <= UInt64(reader.remaining)
-            else {
-                throw .truncated(offset: at)
-            }
-            let key = try reader.readBytes(Int(keyLength))
-            let value = try reader.readBytes(Int(valueLength))
-            add(kind, key, value)
-        }
-    }
 
     /// Sets a key.
     package mutating func put(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {

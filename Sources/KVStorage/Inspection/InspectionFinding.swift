@@ -56,7 +56,7 @@ package struct InspectionFinding: Error, Equatable, Sendable, CustomStringConver
         isInputOutput = true
     }
 
-    init(_ error: StorageError, _ path: String) {
+    package init(_ error: StorageError, _ path: String) {
         switch error {
         case .corruption(let file, let offset, let length, let what):
             self.init(file: file, offset: offset, length: length, what: what)

@@ -8,13 +8,21 @@ import KVLog
 /// 1. CURRENT and the MANIFEST it names. 2. Of every live table: header, footer, index, filter, properties; every
 ///    block's checksum; the order of its entries; that each entry's key is in the filter and within the bounds of
 ///    index, table and manifest; that the counts are those of the properties. 3. That tables of a level do not
-///    overlap. 4. The tablet's own log, where it has one or should have. 5. Files that the manifest does not name are noted: a
+///    overlap. 4. Files that the manifest does not name are noted: a
 ///    crash leaves them, and the next opening removes them; where the manifest is damaged, they may be live.
 package enum TabletInspection {
     /// Looks at the tablet in `directory`.
     package static func verify(_ fileSystem: any FileSystem, _ directory: String) -> InspectionReport {
+        verify(fileSystem, directory, manifest: ManifestInspection.read(fileSystem, directory))
+    }
+
+    /// Verifies a tablet whose manifest has been read already.
+    package static func verify(
+        _ fileSystem: any FileSystem,
+        _ directory: String,
+        manifest: ManifestReport
+    ) -> InspectionReport {
         var report = InspectionReport()
-        let manifest = ManifestInspection.read(fileSystem, directory)
         report.findings = manifest.findings
         report.mark = manifest.mark
         if let location = manifest.tornTail { report.tornTails.append("\(location)") }
@@ -31,19 +39,6 @@ package enum TabletInspection {
         )
         if let violation = version.invariantViolation() {
             report.findings.append(InspectionFinding(file: directory, offset: 0, length: 0, what: violation))
-        }
-        if manifest.path != nil,
-            let own = OwnLogInspection.read(fileSystem, tablet: directory, identity: manifest.identity)
-        {
-            report.findings += own.findings
-            report.byteCount += own.files.reduce(0) { $0 + $1.size }
-            if case .tornTail(let location) = own.files.last?.verdict { report.tornTails.append("\(location)") }
-        }
-        // A damaged manifest may be of a time when the log began earlier.
-        if manifest.findings.isEmpty,
-            let finding = OwnLogInspection.missingStart(fileSystem, tablet: directory, from: manifest.logNumber)
-        {
-            report.findings.append(finding)
         }
         noteStrays(fileSystem, directory, manifest, &report)
         return report

@@ -1,6 +1,6 @@
 import KVBase
 import KVEnvironment
-import KVLog
+package import KVLog
 
 /// The files that say what a tablet consists of: `CURRENT` names the MANIFEST in force, which is a record log of
 /// edits that starts with a whole state.
@@ -201,7 +201,7 @@ final class ManifestStore: @unchecked Sendable {
 }
 
 extension StorageError {
-    init(_ error: LogError, _ path: String) {
+    package init(_ error: LogError, _ path: String) {
         switch error {
         case .file(let error), .poisoned(let error), .segmentUnavailable(let error): self = .file(error)
         case .closed: self = .closed

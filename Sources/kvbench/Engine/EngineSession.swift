@@ -1,6 +1,7 @@
 import Dispatch
 import FoundationEssentials
 import KVPosix
+import KVStandalone
 import KVStorage
 
 /// A failure that ends the benchmark.

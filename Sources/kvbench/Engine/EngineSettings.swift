@@ -1,4 +1,5 @@
 import KVPosix
+import KVStandalone
 import KVStorage
 
 /// How the engine is set up for a run; the defaults are the parity flags of db_bench (docs/operations/benchmarks.md).
@@ -41,14 +42,13 @@ struct EngineSettings {
                 memtableBytesMax: memtableBytes * (memtablesMax + 2)
             )
         )
-        options.durability = disablesLog ? .external : .log(synchronizes: synchronizes)
+        options.journal = disablesLog ? nil : JournalOptions(synchronizes: synchronizes, segmentBytes: logSegmentBytes)
         options.memtableBytes = memtableBytes
         options.sealedMax = memtablesMax - 1
         options.sealedHardMax = memtablesMax - 1
         options.memtablesBytesMax = memtablesBytesMax
         options.blockBytes = blockBytes
         options.tableBytes = tableBytes
-        options.logSegmentBytes = logSegmentBytes
         options.baseLevelBytes = baseLevelBytes
         let codec = compressionLevel.map { BlockCodec.zstd(level: $0) } ?? .none
         options.upperCodec = codec

@@ -1,4 +1,5 @@
 import Glibc
+import KVStandalone
 import KVStorage
 import Synchronization
 

@@ -1,21 +1,17 @@
 package import KVBase
 import KVEnvironment
-import Synchronization
+package import KVStorage
 
-/// Lets many threads write to one tablet, and one sync make all of them durable that wait: for a tablet that stands
-/// alone.
+/// Group commit for a standalone tablet: many threads write, and one sync covers all batches that are waiting.
 ///
-/// 1. A thread puts its batch into the queue. Whoever finds nobody leading leads; the others sleep, each on a
-///    condition of its own.
-/// 2. The leader takes what waits, in order, up to a bound. With the queue's lock let go, it puts the batches into the
-///    log, one record each, writes once, synchronizes once, and only then applies them: a batch is acknowledged after
-///    a completed sync that began after it was written.
-/// 3. Whatever arrives meanwhile is the next group; the leader wakes its first, which leads it.
-/// 4. Where memtables are full, or level 0 is, the leader sleeps until the workers made room. Where they cannot (the
-///    disk is full, the tablet is read-only), the batch is refused by name.
+/// 1. A thread queues its batch. If there is no leader, it becomes the leader. Otherwise it sleeps on its own condition.
+/// 2. The leader takes a bounded group of batches and releases the lock. It logs them, writes once, syncs once, and then applies
+///    them. So a batch is acknowledged only after a sync that began after it was written.
+/// 3. Batches that arrive meanwhile form the next group, and the first of their threads leads it.
+/// 4. If the memtables or level 0 are full, the leader sleeps until the workers have made room. If the disk is full or the tablet is
+///    read-only, the batch is refused with that reason.
 ///
-/// Each batch takes the next applied index. While a queue is in use, everything that is for the tablet's home
-/// scheduler goes through `asWriter`.
+/// Each batch gets the next applied index. While a queue is in use, calls for the tablet's home scheduler must go through `asWriter`.
 ///
 /// Lock order: `gate`, then the tablet's. `gate` is not held across I/O.
 // SENDABLE: `gate` guards what changes; the requests of a group are the leader's until it says that they are done.
@@ -26,6 +22,7 @@ package final class CommitQueue: @unchecked Sendable {
     package static let groupBytesMax = 1 << 20
 
     private let tablet: Tablet
+    private let journal: TabletJournal?
     /// Whether a write returns after a sync.
     private let sharesSyncs: Bool
     private let gate = BlockingGate()
@@ -38,17 +35,17 @@ package final class CommitQueue: @unchecked Sendable {
     private var idle: [CommitRequest] = []
     private var idleGroups: [[CommitRequest]] = []
 
-    /// A queue before `tablet`, which nobody writes to in any other way from now on.
+    /// From now on, all writes to `tablet` must go through this queue.
     package init(_ tablet: Tablet) {
         self.tablet = tablet
-        sharesSyncs = tablet.options.durability == .log(synchronizes: true)
-        tablet.roomObserver.withLock { observer in
-            // Not `self`: a weak reference would make every count of references to the queue slow.
-            observer = { [gate, room] in
-                gate.lock()
-                room.broadcast()
-                gate.unlock()
-            }
+        journal = tablet.log as? TabletJournal
+        precondition(journal != nil || tablet.log == nil, "the queue can only log to a journal")
+        sharesSyncs = journal?.synchronizes ?? false
+        // Capturing `self` weakly would slow down all reference counting of the queue.
+        tablet.observeRoom { [gate, room] in
+            gate.lock()
+            room.broadcast()
+            gate.unlock()
         }
     }
 
@@ -62,13 +59,15 @@ package final class CommitQueue: @unchecked Sendable {
     /// Writes a batch and returns the applied index that it took, after it is as durable as the tablet was set up for.
     ///
     /// Any thread; may sleep.
-    /// - Throws: `batchTooLong`, `readOnly`, `closed`, `memtablesFull` where flushes fail, `file`, also where the disk is
+    /// - Throws: `batchTooLong`, `readOnly`, `closed`, `memtablesFull` if flushes fail, `file`, also if the disk is
     ///   full.
     @discardableResult
     package func write(_ batch: borrowing WriteBatch) throws(StorageError) -> LogIndex {
         try tablet.checkLength(batch.byteCount)
-        return try batch.withStaged { (staged) throws(StorageError) -> LogIndex in
-            // A sync is worth waiting for others; without one, whoever finds nobody here writes at once.
+        let (count, payloadBytes) = (batch.count, batch.payloadBytes)
+        return try batch.bytes.withUnsafeBufferPointer { (bytes) throws(StorageError) -> LogIndex in
+            let staged = StagedBatch(UnsafeRawBufferPointer(bytes), count: count, payloadBytes: payloadBytes)
+            // Unsynced writes skip an idle queue: they have no sync to share.
             if !sharesSyncs, leadsAlone() { return try writeAlone(staged) }
             let request = enter(staged)
             if request.phase == .leading { lead() }
@@ -89,8 +88,9 @@ package final class CommitQueue: @unchecked Sendable {
         return try body(tablet)
     }
 
-    /// What is due now and then (a second is often enough): retries, memtables that are due by age, the log's last
-    /// batch proven durable.
+    /// Retries failed work, flushes old memtables and marks the journal's last batch as durable.
+    ///
+    /// Call it about once a second.
     package func maintain() throws(StorageError) {
         try asWriter { (tablet) throws(StorageError) in
             tablet.flushIfDue()
@@ -159,7 +159,7 @@ package final class CommitQueue: @unchecked Sendable {
         gate.unlock()
     }
 
-    /// Takes what leads off the queue and lets the next one lead.
+    /// Takes the leader off the queue and lets the next one lead.
     private func endLeading() {
         gate.lock()
         waiting.removeFirst()
@@ -184,8 +184,8 @@ package final class CommitQueue: @unchecked Sendable {
         var group = gather()
         do throws(StorageError) {
             try awaitRoom()
-            try makeRoom(group.reduce(0) { $0 + ($1.batch?.memtableBytes ?? 0) })
-            try write(group)
+            let lastIndex = try makeRoom(group.reduce(0) { $0 + ($1.batch?.memtableBytes ?? 0) })
+            try write(group, after: lastIndex)
         } catch {
             let named = named(error)
             for request in group where !request.isApplied { request.error = named }
@@ -194,8 +194,10 @@ package final class CommitQueue: @unchecked Sendable {
         finish(&group)
     }
 
-    /// Has the active memtable take so many bytes, and sleeps until it can.
-    private func makeRoom(_ bytes: Int) throws(StorageError) {
+    /// Sleeps until the active memtable has room for `bytes`.
+    ///
+    /// Returns the last applied index.
+    private func makeRoom(_ bytes: Int) throws(StorageError) -> LogIndex {
         while true {
             do throws(StorageError) { return try tablet.prepare(memtableBytes: bytes) } catch {
                 guard error == .memtablesFull || error == .ingesting, try sleepForRoom() else { throw error }
@@ -203,14 +205,14 @@ package final class CommitQueue: @unchecked Sendable {
         }
     }
 
-    /// A memtable without room, where a full disk is why.
+    /// Reports a full disk if that is why the memtables are full.
     private func named(_ error: StorageError) -> StorageError {
         error == .memtablesFull && tablet.isDiskFull ? tablet.noSpaceError : error
     }
 
     // MARK: Alone
 
-    /// Takes the lead where nobody has it, without a place in the queue.
+    /// Becomes the leader without queueing, if there is no leader.
     private func leadsAlone() -> Bool {
         gate.lock()
         defer { gate.unlock() }
@@ -219,7 +221,7 @@ package final class CommitQueue: @unchecked Sendable {
         return true
     }
 
-    /// Writes one batch and lets those lead who came meanwhile.
+    /// Writes one batch and passes the lead to the next waiting thread.
     private func writeAlone(_ batch: StagedBatch) throws(StorageError) -> LogIndex {
         defer {
             tablet.sealIfFull()
@@ -230,8 +232,12 @@ package final class CommitQueue: @unchecked Sendable {
         }
         do throws(StorageError) {
             try awaitRoom()
-            try makeRoom(batch.memtableBytes)
-            return try tablet.writeNext(batch)
+            let mark = TabletMark(appliedIndex: try makeRoom(batch.memtableBytes) + 1)
+            do throws(StorageError) {
+                try journal?.write(batch, firstSequence: tablet.lastSequence + 1, mark: mark)
+            } catch { throw tablet.logFailed(error) }
+            tablet.apply(batch, mark: mark)
+            return mark.appliedIndex
         } catch {
             throw named(error)
         }
@@ -239,7 +245,7 @@ package final class CommitQueue: @unchecked Sendable {
 
     // MARK: Groups
 
-    /// Takes the next group: what waits, and what the last group's writers are about to bring.
+    /// Takes the next group: the waiting batches, after a short wait for the writers of the last group.
     private func gather() -> [CommitRequest] {
         gate.lock()
         defer { gate.unlock() }
@@ -264,30 +270,31 @@ package final class CommitQueue: @unchecked Sendable {
         return group
     }
 
-    /// Logs, makes durable and applies the group; where the log takes only a part, that part.
-    private func write(_ group: [CommitRequest]) throws(StorageError) {
+    /// Logs, syncs and applies the group, or as much of it as the journal accepts.
+    private func write(_ group: [CommitRequest], after lastIndex: LogIndex) throws(StorageError) {
         var failure: StorageError?
-        var index = tablet.mark.appliedIndex
-        var operations = 0
+        var index = lastIndex
+        var sequence = tablet.lastSequence + 1
         var logged = 0
         for request in group {
             guard let batch = request.batch else { break }
             index += 1
             do throws(StorageError) {
-                try tablet.log(batch, after: operations, mark: TabletMark(appliedIndex: index))
+                try journal?.append(batch, firstSequence: sequence, mark: TabletMark(appliedIndex: index))
             } catch {
-                failure = error
+                failure = tablet.logFailed(error)
                 break
             }
             request.index = index
-            operations += batch.count
+            sequence += UInt64(batch.count)
             logged += 1
         }
-        if logged > 0 { try tablet.makeLogged() }
+        if logged > 0 {
+            do throws(StorageError) { try journal?.commit() } catch { throw tablet.logFailed(error) }
+        }
         for request in group.prefix(logged) {
             guard let batch = request.batch else { continue }
-            let first = tablet.visible.load(ordering: .relaxed) + 1
-            tablet.apply(batch, firstSequence: first, mark: TabletMark(appliedIndex: request.index))
+            tablet.apply(batch, mark: TabletMark(appliedIndex: request.index))
             request.isApplied = true
         }
         if let failure { throw failure }
@@ -312,17 +319,17 @@ package final class CommitQueue: @unchecked Sendable {
 
     /// Sleeps while the workers are too far behind.
     private func awaitRoom() throws(StorageError) {
-        while tablet.mayBeBehind.load(ordering: .acquiring) || tablet.isOverBytes, tablet.isBehind {
+        while tablet.isBehind {
             guard try sleepForRoom() else { return }
         }
     }
 
-    /// Sleeps until something changed; false where it would not help.
+    /// Sleeps until something changed; false if waiting would not help.
     private func sleepForRoom() throws(StorageError) -> Bool {
         tablet.maintain()
         gate.lock()
         defer { gate.unlock() }
-        // Asked under the gate: who makes room takes it after, and so finds this thread asleep.
+        // Checked under the gate, which the observer also takes, so no wake-up is lost.
         switch tablet.roomOutlook {
         case .soon:
             let start = tablet.options.clock.monotonicNanoseconds
@@ -335,7 +342,9 @@ package final class CommitQueue: @unchecked Sendable {
     }
 }
 
-/// One thread's place in the queue; used again and again.
+/// One thread's entry in the queue.
+///
+/// Entries are reused.
 // SENDABLE: guarded by the queue's gate; the leader alone touches the requests of its group meanwhile.
 final class CommitRequest: @unchecked Sendable {
     enum Phase {
@@ -346,51 +355,9 @@ final class CommitRequest: @unchecked Sendable {
 
     let condition = BlockingCondition()
     var phase = Phase.waiting
-    /// Nil for a turn of one's own.
+    /// Nil for `asWriter`.
     var batch: StagedBatch?
     var index: LogIndex = 0
     var isApplied = false
     var error: StorageError?
-}
-
-/// Whether a writer who found no room will.
-enum RoomOutlook {
-    /// There is some.
-    case now
-    /// A worker is at it.
-    case soon
-    /// Not until somebody frees the disk or opens the tablet again.
-    case never
-}
-
-extension Tablet {
-    /// Whether a writer who may sleep waits for the workers.
-    var isBehind: Bool { roomOutlook == .soon }
-
-    var noSpaceError: StorageError { .file(FileError(.space, path: options.directory, reason: .noSpace)) }
-
-    var roomOutlook: RoomOutlook {
-        if refusesWrites.load(ordering: .acquiring) { return .never }
-        let isIngesting = isIngesting.load(ordering: .acquiring)
-        return background.withLock { state in
-            if state.isClosing { return .never }
-            if !isIngesting, hasRoom(state) { return .now }
-            return state.state == .healthy ? .soon : .never
-        }
-    }
-
-    /// Whether the memtables take more than they may while one of them is on its way to the disk.
-    var isOverBytes: Bool { activeBytes.load(ordering: .relaxed) > activeBytesMax.load(ordering: .acquiring) }
-
-    /// Whether flushes and compactions keep up, by what there is of memtables and of tables in level 0.
-    func hasRoom(_ state: borrowing BackgroundState) -> Bool {
-        let isStopped = options.compactsAutomatically && state.version.levels[0].files.count >= options.levelZeroStopAt
-        return !isStopped && !isOverBytes && state.sealed.count <= min(options.sealedMax, options.sealedHardMax - 1)
-    }
-
-    /// Tells who waits for room that something changed.
-    func noteRoom() {
-        let observer = roomObserver.withLock { $0 }
-        observer?()
-    }
 }

@@ -1,6 +1,7 @@
 import Foundation
 import KVBase
 import KVPosix
+import KVStandalone
 import Synchronization
 import Testing
 
@@ -41,8 +42,7 @@ struct QueueConcurrencyTests {
             randomness: SystemRandomness(),
             shared: SharedResources(blockCacheBytes: 64 << 10, tablesOpenMax: 4)
         )
-        options.durability = .log(synchronizes: false)
-        options.logSegmentBytes = 64 << 10
+        options.journal = JournalOptions(synchronizes: false, segmentBytes: 64 << 10)
         options.memtableBytes = 8 << 10
         options.blockBytes = 512
         options.tableBytes = 8 << 10
@@ -171,7 +171,7 @@ struct QueueConcurrencyTests {
         done.wait()
         done.wait()
         try queue.maintain()
-        let report = TabletInspection.verify(PosixFileSystem(), directory)
+        let report = JournalInspection.verifyTablet(PosixFileSystem(), directory)
         if !report.findings.isEmpty { findings.add("a checkpoint: \(report.findings)") }
     }
 }

@@ -3,6 +3,8 @@ import KVBase
 import KVEnvironment
 import KVPosix
 import KVSimulation
+import KVStandalone
+import KVTabletHarness
 import Synchronization
 import Testing
 
@@ -27,8 +29,7 @@ struct CommitQueueTests {
             randomness: SystemRandomness(),
             shared: SharedResources(blockCacheBytes: 1 << 20)
         )
-        options.durability = .log(synchronizes: true)
-        options.logSegmentBytes = 1 << 20
+        options.journal = JournalOptions(synchronizes: true, segmentBytes: 1 << 20)
         options.memtableBytes = 256 << 10
         adjust(&options)
         try body(options)
@@ -96,7 +97,7 @@ struct CommitQueueTests {
     @Test(.timeLimit(.minutes(1)))
     func `writers sleep while memtables are full, and turns of one's own come between`() throws {
         let adjust: (inout TabletOptions) -> Void = {
-            $0.durability = .log(synchronizes: false)
+            $0.journal?.synchronizes = false
             $0.memtableBytes = 8 << 10
             $0.sealedMax = 1
             $0.sealedHardMax = 2
@@ -136,7 +137,7 @@ struct CommitQueueTests {
     func `writers sleep while the memtables take more than they may together`(isInOrder: Bool) throws {
         let bytesMax = 64 << 10
         let adjust: (inout TabletOptions) -> Void = {
-            $0.durability = .log(synchronizes: false)
+            $0.journal?.synchronizes = false
             $0.memtableBytes = bytesMax
             $0.memtablesBytesMax = bytesMax
             $0.flushHelpers = $0.workers
@@ -187,9 +188,7 @@ struct CommitQueueTests {
     func `after a failed sync nothing is acknowledged`(_ reason: FileError.Reason) throws {
         for operation in 1...12 {
             let harness = try TabletHarness(seed: 31) {
-                $0.durability = .log(synchronizes: true)
-                $0.preparesLogSegments = false
-                $0.logSegmentBytes = 4 << 10
+                $0.journal = JournalOptions(synchronizes: true, segmentBytes: 4 << 10, preparesSegments: false)
             }
             let queue = CommitQueue(harness.tablet)
             harness.disk.resetCounters()

@@ -1,6 +1,8 @@
 import KVEnvironment
 import KVLog
 import KVSimulation
+import KVStandalone
+import KVTabletHarness
 import Testing
 
 @testable import KVStorage
@@ -8,8 +10,7 @@ import Testing
 /// A tablet with a log of its own: crashes, errors and failed reads at every operation.
 struct JournalSweepTests {
     private static let adjust: @Sendable (inout TabletOptions) -> Void = {
-        $0.durability = .log(synchronizes: true)
-        $0.logSegmentBytes = 4 << 10
+        $0.journal = JournalOptions(synchronizes: true, segmentBytes: 4 << 10)
     }
 
     private static func makeHarness(_ seed: UInt64) throws -> TabletHarness {
@@ -20,7 +21,7 @@ struct JournalSweepTests {
 
     private static func operationCount(_ seed: UInt64) throws -> Int {
         let harness = try makeHarness(seed)
-        CrashSweepTests.work(harness)
+        harness.runCrashWorkload()
         return harness.disk.operationCount
     }
 
@@ -42,7 +43,7 @@ struct JournalSweepTests {
             let context = "crash at \(operation), \(survival)"
             let harness = try Self.makeHarness(21)
             harness.disk.faults.crashAt = operation
-            CrashSweepTests.work(harness)
+            harness.runCrashWorkload()
             let promised = harness.history.count - 1
             harness.stop()
             harness.disk.crash(survival)
@@ -188,14 +189,14 @@ struct JournalSweepTests {
         harness.stop()
         harness.disk.crash(.keepAll)
         let disk = harness.disk
-        #expect(TabletInspection.verify(disk, "t").findings == [])
+        #expect(JournalInspection.verifyTablet(disk, "t").findings == [])
         let number = ManifestInspection.read(disk, "t").logNumber
         try #require(number > 1)
         let path = "t/log/" + LogFormat.segmentName(UInt32(number))
         try disk.removeTree("t/log")
         let other = "t/log/" + LogFormat.segmentName(1)
         if isAnotherThere { disk.setContent([1, 2, 3], of: other) }
-        #expect(TabletInspection.verify(disk, "t").findings.contains { $0.file == path })
+        #expect(JournalInspection.verifyTablet(disk, "t").findings.contains { $0.file == path })
         do {
             _ = try TabletHarness.open(disk, adjust: Self.adjust)
             Issue.record("opened without \(path)")

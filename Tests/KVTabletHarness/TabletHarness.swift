@@ -1,33 +1,37 @@
 import KVBase
 import KVEnvironment
-import KVSimulation
-import Synchronization
-import Testing
-
-@testable import KVStorage
+package import KVSimulation
+package import KVStorage
 
 /// A tablet on a simulated disk in virtual time, and a model of what it should hold.
-final class TabletHarness {
-    let disk: SimulatedFileSystem
-    let randomness: SeededRandomness
-    private(set) var world: SimulatedWorld
-    private(set) var domain = SimulatedDomain("node")
-    private(set) var tablet: Tablet
+package final class TabletHarness {
+    package let disk: SimulatedFileSystem
+    package let randomness: SeededRandomness
+    package private(set) var world: SimulatedWorld
+    package private(set) var domain = SimulatedDomain("node")
+    package private(set) var tablet: Tablet
     /// What the tablet held after each applied index; index 0: empty.
-    private(set) var history: [[[UInt8]: [UInt8]]] = [[:]]
+    package private(set) var history: [[[UInt8]: [UInt8]]] = [[:]]
     /// What it would hold after writes that were refused since the last that was not: with a log of its own, a write whose sync
     /// failed may be there all the same.
-    private(set) var refused: [[[UInt8]: [UInt8]]] = []
+    package private(set) var refused: [[[UInt8]: [UInt8]]] = []
     /// The greatest mark that the tablet called durable.
-    let durable = Durable()
-    var adjust: (inout TabletOptions) -> Void
+    package let durable = Durable()
+    package var adjust: (inout TabletOptions) -> Void
 
-    // SENDABLE: the simulator runs in one thread.
-    final class Durable: @unchecked Sendable {
-        var index: UInt64 = 0
+    /// The reopened tablet holds a state that the model never had.
+    private struct Mismatch: Error, CustomStringConvertible {
+        let description: String
     }
 
-    init(
+    // SENDABLE: the simulator runs in one thread.
+    package final class Durable: @unchecked Sendable {
+        package var index: UInt64 = 0
+
+        package init() {}
+    }
+
+    package init(
         seed: UInt64,
         disk: SimulatedFileSystem? = nil,
         adjust: @escaping (inout TabletOptions) -> Void = { _ in }
@@ -41,7 +45,7 @@ final class TabletHarness {
         )
     }
 
-    static func options(
+    package static func options(
         _ disk: SimulatedFileSystem,
         _ world: SimulatedWorld,
         _ domain: SimulatedDomain,
@@ -69,10 +73,10 @@ final class TabletHarness {
         return options
     }
 
-    var model: [[UInt8]: [UInt8]] { history[history.count - 1] }
+    package var model: [[UInt8]: [UInt8]] { history[history.count - 1] }
 
     /// Applies a batch to the tablet and the model.
-    func write(_ body: (inout WriteBatch, inout [[UInt8]: [UInt8]]) -> Void) throws {
+    package func write(_ body: (inout WriteBatch, inout [[UInt8]: [UInt8]]) -> Void) throws {
         var batch = WriteBatch()
         var next = model
         body(&batch, &next)
@@ -85,7 +89,7 @@ final class TabletHarness {
     }
 
     /// A mark whose every field follows from the index.
-    static func mark(_ index: UInt64) -> TabletMark {
+    package static func mark(_ index: UInt64) -> TabletMark {
         TabletMark(
             appliedIndex: index,
             appliedTerm: index / 10 + 1,
@@ -97,51 +101,53 @@ final class TabletHarness {
         )
     }
 
-    func run() { _ = world.runUntilIdle() }
+    package func run() { _ = world.runUntilIdle() }
 
     /// The machine stops and comes back; opens the tablet again.
-    func crash(_ survival: CrashSurvival) throws {
+    package func crash(_ survival: CrashSurvival) throws {
         stop()
         disk.crash(survival)
         try reopen()
     }
 
     /// Ends this life without a word.
-    func stop() { domain.kill() }
+    package func stop() { domain.kill() }
 
     /// Opens the tablet without holding it against the model.
-    func openAndLook() throws -> Tablet {
+    package func openAndLook() throws -> Tablet {
         domain = SimulatedDomain("node")
         world = SimulatedWorld(seed: randomness.next())
         tablet = try Tablet.open(Self.options(disk, world, domain, randomness, durable, adjust))
         return tablet
     }
 
-    func reopen() throws {
+    package func reopen() throws {
         domain = SimulatedDomain("node")
         world = SimulatedWorld(seed: randomness.next())
         tablet = try Tablet.open(Self.options(disk, world, domain, randomness, durable, adjust))
         let index = Int(tablet.mark.appliedIndex)
         if index == history.count {
             let found = try contents()
-            try #require(refused.contains(found), "batch \(index) is there and was never tried so")
+            guard refused.contains(found) else {
+                throw Mismatch(description: "batch \(index) is there and was never tried so")
+            }
             history.append(found)
         }
         refused = []
         // What the tablet does not hold is gone: the log would bring it again.
-        try #require(index < history.count, "batch \(index) of \(history.count - 1)")
+        guard index < history.count else { throw Mismatch(description: "batch \(index) of \(history.count - 1)") }
         history.removeLast(history.count - 1 - index)
     }
 
     /// Closes properly, and opens again.
-    func restart() throws {
+    package func restart() throws {
         tablet.close()
         run()
         try reopen()
     }
 
     /// One random batch of one to five operations on a small set of keys.
-    func writeRandomly(keyCount: Int = 60, valueBytesMax: Int = 60, ranges: Bool = true) throws {
+    package func writeRandomly(keyCount: Int = 60, valueBytesMax: Int = 60, ranges: Bool = true) throws {
         try write { batch, model in
             for _ in 0..<(1 + randomness.below(5)) {
                 let key = Self.key(randomness.below(keyCount))
@@ -159,7 +165,8 @@ final class TabletHarness {
                 default:
                     let end = Self.key(randomness.below(keyCount))
                     batch.deleteRange(key, end)
-                    for victim in model.keys where compareKeys(victim, key) >= 0 && compareKeys(victim, end) < 0 {
+                    for victim in model.keys
+                    where !victim.lexicographicallyPrecedes(key) && victim.lexicographicallyPrecedes(end) {
                         model[victim] = nil
                     }
                 }
@@ -167,13 +174,32 @@ final class TabletHarness {
         }
     }
 
-    static func key(_ number: Int) -> [UInt8] {
+    /// Writes, flushes and closes.
+    ///
+    /// Ends early if the disk has crashed.
+    package func runCrashWorkload() {
+        do {
+            for step in 0..<60 {
+                try writeRandomly(keyCount: 40, valueBytesMax: 120)
+                if step % 4 == 3 { run() }
+                if step % 20 == 19 {
+                    tablet.flush()
+                    run()
+                }
+                if disk.hasCrashed { return }
+            }
+            tablet.close()
+            run()
+        } catch {}
+    }
+
+    package static func key(_ number: Int) -> [UInt8] {
         // Lengths and prefixes differ, so that separators and shared prefixes are met in all shapes.
         Array("key".utf8) + Array(String(number * 7919 % 1000).utf8) + [UInt8](repeating: 0xff, count: number % 3)
     }
 
     /// Opens the tablet on another disk, in a life of its own.
-    static func open(
+    package static func open(
         _ disk: SimulatedFileSystem,
         _ directory: String = "t",
         adjust: (inout TabletOptions) -> Void
@@ -194,11 +220,11 @@ final class TabletHarness {
     }
 
     /// What a cursor shows from front to back.
-    func contents(_ snapshot: Snapshot? = nil) throws -> [[UInt8]: [UInt8]] {
+    package func contents(_ snapshot: Snapshot? = nil) throws -> [[UInt8]: [UInt8]] {
         try Self.contents(tablet, snapshot)
     }
 
-    static func contents(_ tablet: Tablet, _ snapshot: Snapshot? = nil) throws -> [[UInt8]: [UInt8]] {
+    package static func contents(_ tablet: Tablet, _ snapshot: Snapshot? = nil) throws -> [[UInt8]: [UInt8]] {
         let iterator = try tablet.makeIterator(snapshot)
         try iterator.seekToFirst()
         var found: [[UInt8]: [UInt8]] = [:]
@@ -209,23 +235,27 @@ final class TabletHarness {
         return found
     }
 
-    func sortedKeys(_ model: [[UInt8]: [UInt8]]) -> [[UInt8]] { model.keys.sorted { compareKeys($0, $1) < 0 } }
+    package func sortedKeys(_ model: [[UInt8]: [UInt8]]) -> [[UInt8]] {
+        model.keys.sorted { $0.lexicographicallyPrecedes($1) }
+    }
 }
 
 /// A pool that runs jobs when told, in the order given.
 // SENDABLE: tests use it from one thread.
-final class StepPool: WorkerPool, @unchecked Sendable {
+package final class StepPool: WorkerPool, @unchecked Sendable {
     private var jobs: [@Sendable () -> Void] = []
 
-    func submit(_ job: @escaping @Sendable () -> Void) { jobs.append(job) }
+    package init() {}
+
+    package func submit(_ job: @escaping @Sendable () -> Void) { jobs.append(job) }
 
     /// Runs the oldest job; false where there is none.
     @discardableResult
-    func step() -> Bool {
+    package func step() -> Bool {
         guard !jobs.isEmpty else { return false }
         jobs.removeFirst()()
         return true
     }
 
-    func runAll() { while step() {} }
+    package func runAll() { while step() {} }
 }

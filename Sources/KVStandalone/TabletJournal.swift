@@ -1,0 +1,163 @@
+import KVBase
+import KVEnvironment
+import KVLog
+package import KVStorage
+
+/// The write-ahead log of a standalone tablet: a record log in `log/`, next to the tables.
+///
+/// 1. Every batch is appended before it is applied. A record holds its first sequence, its mark and its operations.
+/// 2. Sealing a memtable starts a new segment. Once that memtable is flushed, the older segments are removed.
+/// 3. Opening the tablet replays the records that are not in tables. A torn tail is cut off; damage to durable bytes is an error.
+///
+/// After a failed write or sync, the tablet is read-only until it is reopened.
+///
+/// Writer only, except for `removeSegments`.
+final class TabletJournal: TabletLog {
+    static let directoryName = "log"
+
+    private let writer: LogWriter
+    private let preparer: SegmentPreparer?
+    private let fileSystem: any FileSystem
+    private let directory: String
+    let synchronizes: Bool
+    private var scratch: [UInt8] = []
+
+    /// Continues after `contents` in a new segment.
+    init(
+        _ options: TabletOptions,
+        _ journal: JournalOptions,
+        identity: UInt64,
+        after contents: LogContents
+    ) throws(StorageError) {
+        fileSystem = options.fileSystem
+        directory = Self.directory(options)
+        synchronizes = journal.synchronizes
+        preparer =
+            journal.preparesSegments
+            ? SegmentPreparer(
+                options.fileSystem,
+                directory: directory,
+                segmentBytes: journal.segmentBytes,
+                pool: options.workers
+            ) : nil
+        do throws(LogError) {
+            writer = try LogWriter.open(
+                options.fileSystem,
+                directory: directory,
+                identity: Self.identityBytes(identity),
+                segmentBytes: journal.segmentBytes,
+                after: contents,
+                preparer: preparer,
+                fillsSecond: false,
+                bypassesCache: synchronizes
+            )
+        } catch { throw StorageError(error, directory) }
+    }
+
+    static func directory(_ options: TabletOptions) -> String { options.directory + "/" + directoryName }
+
+    /// Checks that the log holds segment `logNumber`, the oldest that the MANIFEST needs; 0 for none.
+    ///
+    /// That segment was durable before the MANIFEST named it, and goes only after the MANIFEST names a later one.
+    /// - Throws: `corruption` if it is missing; `file`.
+    static func checkStart(
+        _ fileSystem: any FileSystem,
+        tablet: String,
+        from logNumber: UInt64
+    ) throws(StorageError) {
+        guard logNumber > 0 else { return }
+        let path = tablet + "/" + directoryName + "/" + LogFormat.segmentName(UInt32(clamping: logNumber))
+        do throws(FileError) { _ = try fileSystem.size(path) } catch {
+            guard error.reason == .notFound else { throw .file(error) }
+            throw .corruption(
+                file: path,
+                offset: 0,
+                length: 0,
+                what: "the segment is missing, and the MANIFEST needs the log from it on"
+            )
+        }
+    }
+
+    static func identityBytes(_ identity: UInt64) -> [UInt8] {
+        var bytes: [UInt8] = []
+        bytes.append(littleEndian: identity)
+        return bytes
+    }
+
+    func write(_ batch: StagedBatch, firstSequence: UInt64, mark: TabletMark) throws(StorageError) {
+        try append(batch, firstSequence: firstSequence, mark: mark)
+        try commit()
+    }
+
+    /// Puts a batch into the buffer.
+    ///
+    /// If the segment is full, a new one is started first.
+    func append(_ batch: StagedBatch, firstSequence: UInt64, mark: TabletMark) throws(StorageError) {
+        scratch.removeAll(keepingCapacity: true)
+        scratch.append(varint: firstSequence)
+        scratch.append(varint: UInt64(batch.count))
+        // A mark takes less than 128 bytes, so its length takes one.
+        let lengthAt = scratch.count
+        scratch.append(0)
+        mark.encode(into: &scratch)
+        scratch[lengthAt] = UInt8(scratch.count - lengthAt - 1)
+        do throws(LogError) {
+            _ = try writer.begin(.batch, count: scratch.count + batch.byteCount)
+            scratch.withUnsafeBytes { writer.put($0) }
+            writer.put(batch.buffer)
+            try writer.end()
+        } catch { throw StorageError(error, directory) }
+    }
+
+    /// Writes the buffer; returns after it is synced if the tablet was set up so.
+    func commit() throws(StorageError) {
+        do throws(LogError) {
+            if synchronizes { try writer.sync() } else { try writer.flush() }
+        } catch { throw StorageError(error, directory) }
+    }
+
+    /// Continues in a new segment and returns its number: everything appended so far lies before it.
+    func roll() throws(StorageError) -> UInt64 {
+        do throws(LogError) { try writer.roll() } catch { throw StorageError(error, directory) }
+        return UInt64(writer.number)
+    }
+
+    /// Whether a write or sync failed.
+    var isPoisoned: Bool { writer.failure != nil }
+
+    /// Names the durable position in the log, unless a chunk does already.
+    func prove() throws(StorageError) {
+        do throws(LogError) { try writer.markSynced() } catch { throw StorageError(error, directory) }
+    }
+
+    /// Ends the log.
+    ///
+    /// Errors are ignored: synced records are safe, and the next open checks the rest.
+    func close() {
+        preparer?.stop()
+        do throws(LogError) { try writer.close() } catch {}
+    }
+
+    func removeSegments(before number: UInt64) { Self.removeSegments(fileSystem, in: directory, before: number) }
+
+    /// Removes the segments below `number`.
+    ///
+    /// Errors are ignored, because the next call tries again. Any thread.
+    static func removeSegments(_ fileSystem: any FileSystem, in directory: String, before number: UInt64) {
+        guard let names = try? fileSystem.list(directory) else { return }
+        for name in names {
+            if let segment = LogFormat.segmentNumber(name), UInt64(segment) < number {
+                try? fileSystem.remove(directory + "/" + name)
+            }
+        }
+    }
+}
+
+extension Tablet {
+    /// Records in the journal that its last batch is durable, so that damage to that batch is never mistaken for a torn tail.
+    ///
+    /// Call it when the tablet is idle. Writer only.
+    package func proveLog() throws(StorageError) {
+        do throws(StorageError) { try (log as? TabletJournal)?.prove() } catch { throw logFailed(error) }
+    }
+}

@@ -1,0 +1,18 @@
+package import KVStorage
+
+/// What callbacks brought, for the test to look at afterwards.
+///
+// SENDABLE: the simulator runs in one thread.
+package final class Box<Value>: @unchecked Sendable {
+    package var values: [Value] = []
+    /// The last of them.
+    package var result: Value? {
+        get { values.last }
+        set { if let newValue { values.append(newValue) } }
+    }
+
+    package init() {}
+}
+
+/// The results of flushes, checkpoints and ingests.
+package typealias MarkBox = Box<Result<TabletMark, StorageError>>
