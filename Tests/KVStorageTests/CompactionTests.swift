@@ -258,7 +258,7 @@ struct CompactionTests {
             removed: [],
             added: levelZero.map { (level: 0, file: $0) } + last.map { (level: Version.levelCount - 1, file: $0) }
         )
-        let picker = CompactionPicker(options: options)
+        let picker = CompactionPicker(options: options.compaction)
         return try #require(isForced ? picker.planForced(version) : picker.plan(version))
     }
 

@@ -33,7 +33,13 @@ struct SpeedTests {
         let keys = (0..<count).map { _ in Self.key(generator.next()) }
         let value = [UInt8](repeating: 7, count: 100)
         for isSorted in [false, true] {
-            let memtable = Memtable(id: 1, capacity: 64 << 20, mark: TabletMark(), lastSequence: 0, shared: shared)
+            let memtable = Memtable(
+                id: 1,
+                capacity: 64 << 20,
+                mark: TabletMark(),
+                lastSequence: 0,
+                ledger: shared.memory
+            )
             let used = isSorted ? keys.sorted { compareKeys($0, $1) < 0 } : keys
             let clock = ProcessorClock()
             let insert = clock.measure {

@@ -31,7 +31,7 @@ struct CompactionPlan {
 /// 4. The output level's overlapping tables join; so all versions of a key that lie at or above the output level and
 ///    are older than an input are either inputs or still above it.
 struct CompactionPicker {
-    let options: TabletOptions
+    let options: CompactionOptions
 
     func plan(_ version: Version, oldestSnapshot: UInt64? = nil, isQuiet: Bool = false) -> CompactionPlan? {
         let targets = targets(version)

@@ -6,7 +6,7 @@ import KVEnvironment
 /// clipped to the output they fall into: the outputs are disjoint.
 struct SSTableWriting {
     let environment: SSTableEnvironment
-    let options: TabletOptions
+    let options: CompactionOptions
     let level: Int
     let reason: SSTableReason
     let job: UInt64

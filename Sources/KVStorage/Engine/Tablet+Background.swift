@@ -101,13 +101,13 @@ extension Tablet {
     /// Call it now and then (a second is often enough). Any thread.
     package func maintain() {
         scheduleWork()
-        options.shared.trimArenas(options.clock.monotonicNanoseconds)
+        options.shared.memory.trimArenas(options.clock.monotonicNanoseconds)
         noteBlockedCompaction()
         if isDiskFull { options.workers.submit { self.retryInNewRoom() } }
         if let reserve = options.shared.reserve, isDiskFull || reserve.isDue(options.clock.monotonicNanoseconds) {
             options.workers.submit { self.lookAtDisk() }
         }
-        if options.shared.shouldTrim() { options.workers.submit { SharedResources.trim() } }
+        if options.shared.memory.shouldTrim() { options.workers.submit { MemoryLedger.trim() } }
         if environment.obsolete.hasAny { options.workers.submit { self.removeObsoleteFiles() } }
     }
 

@@ -35,7 +35,7 @@ extension Tablet {
     private func writeLevelZero(_ memtable: Memtable, _ job: UInt64) throws(StorageError) -> [SSTableMetadata] {
         let writing = SSTableWriting(
             environment: environment,
-            options: options,
+            options: options.compaction,
             level: 0,
             reason: .flush,
             job: job,

@@ -129,7 +129,7 @@ extension Tablet {
 
     /// Reads every byte of a table and holds it against its metadata.
     private func check(_ file: SSTableFile) throws(StorageError) {
-        let expected = InspectedSSTable(VersionEdit.Added(level: 0, table: file.metadata), in: options.directory)
+        let expected = InspectedSSTable(file.metadata, level: 0, in: options.directory)
         let inspector: SSTableInspector
         do throws(FileError) {
             inspector = try SSTableInspector(options.fileSystem, path: file.path, expected: expected)

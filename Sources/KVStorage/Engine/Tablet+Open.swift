@@ -87,7 +87,7 @@ extension Tablet {
             capacity: options.memtableCapacity,
             mark: contents.mark,
             lastSequence: contents.lastSequence,
-            shared: options.shared
+            ledger: options.shared.memory
         )
         let state = BackgroundState(
             version: version,

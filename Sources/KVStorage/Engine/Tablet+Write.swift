@@ -2,6 +2,15 @@ package import KVBase
 import Synchronization
 
 extension Tablet {
+    /// Says that `batch` will be written next: `prefetch` looks up what that needs, with what others announce.
+    ///
+    /// Home scheduler only.
+    package func announce(_ batch: borrowing WriteBatch, to prefetch: inout WritePrefetch) {
+        guard batch.count > 0, active.isWorthPrefetching else { return }
+        isAnnounced = true
+        batch.withStaged { prefetch.add($0, to: active) }
+    }
+
     /// Applies a batch atomically and moves the tablet to `mark`.
     ///
     /// An empty batch only moves the mark. The batch is not durable on return, unless a `TabletLog` made it so. Home scheduler only.
@@ -110,7 +119,7 @@ extension Tablet {
             capacity: capacity,
             mark: sealed.mark,
             lastSequence: sealed.lastSequence,
-            shared: options.shared
+            ledger: options.shared.memory
         )
         let now = options.clock.monotonicNanoseconds
         // Before the view, which says by it whether writers have to look for room.

@@ -74,7 +74,7 @@ package final class Tablet: @unchecked Sendable {
         self.environment = environment
         self.manifest = manifest
         self.active = active
-        picker = CompactionPicker(options: options)
+        picker = CompactionPicker(options: options.compaction)
         nextMemtableID = active.id + 1
         sealAt = min(options.firstMemtableBytes, options.memtableBytes)
         sealInOrderAt = min(sealAt, options.memtablesBytesMax / 4)

@@ -93,6 +93,20 @@ package struct TabletOptions: Sendable {
 }
 
 extension TabletOptions {
+    var compaction: CompactionOptions {
+        CompactionOptions(
+            levelZeroCompactAt: levelZeroCompactAt,
+            baseLevelBytes: baseLevelBytes,
+            levelMultiplier: levelMultiplier,
+            tableBytes: tableBytes,
+            reclaimBytesMin: reclaimBytesMin,
+            blockBytes: blockBytes,
+            restartInterval: restartInterval,
+            clock: clock,
+            randomness: randomness
+        )
+    }
+
     /// The address space of a memtable: its size when it is sealed, and room for the batch that fills it or that
     /// comes while none may be sealed.
     var memtableCapacity: Int { memtableBytes + memtableBytes / 4 + 4096 }

@@ -2,51 +2,6 @@ import KVBase
 package import KVEnvironment
 package import KVLog
 
-/// A table as a manifest names it.
-package struct InspectedSSTable: Equatable, Sendable {
-    /// Its level.
-    package let level: Int
-    /// Its path.
-    package let path: String
-    let metadata: SSTableMetadata
-
-    /// Its number.
-    package var number: UInt64 { metadata.number }
-    /// Its random id.
-    package var uid: UInt64 { metadata.uid }
-    /// Its size in bytes.
-    package var size: UInt64 { metadata.size }
-    /// Its first stored key.
-    package var smallest: [UInt8] { metadata.smallest }
-    /// Its last stored key, or the end of a range deletion.
-    package var largest: [UInt8] { metadata.largest }
-    /// Whether `largest` is itself outside.
-    package var largestIsExclusive: Bool { metadata.largestIsExclusive }
-    /// The least sequence of its entries.
-    package var sequenceMin: UInt64 { metadata.sequenceMin }
-    /// The greatest.
-    package var sequenceMax: UInt64 { metadata.sequenceMax }
-    /// How many entries it has.
-    package var entryCount: UInt64 { metadata.entryCount }
-    /// How many of them delete.
-    package var deletionCount: UInt64 { metadata.tombstoneCount }
-    /// How many range deletions it has.
-    package var rangeCount: UInt64 { metadata.rangeCount }
-    /// The file's name.
-    package var name: String { SSTableFormat.name(metadata.number) }
-
-    init(_ added: VersionEdit.Added, in directory: String) {
-        level = added.level
-        metadata = added.table
-        path = directory + "/" + SSTableFormat.name(added.table.number)
-    }
-
-    /// Whether it may hold `key`.
-    package func mayHold(_ key: [UInt8]) -> Bool {
-        compareKeys(metadata.smallest, key) <= 0 && !metadata.endsBefore(key)
-    }
-}
-
 /// One edit of a manifest.
 package struct InspectedEdit: Equatable, Sendable {
     /// Where its record stands in the file.
@@ -211,7 +166,7 @@ package enum ManifestInspection {
                 InspectionFinding(file: path, offset: file.size, length: 0, what: problem, part: "the end")
             )
         }
-        report.tables = state.tables.values.map { InspectedSSTable($0, in: directory) }.sorted {
+        report.tables = state.tables.values.map { InspectedSSTable($0.table, level: $0.level, in: directory) }.sorted {
             if $0.level != $1.level { return $0.level < $1.level }
             if $0.level == 0 { return $0.sequenceMax > $1.sequenceMax }
             return compareKeys($0.smallest, $1.smallest) < 0
@@ -239,7 +194,7 @@ package enum ManifestInspection {
             InspectedEdit(
                 offset: record.location.offset,
                 isSnapshot: edit.isSnapshot,
-                added: edit.added.map { InspectedSSTable($0, in: directory) },
+                added: edit.added.map { InspectedSSTable($0.table, level: $0.level, in: directory) },
                 removed: edit.removed,
                 mark: edit.mark,
                 lastSequence: edit.lastSequence,

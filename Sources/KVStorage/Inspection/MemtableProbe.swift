@@ -14,7 +14,7 @@ package final class MemtableProbe {
             capacity: capacity,
             mark: TabletMark(),
             lastSequence: 0,
-            shared: SharedResources(blockCacheBytes: 0)
+            ledger: MemoryLedger()
         )
     }
 

@@ -65,7 +65,7 @@ final class Memtable: @unchecked Sendable {
     /// The applied index of a memtable's first batch, if there was one.
     typealias LogIndexOrNone = UInt64?
 
-    private let shared: SharedResources
+    private let ledger: MemoryLedger
     /// What was added to the shared budget.
     private var charged = 0
     private var usesLargePages = false
@@ -75,7 +75,7 @@ final class Memtable: @unchecked Sendable {
         capacity: Int,
         mark: TabletMark,
         lastSequence: UInt64,
-        shared: SharedResources
+        ledger: MemoryLedger
     ) {
         precondition(capacity > KeyList.firstFree && capacity < Int(UInt32.max), "memtable of \(capacity) bytes")
         self.id = id
@@ -83,9 +83,9 @@ final class Memtable: @unchecked Sendable {
         back = capacity
         self.mark = mark
         self.lastSequence = lastSequence
-        self.shared = shared
+        self.ledger = ledger
         let alignment = capacity > 2 * Self.largePage ? Self.largePage : 64
-        let memory = shared.arenas.take(capacity, alignment: alignment)
+        let memory = ledger.arenas.take(capacity, alignment: alignment)
         list = KeyList(base: memory)
         list.link(KeyList.head).initialize(to: Atomic(0))
         path = .allocate(capacity: Self.levelsMax)
@@ -94,9 +94,9 @@ final class Memtable: @unchecked Sendable {
     }
 
     deinit {
-        shared.addMemtableBytes(-charged)
-        shared.noteFreed(used)
-        shared.arenas.give(list.base, capacity)
+        ledger.addMemtableBytes(-charged)
+        ledger.noteFreed(used)
+        ledger.arenas.give(list.base, capacity)
         path.deallocate()
     }
 
@@ -111,7 +111,7 @@ final class Memtable: @unchecked Sendable {
     func chargeGrowth() {
         let used = used
         if used > 2 * Self.largePage, !usesLargePages { useLargePages() }
-        shared.addMemtableBytes(used - charged)
+        ledger.addMemtableBytes(used - charged)
         charged = used
     }
 

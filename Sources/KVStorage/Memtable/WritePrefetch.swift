@@ -56,14 +56,3 @@ package struct WritePrefetch {
         }
     }
 }
-
-extension Tablet {
-    /// Says that `batch` will be written next: `prefetch` looks up what that needs, with what others announce.
-    ///
-    /// Home scheduler only.
-    package func announce(_ batch: borrowing WriteBatch, to prefetch: inout WritePrefetch) {
-        guard batch.count > 0, active.isWorthPrefetching else { return }
-        isAnnounced = true
-        batch.withStaged { prefetch.add($0, to: active) }
-    }
-}

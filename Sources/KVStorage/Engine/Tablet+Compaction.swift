@@ -115,7 +115,7 @@ extension Tablet {
     private func makeWriting(_ plan: CompactionPlan, _ job: UInt64, isBottom: Bool) -> SSTableWriting {
         SSTableWriting(
             environment: environment,
-            options: options,
+            options: options.compaction,
             level: plan.outputLevel,
             reason: .compaction,
             job: job,

@@ -1,4 +1,4 @@
-import CMemory
+import KVEnvironment
 import Synchronization
 
 /// What all tablets of a node share: block cache, open tables, and how much memory their memtables may take together.
@@ -14,11 +14,8 @@ package final class SharedResources: Sendable {
     /// Whether the log's disk is full, too, or first.
     private let isLogFull = Atomic<Bool>(false)
     let scratches = ReadScratchPool()
-    let arenas = ArenaPool()
-    private let memtableBytesUsed = Atomic<Int>(0)
+    let memory = MemoryLedger()
     private let tabletCount = Atomic<Int>(0)
-    private let freedBytes = Atomic<Int>(0)
-    private let arenasTrimmedAt = Atomic<UInt64>(0)
 
     /// So much the indexes and filters of open tables may take, however small the cache of blocks is.
     private static let tableBytesMin = 64 << 20
@@ -37,7 +34,7 @@ package final class SharedResources: Sendable {
     }
 
     /// The bytes in all memtables, sealed ones included.
-    package var memtableBytes: Int { memtableBytesUsed.load(ordering: .relaxed) }
+    package var memtableBytes: Int { memory.memtableBytes }
 
     /// How much room on the disk memtables need to become tables, at most and beyond the reserve.
     package var roomForMemtables: UInt64 {
@@ -52,39 +49,10 @@ package final class SharedResources: Sendable {
     /// Says whether the log has no room for its next file.
     package func noteLogFull(_ isFull: Bool) { isLogFull.store(isFull, ordering: .relaxed) }
 
-    func addMemtableBytes(_ bytes: Int) { memtableBytesUsed.add(bytes, ordering: .relaxed) }
-
     func addTablet(_ count: Int) { tabletCount.add(count, ordering: .relaxed) }
 
     /// Takes the blocks of removed tables out of the cache.
-    func forgetBlocks(of uids: Set<UInt64>) { noteFreed(blockCache.removeAll(of: uids)) }
-
-    func noteFreed(_ bytes: Int) { freedBytes.add(bytes, ordering: .relaxed) }
-
-    /// Frees arenas that lay idle for some seconds.
-    ///
-    /// Any thread, as often as one likes.
-    func trimArenas(_ nowNanoseconds: UInt64) {
-        let last = arenasTrimmedAt.load(ordering: .relaxed)
-        guard nowNanoseconds >= last &+ 5_000_000_000,
-            arenasTrimmedAt.compareExchange(expected: last, desired: nowNanoseconds, ordering: .relaxed).exchanged
-        else { return }
-        noteFreed(arenas.trim())
-    }
-
-    /// From how many freed bytes on the allocator is asked to give memory back to the system.
-    private static let trimBytesMin = 8 << 20
-
-    /// Whether so much was freed since the last time that it is worth a walk over the heap; says so once.
-    func shouldTrim() -> Bool {
-        let freed = freedBytes.load(ordering: .relaxed)
-        guard freed >= Self.trimBytesMin else { return false }
-        return freedBytes.compareExchange(expected: freed, desired: 0, ordering: .relaxed).exchanged
-    }
-
-    /// Gives what the allocator holds free back to the system: a memtable or a thousand blocks leave holes in its heaps
-    /// that it keeps otherwise.
-    static func trim() { kv_memory_trim() }
+    func forgetBlocks(of uids: Set<UInt64>) { memory.noteFreed(blockCache.removeAll(of: uids)) }
 
     /// Whether a tablet whose active memtable holds `bytes` should seal it for the budget's sake: three quarters are
     /// used and it holds at least an average share.
@@ -98,5 +66,17 @@ package final class SharedResources: Sendable {
     var pressure: Double {
         let half = Double(memtableBytesMax) / 2
         return min(1, max(0, (Double(memtableBytes) - half) / half))
+    }
+}
+
+extension SSTableEnvironment {
+    convenience init(fileSystem: any FileSystem, directory: String, shared: SharedResources) {
+        self.init(
+            fileSystem: fileSystem,
+            directory: directory,
+            blockCache: shared.blockCache,
+            tableCache: shared.tableCache,
+            scratches: shared.scratches
+        )
     }
 }

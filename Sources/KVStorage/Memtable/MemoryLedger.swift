@@ -1,0 +1,41 @@
+import CMemory
+import Synchronization
+
+/// Counts the memory of all memtables of a node, reuses their arenas, and returns freed memory to the system.
+final class MemoryLedger: Sendable {
+    let arenas = ArenaPool()
+    private let memtableBytesUsed = Atomic<Int>(0)
+    private let freedBytes = Atomic<Int>(0)
+    private let arenasTrimmedAt = Atomic<UInt64>(0)
+
+    var memtableBytes: Int { memtableBytesUsed.load(ordering: .relaxed) }
+
+    func addMemtableBytes(_ bytes: Int) { memtableBytesUsed.add(bytes, ordering: .relaxed) }
+
+    func noteFreed(_ bytes: Int) { freedBytes.add(bytes, ordering: .relaxed) }
+
+    /// Frees arenas that have been idle for a few seconds.
+    ///
+    /// Any thread; cheap to call often.
+    func trimArenas(_ nowNanoseconds: UInt64) {
+        let last = arenasTrimmedAt.load(ordering: .relaxed)
+        guard nowNanoseconds >= last &+ 5_000_000_000,
+            arenasTrimmedAt.compareExchange(expected: last, desired: nowNanoseconds, ordering: .relaxed).exchanged
+        else { return }
+        noteFreed(arenas.trim())
+    }
+
+    /// After this many freed bytes, the allocator is asked to give memory back to the system.
+    private static let trimBytesMin = 8 << 20
+
+    /// Whether enough was freed since the last trim to justify walking the heap; true for one caller only.
+    func shouldTrim() -> Bool {
+        let freed = freedBytes.load(ordering: .relaxed)
+        guard freed >= Self.trimBytesMin else { return false }
+        return freedBytes.compareExchange(expected: freed, desired: 0, ordering: .relaxed).exchanged
+    }
+
+    /// Gives what the allocator holds free back to the system: a memtable or a thousand blocks leave holes in its heaps
+    /// that it keeps otherwise.
+    static func trim() { kv_memory_trim() }
+}

@@ -1,0 +1,108 @@
+import KVEnvironment
+import Synchronization
+
+/// A table of a version: its metadata, and its reader once it is open.
+///
+/// Versions, jobs and cursors hold it; when the last lets go of a table that the manifest no longer names, its number
+/// goes to `obsolete` and a background job removes the file.
+final class SSTableFile: Sendable {
+    let metadata: SSTableMetadata
+    let path: String
+    private let environment: SSTableEnvironment
+    private let slot = ReaderSlot()
+    private let obsolete = Atomic<Bool>(false)
+
+    init(_ metadata: SSTableMetadata, _ environment: SSTableEnvironment) {
+        self.metadata = metadata
+        self.environment = environment
+        path = environment.directory + "/" + SSTableFormat.name(metadata.number)
+    }
+
+    deinit {
+        slot.abandon()
+        if obsolete.load(ordering: .acquiring) { environment.obsolete.add(metadata) }
+    }
+
+    /// Lets the file be removed once nobody reads it.
+    func markObsolete() { obsolete.store(true, ordering: .releasing) }
+
+    /// The reader, opened if need be; nil where it is not open and `memoryOnly`.
+    @inline(__always)
+    func open(memoryOnly: Bool = false) throws(StorageError) -> SSTableReader? {
+        if let present = slot.use() { return present }
+        return memoryOnly ? nil : try openNow()
+    }
+
+    /// The reader, opened if need be.
+    func openReader() throws(StorageError) -> SSTableReader {
+        if let present = slot.use() { return present }
+        return try openNow()
+    }
+
+    private func openNow() throws(StorageError) -> SSTableReader {
+        let file: any File
+        do throws(FileError) { file = try environment.fileSystem.open(path, .read) } catch {
+            if error.reason == .notFound {
+                throw .corruption(file: path, offset: 0, length: metadata.size, what: "the file is missing")
+            }
+            throw .file(error)
+        }
+        let opened = try SSTableReader(
+            file,
+            uid: metadata.uid,
+            cache: environment.blockCache,
+            scratches: environment.scratches
+        )
+        guard opened.size == metadata.size else {
+            throw .corruption(
+                file: path,
+                offset: 0,
+                length: opened.size,
+                what: "\(opened.size) bytes, the manifest says \(metadata.size)"
+            )
+        }
+        let kept = slot.keep(opened)
+        if kept === opened { environment.tableCache.opened(slot, bytes: kept.memoryBytes) }
+        return kept
+    }
+}
+
+/// What the tables of one tablet share.
+final class SSTableEnvironment: Sendable {
+    let fileSystem: any FileSystem
+    let directory: String
+    let blockCache: BlockCache
+    let tableCache: SSTableCache
+    let scratches: ReadScratchPool
+    let obsolete = ObsoleteFiles()
+
+    init(
+        fileSystem: any FileSystem,
+        directory: String,
+        blockCache: BlockCache,
+        tableCache: SSTableCache,
+        scratches: ReadScratchPool
+    ) {
+        self.fileSystem = fileSystem
+        self.directory = directory
+        self.blockCache = blockCache
+        self.tableCache = tableCache
+        self.scratches = scratches
+    }
+}
+
+/// The table files that nobody reads any more and that may be removed.
+final class ObsoleteFiles: Sendable {
+    private let files = Mutex<[(number: UInt64, uid: UInt64)]>([])
+
+    func add(_ metadata: SSTableMetadata) { files.withLock { $0.append((metadata.number, metadata.uid)) } }
+
+    var hasAny: Bool { files.withLock { !$0.isEmpty } }
+
+    func takeAll() -> [(number: UInt64, uid: UInt64)] {
+        files.withLock { files in
+            defer { files = [] }
+            return files
+        }
+    }
+}
