@@ -21,6 +21,17 @@ package struct LogHeader: Equatable, Sendable {
         self.identity = identity
     }
 
+    /// Frames this header as the first record of file `number`.
+    ///
+    /// Everything before `start` must be durable.
+    func frame(into frames: LogFrames, number: UInt32) {
+        let bytes = encoded()
+        frames.begin(bytes.count + 1, number: number, synced: start)
+        frames.put(byte: LogRecordKind.header.rawValue)
+        bytes.withUnsafeBytes { frames.put($0) }
+        frames.end()
+    }
+
     func encoded() -> [UInt8] {
         var bytes: [UInt8] = []
         bytes.append(littleEndian: LogFormat.version)

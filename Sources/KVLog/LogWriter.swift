@@ -132,9 +132,15 @@ package final class LogWriter {
             lastSequence: 0,
             isPadded: isPadded
         )
-        writer.frameHeader(
-            LogHeader(start: 0, predecessorNumber: 0, predecessorLength: 0, lastSequence: 0, identity: identity)
+        let header = LogHeader(
+            start: 0,
+            predecessorNumber: 0,
+            predecessorLength: 0,
+            lastSequence: 0,
+            identity: identity
         )
+        header.frame(into: writer.frames, number: number)
+        writer.hasUnsyncedRecords = true
         return writer
     }
 
@@ -458,15 +464,6 @@ package final class LogWriter {
         return .file(error)
     }
 
-    private func frameHeader(_ header: LogHeader) {
-        let bytes = header.encoded()
-        frames.begin(bytes.count + 1, number: number, synced: durablePosition)
-        frames.put(byte: LogRecordKind.header.rawValue)
-        bytes.withUnsafeBytes { frames.put($0) }
-        frames.end()
-        hasUnsyncedRecords = true
-    }
-
     /// Takes a segment over whose header is durable.
     private func enter(_ made: MadeSegment) {
         file = made.file
@@ -507,11 +504,7 @@ package final class LogWriter {
     ) throws(LogError) -> MadeSegment {
         let path = plan.directory + "/" + LogFormat.segmentName(number)
         let frames = LogFrames(fileOffset: 0)
-        let bytes = header.encoded()
-        frames.begin(bytes.count + 1, number: number, synced: header.start)
-        frames.put(byte: LogRecordKind.header.rawValue)
-        bytes.withUnsafeBytes { frames.put($0) }
-        frames.end()
+        header.frame(into: frames, number: number)
 
         let room: (file: any File, bytes: UInt64, isFilled: Bool)
         do throws(FileError) {
