@@ -265,12 +265,6 @@ package final class LogWriter {
         return fileOffset + UInt64(LogFrames.sizeMax(count + 1) + LogFormat.chunkHeaderBytes) > segmentBytes
     }
 
-    /// How many bytes of the segment are left; nil where the file has no bound.
-    package var segmentBytesLeft: UInt64? {
-        guard segments != nil else { return nil }
-        return segmentBytes > fileOffset ? segmentBytes - fileOffset : 0
-    }
-
     // MARK: Durability
 
     /// Writes what is in the buffer, with one call.

@@ -41,7 +41,6 @@ final class SSTableBuilder {
     private let pipeline: BlockPipeline?
     private let data: BlockBuilder
     private let index: BlockBuilder
-    private let lastIndexKey = GrowBuffer(capacity: 256)
     private let firstKey = GrowBuffer(capacity: 256)
     private let scratch = GrowBuffer(capacity: 256)
     private var hashes = KeyHashes()

@@ -82,8 +82,6 @@ final class SSTableReader: Sendable {
 
     deinit { file.close() }
 
-    var indexView: ByteView { index.view }
-
     /// What stays in memory while it is open, in bytes, about.
     var memoryBytes: Int { index.count + filter.count + fences.count * 2 * MemoryLayout<UInt64>.size }
 
