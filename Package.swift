@@ -244,16 +244,18 @@ let modules: [Module] = [
         .library,
         ["KVBase", "KVEnvironment", "KVLog", "KVStorage", "KVRaft", "KVReplication", "KVInspection"]
     ),
+    // The command-line handling that sstdump and walreplay share.
+    Module("KVOfflineTool", .library, ["KVPosix", "KVInspection"], arguments),
     Module(
         "sstdump",
         .executable,
-        ["KVBase", "KVPosix", "KVInspection"],
+        ["KVBase", "KVPosix", "KVInspection", "KVOfflineTool"],
         arguments
     ),
     Module(
         "walreplay",
         .executable,
-        ["KVBase", "KVPosix", "KVInspection"],
+        ["KVBase", "KVPosix", "KVInspection", "KVOfflineTool"],
         arguments
     ),
     Module(

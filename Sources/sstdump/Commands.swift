@@ -1,6 +1,6 @@
 import ArgumentParser
-import Glibc
 import KVInspection
+import KVOfflineTool
 import KVPosix
 
 extension SSTDumpTool {
@@ -61,20 +61,14 @@ extension SSTDumpTool {
 
         func run() throws {
             let output = Output(.json) { writeOut($0) }
-            let host = ToolEnvironment(
-                fileSystem: PosixFileSystem(),
-                clock: PosixClock(),
-                randomness: SystemRandomness()
-            )
             let verdict: Verdict
             do throws(ToolFailure) {
-                verdict = try SSTDump(PosixFileSystem(), output).export(paths, host)
+                verdict = try SSTDump(PosixFileSystem(), output).export(paths, .posix)
             } catch {
-                writeOut(Array("sstdump: \(error)\n".utf8), to: STDERR_FILENO)
-                throw ExitCode(error.exit.rawValue)
+                throw SSTDumpTool.report(error)
             }
             output.flush()
-            writeOut(Array("\(verdict.line)\n".utf8), to: STDERR_FILENO)
+            printError(verdict.line)
             if verdict.exit != .ok { throw ExitCode(verdict.exit.rawValue) }
         }
     }
@@ -153,12 +147,7 @@ extension SSTDumpTool {
         @Argument(help: "Tables, or a tablet's directory.") var paths: [String]
 
         func run() throws {
-            let host = ToolEnvironment(
-                fileSystem: PosixFileSystem(),
-                clock: PosixClock(),
-                randomness: SystemRandomness()
-            )
-            try common.run { tool throws(ToolFailure) in try tool.salvage(paths, into: into, host) }
+            try common.run { tool throws(ToolFailure) in try tool.salvage(paths, into: into, .posix) }
         }
     }
 }

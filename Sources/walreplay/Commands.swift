@@ -1,6 +1,6 @@
 import ArgumentParser
 import KVInspection
-import KVPosix
+import KVOfflineTool
 
 extension WALReplayTool {
     struct Summary: ParsableCommand {
@@ -130,12 +130,7 @@ extension WALReplayTool {
                 }
                 options.until = end
             }
-            let host = ToolEnvironment(
-                fileSystem: PosixFileSystem(),
-                clock: PosixClock(),
-                randomness: SystemRandomness()
-            )
-            try common.run { [options] tool throws(ToolFailure) in try tool.replay(data, into: into, options, host) }
+            try common.run { [options] tool throws(ToolFailure) in try tool.replay(data, into: into, options, .posix) }
         }
     }
 }

@@ -1,0 +1,33 @@
+import ArgumentParser
+import Glibc
+package import KVInspection
+
+/// The output options that both tools share.
+package struct OutputOptions: ParsableArguments {
+    @Option(name: [.short, .customLong("output")], help: "table or json (one object a line).")
+    var output = Output.Format.table
+
+    @Option(help: "How keys are typed and shown: utf8 (with \\xNN for other bytes), hex or base64.")
+    var keyFormat = KeyFormat.utf8
+
+    package init() {}
+
+    /// Standard output in the chosen format, unless the command requires `format`.
+    package func makeOutput(as format: Output.Format? = nil, showsRawKeys: Bool = false) -> Output {
+        Output(format ?? output, keyFormat: keyFormat, showsRawKeys: showsRawKeys) { writeOut($0) }
+    }
+}
+
+/// Writes a line to standard error.
+package func printError(_ line: String) { writeOut(Array((line + "\n").utf8), to: STDERR_FILENO) }
+
+/// Writes all bytes, or exits without a message if the reader has gone away.
+package func writeOut(_ bytes: [UInt8], to descriptor: Int32 = STDOUT_FILENO) {
+    var rest = bytes[...]
+    while !rest.isEmpty {
+        let count = rest.withUnsafeBytes { write(descriptor, $0.baseAddress, $0.count) }
+        if count < 0 && errno == EINTR { continue }
+        guard count > 0 else { Glibc.exit(ToolExit.inputOutput.rawValue) }
+        rest = rest.dropFirst(count)
+    }
+}
