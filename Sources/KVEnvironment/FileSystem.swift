@@ -4,7 +4,7 @@ package struct FileError: Error, Equatable, Sendable, CustomStringConvertible {
     package enum Operation: String, Sendable {
         case open, read, write, synchronize, size, truncate, create, rename, remove, list, link, lock, space
         /// A copy in the place of a hard link.
-        case copy = "copy, since this disk refuses hard links, to"
+        case copy = "copy (this disk refuses hard links) to"
     }
     /// Why it failed, as far as callers tell reasons apart.
     package enum Reason: Equatable, Sendable {
@@ -28,7 +28,8 @@ package struct FileError: Error, Equatable, Sendable, CustomStringConvertible {
 
     /// What Linux calls the reasons that people bring about with a wrong path or too small limits.
     private static let meanings: [Int32: String] = [
-        6: "a pipe or a device, not a file", 18: "the other name is on another disk", 20: "not a directory",
+        6: "a pipe or a device, not a file", 18: "the source and the target are on different file systems",
+        20: "not a directory",
         21: "is a directory", 22: "invalid argument",
         24: "too many open files", 27: "file too large", 30: "the disk is read-only", 36: "the name is too long",
         39: "the directory is not empty", 40: "too many symbolic links",

@@ -25,10 +25,11 @@ package enum LogError: Error, Equatable, Sendable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .file(let error): "log: \(error)"
-        case .poisoned(let error): "the log takes nothing more since \(error); restart the node"
-        case .segmentUnavailable(let error): "the next log segment cannot be made: \(error)"
+        case .poisoned(let error): "the log accepts no writes after an earlier failure (\(error)); restart the node"
+        case .segmentUnavailable(let error): "cannot create the next log segment: \(error)"
         case .closed: "the log is closed"
-        case .recordTooLong(let count): "a record of \(count) bytes is longer than \(LogFormat.recordBytesMax)"
+        case .recordTooLong(let count):
+            "a log record of \(count) bytes exceeds the limit of \(LogFormat.recordBytesMax)"
         case .damaged(let verdict): "\(verdict)"
         case .foreign(let path, let expected, let found):
             "\(path) belongs to another log: expected identity \(expected), found \(found)"
@@ -82,7 +83,7 @@ package enum LogVerdict: Equatable, Sendable, CustomStringConvertible {
     package func lossOfEnd(ofPadded fileBytes: UInt64) -> String? {
         if LogFormat.isPadded(fileBytes) { return nil }
         if case .cleanEnd(_, isClosed: true) = self { return nil }
-        return "the file was cut short at \(fileBytes) bytes: edits that were durable are lost"
+        return "the file was cut short at \(fileBytes) bytes: durable edits are lost"
     }
 
     /// One line for a person.
@@ -128,18 +129,18 @@ package enum LogDamage: Equatable, Sendable, CustomStringConvertible {
         case .badChunk: "no valid chunk"
         case .badHeader: "no valid header record"
         case .missingSegment(let number): "segment \(LogFormat.segmentName(number)) is missing"
-        case .shortFile(let expected, let found): "the file has \(found) bytes of \(expected)"
-        case .recordCount(let expected, let found): "\(found) records of \(expected)"
+        case .shortFile(let expected, let found): "the file has \(found) bytes, expected \(expected)"
+        case .recordCount(let expected, let found): "\(found) records, expected \(expected)"
         case .disconnected(let expected, let found): "begins at position \(found) instead of \(expected)"
-        case .badRecord: "a record that its owner never writes"
+        case .badRecord: "a record with invalid content"
         case .missingEntries(let group, let last, let expected):
-            "the log of group \(group) ends at entry \(last), and entry \(expected) was in it: acknowledged entries are lost"
+            "the log of group \(group) ends at entry \(last), but once held entry \(expected): acknowledged entries are lost"
         case .otherTerm(let group, let index, let expected, let found):
-            "entry \(index) of group \(group) is of term \(found), and was of term \(expected)"
+            "entry \(index) of group \(group) has term \(found), expected \(expected)"
         case .lostEnd(let expected, let found):
-            "the log ends at record \(found) and had \(expected) when it was closed: acknowledged entries are lost"
+            "the log ends at record \(found), but had \(expected) when it was closed: acknowledged entries are lost"
         case .cutByHand(let backup):
-            "a part of it was cut off by hand, and acknowledged writes may be among it: put \(backup) back in its place"
+            "the log was truncated manually and may lack acknowledged writes; restore it from \(backup)"
         }
     }
 }

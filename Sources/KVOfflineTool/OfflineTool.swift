@@ -54,7 +54,7 @@ extension OfflineTool {
         guard arguments.count == 1 || first.contains("/") || first.contains(".") || PosixFileSystem().exists(first)
         else {
             throw ValidationError(
-                "'\(first)' is neither a command nor a path that is there; commands: \(commands.joined(separator: ", "))"
+                "'\(first)' is neither a command nor an existing path; commands: \(commands.joined(separator: ", "))"
             )
         }
         return arguments

@@ -4,10 +4,10 @@ package import KVInspection
 
 /// The output options that both tools share.
 package struct OutputOptions: ParsableArguments {
-    @Option(name: [.short, .customLong("output")], help: "table or json (one object a line).")
+    @Option(name: [.short, .customLong("output")], help: "Print a table, or JSON with one object per line.")
     var output = Output.Format.table
 
-    @Option(help: "How keys are typed and shown: utf8 (with \\xNN for other bytes), hex or base64.")
+    @Option(help: "Read and print keys as utf8 (with \\xNN for other bytes), hex or base64.")
     var keyFormat = KeyFormat.utf8
 
     package init() {}

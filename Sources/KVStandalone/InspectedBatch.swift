@@ -67,7 +67,7 @@ package struct InspectedBatch: Equatable, Sendable {
             )
         }
         guard UInt64(operations.count) == count else {
-            throw .invalid(offset: 0, what: "\(operations.count) operations of \(count)")
+            throw .invalid(offset: 0, what: "\(operations.count) operations, expected \(count)")
         }
     }
 }

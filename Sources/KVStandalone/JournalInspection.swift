@@ -42,7 +42,7 @@ package enum JournalInspection {
             guard !finding.isInputOutput else { return finding }
             finding.lost = "writes that are not in tables yet"
             finding.next =
-                "put the log back into \(Self.directory(of: directory)); without it, what the tables hold: sstdump salvage \(directory)"
+                "restore the log to \(Self.directory(of: directory)); to recover only the tables, run: sstdump salvage \(directory)"
                 + " --into NEW_TABLET"
             return finding
         }
@@ -65,7 +65,10 @@ package enum JournalInspection {
             files = try LogInspection.segments(fileSystem, directory: directory, identity: bytes) { record in
                 do throws(DecodingError) {
                     guard record.kind == .batch else {
-                        throw DecodingError.invalid(offset: 0, what: "\(record.kind) in a tablet's own log")
+                        throw DecodingError.invalid(
+                            offset: 0,
+                            what: "unexpected \(record.kind) record in a tablet's own log"
+                        )
                     }
                     body(try InspectedBatch(decoding: record.payload), record)
                 } catch {

@@ -103,7 +103,7 @@ extension TabletJournal {
                             file: directory,
                             offset: record.location.position,
                             length: UInt64(record.payload.count),
-                            what: "batch starts at sequence \(first) where \(last + 1) is next: records are missing"
+                            what: "batch starts at sequence \(first), expected \(last + 1): records are missing"
                         )
                     }
                     try body(batch, mark)
@@ -127,7 +127,7 @@ extension TabletJournal {
             let mark = try TabletMark(decoding: try reader.readLengthPrefixed())
             let batch = try StagedBatch(validating: try reader.readBytes(reader.remaining))
             guard UInt64(batch.count) == count, first > 0, first <= EntryTag.sequenceMax else {
-                throw DecodingError.invalid(offset: 0, what: "\(batch.count) operations of \(count)")
+                throw DecodingError.invalid(offset: 0, what: "\(batch.count) operations, expected \(count)")
             }
             return (batch, first, mark)
         } catch {

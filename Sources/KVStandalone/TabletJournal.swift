@@ -73,7 +73,7 @@ final class TabletJournal: TabletLog {
                 file: path,
                 offset: 0,
                 length: 0,
-                what: "the segment is missing, and the MANIFEST needs the log from it on"
+                what: "the segment is missing, but the MANIFEST still needs it"
             )
         }
     }

@@ -7,7 +7,7 @@ import KVBase
 struct KVBench: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "kvbench",
-        abstract: "Measure the storage engine, the consensus core, a cluster under load, and how it survives failures.",
+        abstract: "Benchmark the storage engine, the Raft core, a running cluster, or failover.",
         discussion: "Exit codes: 0 ok, 1 error or a failed check, 2 usage.",
         version: ProductVersion.text,
         subcommands: [

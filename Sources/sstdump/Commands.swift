@@ -5,41 +5,41 @@ import KVPosix
 
 extension SSTDumpTool {
     struct Summary: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "What the tablets and tables are (the default).")
+        static let configuration = CommandConfiguration(abstract: "Summarize tablets and tables.")
         @OptionGroup var common: CommonOptions
-        @Argument(help: "Tables or directories.") var paths: [String]
+        @Argument(help: "Read these table files or directories.") var paths: [String]
 
         func run() throws { try common.run { tool throws(ToolFailure) in try tool.summary(paths) } }
     }
 
     struct Properties: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "What each table says of itself.")
+        static let configuration = CommandConfiguration(abstract: "Show the properties stored in each table.")
         @OptionGroup var common: CommonOptions
-        @Argument(help: "Tables or directories.") var paths: [String]
+        @Argument(help: "Read these table files or directories.") var paths: [String]
 
         func run() throws { try common.run { tool throws(ToolFailure) in try tool.properties(paths) } }
     }
 
     struct Blocks: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Every block, and whether it reads.")
+        static let configuration = CommandConfiguration(abstract: "List every block and whether it is readable.")
         @OptionGroup var common: CommonOptions
-        @Argument(help: "Tables or directories.") var paths: [String]
+        @Argument(help: "Read these table files or directories.") var paths: [String]
 
         func run() throws { try common.run { tool throws(ToolFailure) in try tool.blocks(paths) } }
     }
 
     struct Entries: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "The entries in the order of their keys, all versions."
+            abstract: "List all versions of all entries in key order."
         )
         @OptionGroup var common: CommonOptions
-        @Option(help: "The first key.") var from: String?
-        @Option(help: "The end, not shown.") var to: String?
-        @Option(help: "At most so many.") var limit: UInt64?
-        @Flag(help: "Values, not only their lengths.") var values = false
-        @Flag(help: "Only what a reader sees: of each key the newest entry, and neither deletions nor expired keys.")
+        @Option(help: "Start at this key.") var from: String?
+        @Option(help: "Stop before this key.") var to: String?
+        @Option(help: "Show at most this many entries.") var limit: UInt64?
+        @Flag(help: "Show values, not only their lengths.") var values = false
+        @Flag(help: "Show only the newest version of each key, and skip deleted and expired keys.")
         var visible = false
-        @Argument(help: "Tables or directories.") var paths: [String]
+        @Argument(help: "Read these table files or directories.") var paths: [String]
 
         func run() throws {
             var selection = SSTDump.EntrySelection()
@@ -54,10 +54,11 @@ extension SSTDumpTool {
 
     struct Export: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "What a reader sees now, as the lines that kvctl export writes and kvctl import reads.",
-            discussion: "The lines go to standard output and the verdict to standard error. Of a node's tablets."
+            abstract: "Export the live keys of a node's tablets as JSON lines for kvctl import.",
+            discussion:
+                "The keys go to standard output, in the format of kvctl export. The verdict goes to standard error."
         )
-        @Argument(help: "Tables or directories.") var paths: [String]
+        @Argument(help: "Read these table files or directories.") var paths: [String]
 
         func run() throws {
             let output = Output(.json) { writeOut($0) }
@@ -75,11 +76,12 @@ extension SSTDumpTool {
 
     struct Verify: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Read every byte and check it; of a data directory, every file of the node."
+            abstract: "Verify every byte of tables, tablets or a whole data directory."
         )
         @OptionGroup var common: CommonOptions
-        @Option(help: "Where the node's log is, if not in the data directory (log.dir).") var logDir: String?
-        @Argument(help: "Tables or directories.") var paths: [String]
+        @Option(help: "Read the node's log from this directory (log.dir), if it is outside the data directory.")
+        var logDir: String?
+        @Argument(help: "Read these table files or directories.") var paths: [String]
 
         func run() throws {
             try common.run { tool throws(ToolFailure) in try tool.verify(paths, logDirectory: logDir) }
@@ -88,12 +90,13 @@ extension SSTDumpTool {
 
     struct Get: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "What a reader gets for a key.",
+            abstract: "Show the current value of a key in the tables.",
             usage: "sstdump get PATH ... KEY"
         )
         @OptionGroup var common: CommonOptions
-        @Option(help: "Where the node's log is, if not in the data directory (log.dir).") var logDir: String?
-        @Argument(help: "Tables or directories, and the key as the last word.") var words: [String]
+        @Option(help: "Read the node's log from this directory (log.dir), if it is outside the data directory.")
+        var logDir: String?
+        @Argument(help: "Specify table files or directories, followed by the key.") var words: [String]
 
         func validate() throws { try requireKey(words) }
         func run() throws {
@@ -105,12 +108,13 @@ extension SSTDumpTool {
 
     struct Find: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "The life of a key through manifest, tables and logs.",
+            abstract: "Trace the history of a key through the manifest, tables and logs.",
             usage: "sstdump find PATH ... KEY"
         )
         @OptionGroup var common: CommonOptions
-        @Option(help: "Where the node's log is, if not in the data directory (log.dir).") var logDir: String?
-        @Argument(help: "Tables or directories, and the key as the last word.") var words: [String]
+        @Option(help: "Read the node's log from this directory (log.dir), if it is outside the data directory.")
+        var logDir: String?
+        @Argument(help: "Specify table files or directories, followed by the key.") var words: [String]
 
         func validate() throws { try requireKey(words) }
         func run() throws {
@@ -121,30 +125,33 @@ extension SSTDumpTool {
     }
 
     struct Manifest: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "The history of edits, and the tables by level.")
+        static let configuration = CommandConfiguration(
+            abstract: "Show the manifest's edits and the tables in each level."
+        )
         @OptionGroup var common: CommonOptions
-        @Argument(help: "Tablets' directories.") var paths: [String]
+        @Argument(help: "Read these tablet directories.") var paths: [String]
 
         func run() throws { try common.run { tool throws(ToolFailure) in try tool.manifest(paths) } }
     }
 
     struct Stats: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Sums for each level: files, bytes, ratio, deletions, the filters' measured rate."
+            abstract:
+                "Show statistics per level: files, bytes, compression ratio, deletions and the filters' false-positive rate."
         )
         @OptionGroup var common: CommonOptions
-        @Argument(help: "Tables or directories.") var paths: [String]
+        @Argument(help: "Read these table files or directories.") var paths: [String]
 
         func run() throws { try common.run { tool throws(ToolFailure) in try tool.stats(paths) } }
     }
 
     struct Salvage: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Write what still reads into a new tablet; the damaged one stays as it is."
+            abstract: "Copy all readable keys into a new tablet. The damaged tablet is not changed."
         )
         @OptionGroup var common: CommonOptions
-        @Option(help: "The new tablet's directory.") var into: String
-        @Argument(help: "Tables, or a tablet's directory.") var paths: [String]
+        @Option(help: "Create the new tablet in this directory.") var into: String
+        @Argument(help: "Read these table files, or one tablet directory.") var paths: [String]
 
         func run() throws {
             try common.run { tool throws(ToolFailure) in try tool.salvage(paths, into: into, .posix) }

@@ -9,11 +9,13 @@ import KVPosix
 struct SSTDumpTool: OfflineTool {
     static let configuration = CommandConfiguration(
         commandName: "sstdump",
-        abstract: "Read tables and tablets offline: what is in them, and whether it is what was written.",
+        abstract: "Inspect, verify and salvage tables and tablets offline.",
         discussion: """
-            A path is a table file, a tablet's directory, or a directory above tablets (a node's data directory). Nothing but salvage \
-            writes, and that only into a new directory. The first line is the verdict, and the exit code agrees: 0 whole, 1 a file \
-            could not be read, 2 usage, 9 damage.
+            A path is a table file, a tablet directory, or a directory that contains tablets, such as a node's data \
+            directory. Only salvage writes, and only to a new directory.
+
+            The first line of output is the verdict. Exit codes: 0 intact, 1 a file could not be read, 2 usage \
+            error, 9 damage found.
             """,
         version: ProductVersion.text,
         subcommands: [
@@ -32,7 +34,7 @@ struct SSTDumpTool: OfflineTool {
 struct CommonOptions: ParsableArguments {
     @OptionGroup var options: OutputOptions
 
-    @Flag(help: "Keys as they are stored, for tablets that stand outside a node.")
+    @Flag(help: "Use keys exactly as stored. Needed for tablets that do not belong to a node.")
     var rawKeys = false
 
     func run(_ body: (SSTDump) throws(ToolFailure) -> ToolExit) throws {

@@ -5,24 +5,24 @@ import KVOfflineTool
 extension WALReplayTool {
     struct Summary: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "The files, how each ends, and the groups (the default)."
+            abstract: "Summarize the log's files, how each one ends, and its groups."
         )
         @OptionGroup var common: CommonOptions
-        @Argument(help: "Logs, files or data directories.") var paths: [String]
+        @Argument(help: "Read these log directories, log files or data directories.") var paths: [String]
 
         func run() throws { try common.run { tool throws(ToolFailure) in try tool.summary(paths) } }
     }
 
     struct Records: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "The records as they stand in the files.")
+        static let configuration = CommandConfiguration(abstract: "List the records in the order they are stored.")
         @OptionGroup var common: CommonOptions
-        @Option(help: "Only this group's.") var group: UInt32?
-        @Option(help: "Entries from this index on.") var from: UInt64?
-        @Option(help: "Entries through this index.") var to: UInt64?
-        @Option(help: "Only entries of this term.") var term: UInt64?
-        @Option(help: "Only records of this kind, such as raft-entries or raft-state.") var type: String?
-        @Flag(help: "Values, not only their lengths.") var values = false
-        @Argument(help: "Logs, files or data directories.") var paths: [String]
+        @Option(help: "Show only this group.") var group: UInt32?
+        @Option(help: "Start at this entry index.") var from: UInt64?
+        @Option(help: "Stop after this entry index.") var to: UInt64?
+        @Option(help: "Show only entries of this term.") var term: UInt64?
+        @Option(help: "Show only records of this type, such as raft-entries or raft-state.") var type: String?
+        @Flag(help: "Show values, not only their lengths.") var values = false
+        @Argument(help: "Read these log directories, log files or data directories.") var paths: [String]
 
         func run() throws {
             var selection = WALReplay.RecordSelection()
@@ -38,11 +38,12 @@ extension WALReplayTool {
 
     struct Verify: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Read every byte of logs, or of every file of a node, and check it."
+            abstract: "Verify every byte of a log or of a whole data directory."
         )
         @OptionGroup var common: CommonOptions
-        @Option(help: "Where the node's log is, if not in the data directory (log.dir).") var logDir: String?
-        @Argument(help: "Data directories, logs or files.") var paths: [String]
+        @Option(help: "Read the node's log from this directory (log.dir), if it is outside the data directory.")
+        var logDir: String?
+        @Argument(help: "Verify these data directories, log directories or log files.") var paths: [String]
 
         func run() throws {
             try common.run { tool throws(ToolFailure) in try tool.verify(paths, logDirectory: logDir) }
@@ -50,9 +51,11 @@ extension WALReplayTool {
     }
 
     struct State: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Term, vote, commit and bounds of each group.")
+        static let configuration = CommandConfiguration(
+            abstract: "Show the term, vote, commit index and index range of each group."
+        )
         @OptionGroup var common: CommonOptions
-        @Argument(help: "Logs or data directories.") var paths: [String]
+        @Argument(help: "Read these log directories or data directories.") var paths: [String]
 
         func run() throws { try common.run { tool throws(ToolFailure) in try tool.state(paths) } }
     }
@@ -60,12 +63,13 @@ extension WALReplayTool {
     struct Truncate: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract:
-                "Cut a log behind a record; says what would go, and does it with --write. Backups stay beside the files."
+                "Truncate a log after a record, and keep backups next to its files. Without --write, only show what would be removed."
         )
         @OptionGroup var common: CommonOptions
-        @Option(help: "Where: the offset in a file, or the position over the whole log in a directory.") var at: UInt64
-        @Flag(help: "Do it.") var write = false
-        @Argument(help: "A file of a log, or its directory.") var path: String
+        @Option(help: "Truncate at this offset of a file. For a directory, give the position in the whole log.") var at:
+            UInt64
+        @Flag(help: "Change the files, instead of doing a dry run.") var write = false
+        @Argument(help: "Truncate this log file or log directory.") var path: String
 
         func run() throws {
             try common.run { tool throws(ToolFailure) in try tool.truncate(path, at: at, writes: write) }
@@ -74,11 +78,11 @@ extension WALReplayTool {
 
     struct Salvage: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Write every record that still reads into a new log; the damaged one stays as it is."
+            abstract: "Copy all readable records into a new log. The damaged log is not changed."
         )
         @OptionGroup var common: CommonOptions
-        @Option(help: "The new log's directory.") var into: String
-        @Argument(help: "A log's directory or one of its files.") var path: String
+        @Option(help: "Create the new log in this directory.") var into: String
+        @Argument(help: "Read this log directory or log file.") var path: String
 
         func run() throws {
             try common.run { tool throws(ToolFailure) in try tool.salvage(path, into: into) }
@@ -90,12 +94,13 @@ extension WALReplayTool {
             case jsonl
         }
         static let configuration = CommandConfiguration(
-            abstract: "Every command of every entry in force, a line of JSON each, with its value."
+            abstract:
+                "Export each logged command and its value as a line of JSON. Entries that a later leader replaced are skipped."
         )
         @OptionGroup var common: CommonOptions
-        @Option(help: "jsonl.") var format = Format.jsonl
-        @Option(help: "Only this group's.") var group: UInt32?
-        @Argument(help: "Logs, files or data directories.") var paths: [String]
+        @Option(help: "Set the export format.") var format = Format.jsonl
+        @Option(help: "Show only this group.") var group: UInt32?
+        @Argument(help: "Read these log directories, log files or data directories.") var paths: [String]
 
         func run() throws {
             try common.run(as: .json) { tool throws(ToolFailure) in try tool.export(paths, group: group) }
@@ -104,20 +109,22 @@ extension WALReplayTool {
 
     struct Replay: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Build tablets from a copy of a node: its tablets, and the log's entries behind them.",
+            abstract: "Build new tablets from a copy of a node by applying its log to its tablets.",
             discussion: """
-                With --shard, --into becomes that shard's tablet; without, it holds a tablet for each shard. --until takes any index that \
-                is not below what the tablets hold, or a time (2026-03-01T12:00:00Z, or time:MILLISECONDS since 1970).
+                With --shard, the --into directory becomes that shard's tablet. Otherwise it gets one tablet per shard. \
+                --until takes an index or a time (2026-03-01T12:00:00Z, or time:MILLISECONDS since 1970). A replay \
+                cannot end earlier than the data that is already in the tablets.
                 """
         )
         @OptionGroup var common: CommonOptions
-        @Option(help: "A directory that is not there yet.") var into: String
-        @Option(help: "The group.") var group: UInt32 = 1
-        @Option(help: "The shard; all of the group's unless given.") var shard: UInt32?
-        @Option(help: "Through which index or time; as far as the log says that entries are committed unless given.")
+        @Option(help: "Write the tablets to this new directory.") var into: String
+        @Option(help: "Replay this group.") var group: UInt32 = 1
+        @Option(help: "Replay only this shard. (default: all shards of the group)") var shard: UInt32?
+        @Option(help: "Stop after this index or time. (default: the last committed entry in the log)")
         var until: String?
-        @Option(help: "Where the node's log is, if not in the data directory (log.dir).") var logDir: String?
-        @Argument(help: "A copy of a node's data directory.") var data: String
+        @Option(help: "Read the node's log from this directory (log.dir), if it is outside the data directory.")
+        var logDir: String?
+        @Argument(help: "Read this copy of a node's data directory.") var data: String
 
         func run() throws {
             var options = WALReplay.ReplayOptions()

@@ -9,12 +9,15 @@ import KVPosix
 struct WALReplayTool: OfflineTool {
     static let configuration = CommandConfiguration(
         commandName: "walreplay",
-        abstract: "Read logs and whole nodes offline, check them, and replay them.",
+        abstract: "Inspect, verify and replay logs and data directories offline.",
         discussion: """
-            A path is a log's directory, one of its files (a segment, a MANIFEST), or a node's data directory. Nothing but salvage, \
-            replay and truncate --write writes; the first two only into a new directory, the last with a backup. The first line is \
-            the verdict, and the exit code agrees: 0 whole (a torn tail past the last position that is proven durable is said and is no \
-            damage), 1 a file could not be read, 2 usage, 9 damage.
+            A path is a log directory, a log file (a segment or a MANIFEST), or a node's data directory. The salvage \
+            and replay commands write only to a new directory. Only truncate --write changes existing files, and it \
+            keeps a backup.
+
+            The first line of output is the verdict. Exit codes: 0 intact, 1 a file could not be read, 2 usage \
+            error, 9 damage found. A torn tail, which is an incomplete write after the last known sync, is reported \
+            but does not count as damage.
             """,
         version: ProductVersion.text,
         subcommands: [

@@ -121,7 +121,7 @@ struct CheckpointTests {
         harness.tablet.checkpoint(into: "copy") { box.result = $0 }
         harness.run()
         guard case .failure(let error) = box.result else { return #expect(Bool(false), "\(box.result as Any)") }
-        #expect(error.description.hasPrefix("copy, since this disk refuses hard links, to copy/"))
+        #expect(error.description.hasPrefix("copy (this disk refuses hard links) to copy/"))
         #expect(error.isNoSpace)
     }
 

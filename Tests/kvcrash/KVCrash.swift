@@ -44,7 +44,7 @@ struct KVCrash {
         switch words[1] {
         case "write": try program.write(tablet)
         case "check": try program.check(tablet)
-        default: throw Problem("neither write nor check: \(words[1])")
+        default: throw Problem("unknown command '\(words[1])'; expected write or check")
         }
     }
 
@@ -107,7 +107,7 @@ struct KVCrash {
         }
         let sum = counts.reduce(0, +)
         guard tablet.mark.appliedIndex == sum else {
-            throw Problem("\(sum) batches are there and the mark is \(tablet.mark.appliedIndex)")
+            throw Problem("found \(sum) batches, but the applied index is \(tablet.mark.appliedIndex)")
         }
         let iterator = try tablet.makeIterator()
         try iterator.seekToFirst()
@@ -115,10 +115,14 @@ struct KVCrash {
             let key = [UInt8](iterator.key)
             let text = String(decoding: key, as: UTF8.self)
             guard let value = expected.removeValue(forKey: key) else {
-                throw Problem("\(text) is there after batches \(counts), and should not be")
+                throw Problem("\(text) exists after batches \(counts), but should not")
             }
-            guard value == [UInt8](iterator.value) else { throw Problem("\(text): another value, batches \(counts)") }
-            guard try tablet.get(key) == value else { throw Problem("\(text) reads otherwise alone") }
+            guard value == [UInt8](iterator.value) else {
+                throw Problem("\(text) has the wrong value after batches \(counts)")
+            }
+            guard try tablet.get(key) == value else {
+                throw Problem("\(text): a point read disagrees with the iterator")
+            }
             try iterator.next()
         }
         guard expected.isEmpty else { throw Problem("\(expected.count) keys are gone after batches \(counts)") }

@@ -48,7 +48,7 @@ extension Paths {
         _ body: (String, LogRecord) -> Void = { _, _ in }
     ) throws(ToolFailure) -> [LogTarget] {
         guard !names.isEmpty else {
-            throw ToolFailure(.usage, "name a log's directory, one of its files, or a data directory")
+            throw ToolFailure(.usage, "specify a log directory, a log file or a data directory")
         }
         var targets: [LogTarget] = []
         for path in names.map(Self.trimmed) {
@@ -57,7 +57,10 @@ extension Paths {
                 guard let directory = logDirectory(path) else {
                     // What is there and may not be read is not absent.
                     if fileSystem.exists(path + "/log") { try check(path + "/log") }
-                    throw ToolFailure(.inputOutput, "\(path): no log segments are in this directory or in log below it")
+                    throw ToolFailure(
+                        .inputOutput,
+                        "\(path): no log segments found in this directory or in its subdirectory 'log'"
+                    )
                 }
                 do throws(FileError) {
                     let files = try LogInspection.segments(fileSystem, directory: directory) { record in
@@ -77,9 +80,11 @@ extension Paths {
     /// - Throws: `usage` for files that another tool reads, or this one with their directory.
     private func refuseOthers(_ path: String) throws(ToolFailure) {
         let name = fileName(of: path)
-        if name.hasSuffix(".sst") { throw ToolFailure(.usage, "\(path) is a table: sstdump verify \(path)") }
+        if name.hasSuffix(".sst") {
+            throw ToolFailure(.usage, "\(path) is a table, not a log; use: sstdump verify \(path)")
+        }
         guard name == "CURRENT" || name == "node.yaml" else { return }
-        throw ToolFailure(.usage, "\(path) is no log: name its directory, \(parentDirectory(of: path))")
+        throw ToolFailure(.usage, "\(path) is not a log file; specify its directory, \(parentDirectory(of: path))")
     }
 }
 

@@ -51,7 +51,7 @@ extension WALReplay {
         if let type = selection.type, !RecordSelection.types.contains(type) {
             throw ToolFailure(
                 .usage,
-                "no kind of record is '\(type)': \(RecordSelection.types.joined(separator: ", "))"
+                "unknown record type '\(type)'; expected one of: \(RecordSelection.types.joined(separator: ", "))"
             )
         }
         let (targets, findings) = try readAll(names)

@@ -47,14 +47,14 @@ extension WALReplay {
             }
             try writer.close()
         } catch {
-            throw ToolFailure(.inputOutput, "salvage of \(path) into \(directory): \(error)")
+            throw ToolFailure(.inputOutput, "cannot salvage \(path) into \(directory): \(error)")
         }
         let findings = findings(targets)
-        let exit = conclude(targets, findings, "\(saved) records are in \(directory)")
+        let exit = conclude(targets, findings, "\(saved) records were written to \(directory)")
         output.row(
             "salvaged",
             [("directory", .text(directory)), ("records", .number(saved)), ("unknown", .count(unknown))],
-            "\(saved) records are in \(directory)\(unknown > 0 ? "; \(unknown) that no owner writes were left out" : "")"
+            "\(saved) records were written to \(directory)\(unknown > 0 ? "; \(unknown) invalid records were skipped" : "")"
         )
         output.table(
             "gap",

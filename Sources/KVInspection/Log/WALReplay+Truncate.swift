@@ -16,26 +16,26 @@ extension WALReplay {
         let cut = (plan.file.header?.start ?? 0) + plan.offset
         var what = "\(lost) readable records and \(plan.later.count) later files"
         if proven > cut {
-            what += ", \(proven - cut) bytes of which were proven durable: acknowledged writes may be among them"
+            what += ", including \(proven - cut) durable bytes: acknowledged writes may be among them"
         }
         guard writes else {
             output.verdict(
-                Verdict(.ok, "nothing was written; a cut of \(plan.file.path) at \(plan.offset) loses \(what)")
+                Verdict(.ok, "nothing was written; truncating \(plan.file.path) at \(plan.offset) would remove \(what)")
             )
-            output.note("to do it: walreplay truncate \(path) --at \(at) --write")
+            output.note("to truncate, run: walreplay truncate \(path) --at \(at) --write")
             return .ok
         }
         let locks = try takeLocks(plan.file.path)
         defer { for lock in locks { lock.release() } }
         let backups: [String]
         do throws(FileError) { backups = try perform(plan) } catch {
-            throw ToolFailure(.inputOutput, "\(error); nothing is lost, the backups stand beside the files")
+            throw ToolFailure(.inputOutput, "\(error); nothing is lost: the backups are next to the log files")
         }
-        output.verdict(Verdict(.ok, "\(plan.file.path) ends at \(plan.offset); gone: \(what)"))
+        output.verdict(Verdict(.ok, "\(plan.file.path) now ends at \(plan.offset); removed \(what)"))
         for backup in backups { output.row("backup", [("file", .text(backup))], "backup \(backup)") }
         output.note(
-            "a node must not vote with what is left and does not start while the backup is there: read or replay the cut log, put the"
-                + " backup back, or replace the node"
+            "a node must not vote with a truncated log, so it does not start while the backup exists. Read or replay the log, then restore the"
+                + " backup or replace the node"
         )
         return .ok
     }
@@ -60,7 +60,7 @@ extension WALReplay {
             return (file.header?.start ?? .max) <= at
         }
         guard let chosen, let header = files[chosen].header else {
-            throw ToolFailure(.inputOutput, "no file of \(path) with a header that reads holds position \(at)")
+            throw ToolFailure(.inputOutput, "position \(at) is not in any file of \(path) that has a readable header")
         }
         let file = files[chosen]
         let offset = isDirectory ? at - header.start : at
@@ -72,7 +72,7 @@ extension WALReplay {
             let after = ends.filter { $0 > offset }.min().map { "\($0)" } ?? "none"
             throw ToolFailure(
                 .usage,
-                "offset \(offset) of \(file.path) is not between two records: the nearest before is \(before), behind \(after)"
+                "offset \(offset) of \(file.path) is not between two records; the nearest valid offsets are \(before) and \(after)"
             )
         }
         return CutPlan(
@@ -97,7 +97,7 @@ extension WALReplay {
                 for lock in locks { lock.release() }
                 throw ToolFailure(
                     .inputOutput,
-                    "\(directory) is open in a node, or cannot be locked: \(error); stop the node"
+                    "cannot lock \(directory): \(error); if a node is using it, stop the node"
                 )
             }
         }

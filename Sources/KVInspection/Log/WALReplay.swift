@@ -46,7 +46,7 @@ package struct WALReplay {
         }
         guard let last = target.files.last, last.isDamaged else { return }
         for index in findings.indices where findings[index].file == last.path && findings[index].lost == nil {
-            findings[index].lost = "all records of this file behind the damage, as far as readers go"
+            findings[index].lost = "all records of this file after the damage, unless they are salvaged"
         }
     }
 
@@ -82,7 +82,7 @@ package struct WALReplay {
             file: path,
             offset: record.location.offset,
             length: UInt64(record.payload.count),
-            what: "entry \(wrong.index) of group \(group) does not carry the checksum of its parts",
+            what: "entry \(wrong.index) of group \(group) does not match its checksum",
             part: "record \(record.sequence)"
         )
     }
@@ -135,7 +135,7 @@ package struct WALReplay {
     /// Term, vote, commit and bounds of each group.
     package func state(_ names: [String]) throws(ToolFailure) -> ToolExit {
         let (targets, findings) = try readAll(names)
-        let exit = conclude(targets, findings, "the groups' states as the log has them")
+        let exit = conclude(targets, findings, "the state of each group according to the log")
         showGroups(targets)
         output.findings(findings.advised())
         return exit

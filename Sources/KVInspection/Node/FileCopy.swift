@@ -18,7 +18,7 @@ extension FileSystem {
         for above in directories(above: directory, countMax: 8) where exists(above + "/node.yaml") {
             throw ToolFailure(
                 .usage,
-                "\(directory) is inside the data directory of a node, \(above): name one elsewhere"
+                "\(directory) is inside the data directory of a node (\(above)); choose a directory outside it"
             )
         }
         do throws(FileError) {
@@ -31,7 +31,7 @@ extension FileSystem {
             try createDurableDirectory(directory)
         } catch {
             if error.reason == .exists {
-                throw ToolFailure(.inputOutput, "\(directory) is there and not empty: name a new directory")
+                throw ToolFailure(.inputOutput, "\(directory) exists and is not empty; choose a new directory")
             }
             throw ToolFailure(.inputOutput, "\(error)")
         }

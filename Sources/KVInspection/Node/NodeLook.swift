@@ -75,7 +75,7 @@ struct NodeLook {
         do throws(FileError) { try fileSystem.lock(path).release() } catch {
             guard error.reason == .locked else { return }
             isHeld = true
-            notes.append("a node has \(directory) open: its files are read as they stand at this moment")
+            notes.append("a node has \(directory) open, so its files may change while they are read")
         }
     }
 
@@ -89,7 +89,7 @@ struct NodeLook {
         do throws(FileError) {
             let size = try fileSystem.size(path)
             guard size <= Self.identityBytesMax else {
-                findings.append(damage(size, "\(size) bytes are no identity"))
+                findings.append(damage(size, "not a valid identity file (\(size) bytes)"))
                 return
             }
             let bytes = try fileSystem.readAll(path)
@@ -134,7 +134,7 @@ struct NodeLook {
         }
         for name in names {
             guard let number = UInt32(name) else {
-                notes.append("\(path)/\(name) is no group's directory")
+                notes.append("\(path)/\(name) is not a group directory")
                 continue
             }
             let manifest = GroupManifestInspection.read(fileSystem, path + "/" + name)
@@ -164,7 +164,7 @@ struct NodeLook {
     /// Reads the log; returns what the groups' logs hold, nil where that cannot be told.
     private mutating func readLog() -> OfflineNodeLog? {
         if mayLackLog, !fileSystem.exists(logDirectory) {
-            notes.append("the log is not in \(directory) and was not read: name its directory with --log-dir")
+            notes.append("the log is not in \(directory) and was not read; specify its directory with --log-dir")
             return nil
         }
         var wrong: [InspectionFinding] = []
@@ -186,7 +186,7 @@ struct NodeLook {
                             file: path,
                             offset: record.location.offset,
                             length: UInt64(record.payload.count),
-                            what: "a record of kind \(record.kind) in a node's log",
+                            what: "unexpected record of kind \(record.kind) in a node's log",
                             part: "record \(record.sequence)"
                         )
                     )
@@ -195,17 +195,17 @@ struct NodeLook {
             }
             if let backup = LogFormat.backup(in: try fileSystem.list(directory)) {
                 let damage = LogDamage.cutByHand(backup: backup)
-                findings.append(lostLog("\(directory)/\(backup)", "the log beside it is not whole: \(damage)"))
+                findings.append(lostLog("\(directory)/\(backup)", "the log in this directory is incomplete: \(damage)"))
             }
             if try LogEnd(fileSystem, directory: directory) == .damaged {
                 var finding = InspectionFinding(
                     file: "\(directory)/\(LogEnd.name)",
                     offset: 0,
                     length: 0,
-                    what: "not what a closed log leaves"
+                    what: "not a valid end marker of a closed log"
                 )
-                finding.lost = "nothing: it only tells whether the last segment is whole"
-                finding.next = "remove the file if nothing else is wrong here: the next stop writes it anew"
+                finding.lost = "nothing: this file only records whether the last segment is complete"
+                finding.next = "if there is no other damage, remove the file; the next clean shutdown writes it again"
                 findings.append(finding)
             }
             let target = LogTarget(files: log, directory: directory)
@@ -220,7 +220,7 @@ struct NodeLook {
                         file: logDirectory,
                         offset: 0,
                         length: 0,
-                        what: "the log's directory is missing; where log.dir puts it elsewhere, name it with --log-dir"
+                        what: "the log's directory is missing; if log.dir is set, pass it with --log-dir"
                     )
                     : InspectionFinding(unreadable: logDirectory, "\(error)")
             )
@@ -228,7 +228,7 @@ struct NodeLook {
         }
         if log.isEmpty, identity?.isFormed == true {
             findings.append(
-                InspectionFinding(file: logDirectory, offset: 0, length: 0, what: "no segment of the log is there")
+                InspectionFinding(file: logDirectory, offset: 0, length: 0, what: "the log has no segments")
             )
         }
         guard wrong.isEmpty, !log.contains(where: \.isDamaged),
@@ -255,7 +255,7 @@ struct NodeLook {
             isInstalled: state.installedIndex == state.cutIndex
         )
         if let loss = offline?.loss(group, cut) {
-            findings.append(lostLog(logDirectory, "\(loss), by the word of \(manifest.path)"))
+            findings.append(lostLog(logDirectory, "\(loss), according to \(manifest.path)"))
         }
         let logEnd = offline.map { $0.groups[group]?.lastIndex ?? 0 }
         let groupDirectory = parentDirectory(of: manifest.path)
@@ -264,7 +264,7 @@ struct NodeLook {
             // A tablet is there once it has a CURRENT; a first start may have been killed before.
             let isMade = ManifestInspection.isTablet(fileSystem, path)
             guard isMade && fileSystem.exists(path + "/CURRENT") || state.cutIndex > 0 || hasTables(path) else {
-                notes.append("\(path) is not made yet; the log holds all of it")
+                notes.append("\(path) has not been created yet; all its data is in the log")
                 continue
             }
             let report = JournalInspection.verifyTablet(fileSystem, path)
@@ -281,7 +281,7 @@ struct NodeLook {
                 findings.append(
                     lostLog(
                         path,
-                        "the tablet holds index \(report.mark.appliedIndex), the log of group \(group) ends at \(end)"
+                        "the tablet holds index \(report.mark.appliedIndex), but the log of group \(group) ends at \(end)"
                     )
                 )
             }
@@ -298,7 +298,8 @@ extension NodeLook {
     private func lostLog(_ path: String, _ what: String) -> InspectionFinding {
         var finding = InspectionFinding(file: path, offset: 0, length: 0, what: what)
         finding.lost = "acknowledged entries of the log"
-        finding.next = "this node must not vote with what is left: move the data directory away and replace the node"
+        finding.next =
+            "this node must not vote with an incomplete log: move the data directory away and replace the node"
         return finding
     }
 }
@@ -307,7 +308,7 @@ extension WALReplay {
     /// Reads every byte of logs, or of whole nodes, and checks it.
     package func verify(_ names: [String], logDirectory: String? = nil) throws(ToolFailure) -> ToolExit {
         guard !names.isEmpty else {
-            throw ToolFailure(.usage, "name a data directory, a log's directory or one of its files")
+            throw ToolFailure(.usage, "specify a data directory, a log directory or a log file")
         }
         var findings: [InspectionFinding] = []
         var tornTails: [String] = []
@@ -341,7 +342,7 @@ extension WALReplay {
         let verdict = Verdict(
             findings,
             tornTails: tornTails,
-            "\(SSTDump.count(files, "file")), \(bytes) bytes: every byte was read and is what was written"
+            "\(SSTDump.count(files, "file")), \(bytes) bytes: every byte was read and verified"
         )
         output.verdict(verdict)
         for note in notes { output.note(note) }

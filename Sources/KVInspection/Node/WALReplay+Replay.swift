@@ -70,7 +70,7 @@ extension WALReplay {
         output.verdict(verdict)
         for warning in warnings { output.note(warning) }
         for group in otherGroups(Paths.trimmed(name), than: options.group) {
-            output.note("group \(group) has shards too: a replay of its own with --group \(group) has them")
+            output.note("group \(group) has shards too; replay them separately with --group \(group)")
         }
         output.table(
             "shard",
@@ -114,10 +114,13 @@ private struct ReplaySource {
         self.fileSystem = fileSystem
         group = GroupID(options.group)
         guard group != .controller else {
-            throw ToolFailure(.usage, "group 0 is the controller: it has no shards; use --group 1")
+            throw ToolFailure(.usage, "group 0 is the controller and has no shards; use --group 1")
         }
         guard Paths(fileSystem: fileSystem).isDataDirectory(directory) else {
-            throw ToolFailure(.inputOutput, "\(directory) is no data directory: neither node.yaml nor groups is in it")
+            throw ToolFailure(
+                .inputOutput,
+                "\(directory) is not a data directory: it contains neither node.yaml nor groups"
+            )
         }
         if fileSystem.exists(directory + "/LOCK") {
             do throws(FileError) { try fileSystem.lock(directory + "/LOCK").release() } catch {
@@ -127,7 +130,7 @@ private struct ReplaySource {
             }
         }
         guard fileSystem.exists(directory + "/groups/\(group)") else {
-            throw ToolFailure(.usage, "group \(group) is not on this node: there is no \(directory)/groups/\(group)")
+            throw ToolFailure(.usage, "group \(group) is not on this node: \(directory)/groups/\(group) does not exist")
         }
         manifest = GroupManifestInspection.read(fileSystem, directory + "/groups/\(group)")
         if let finding = manifest.findings.first { throw Self.failure(finding) }
@@ -139,7 +142,10 @@ private struct ReplaySource {
                 cuts: [group: cut]
             )
         } catch {
-            throw ToolFailure(.damage, "\(error); what still reads: walreplay salvage \(directory)/log --into NEW_LOG")
+            throw ToolFailure(
+                .damage,
+                "\(error); to recover the readable records, run: walreplay salvage \(directory)/log --into NEW_LOG"
+            )
         }
         if case .inputOutput(let error) = log.contents.verdict { throw ToolFailure(.inputOutput, "\(error)") }
     }
@@ -169,7 +175,7 @@ private struct ReplaySource {
                 let whole = JournalInspection.verifyTablet(fileSystem, path)
                 if let finding = whole.findings.first { throw Self.failure(finding) }
             } else if manifest.state?.cutIndex != 0 {
-                throw ToolFailure(.damage, "\(path): the tablet is missing; the log no longer holds all of it")
+                throw ToolFailure(.damage, "\(path): the tablet is missing, and the log no longer holds all its data")
             }
             if report.path == nil { report.mark.epoch = name.epoch }
             tablets.append(Tablet(name: name, path: path, report: report))
@@ -197,28 +203,28 @@ private struct ReplaySource {
         guard index >= held else {
             throw ToolFailure(
                 .usage,
-                "the tablets hold index \(held) already: a replay can go through \(held) or any later index, up to \(logEnd)"
+                "the tablets already hold index \(held); --until must be between \(held) and \(logEnd)"
             )
         }
         guard index <= logEnd else {
             let why = log.contents.verdict.isUsable ? "" : ", where it is damaged: \(log.contents.verdict)"
             throw ToolFailure(
                 log.contents.verdict.isUsable ? .usage : .damage,
-                "the log of group \(group) ends at index \(logEnd)\(why); a replay can go from \(held) through \(logEnd)"
+                "the log of group \(group) ends at index \(logEnd)\(why); --until must be between \(held) and \(logEnd)"
             )
         }
         if !log.contents.verdict.isUsable {
             guard end != .committed else {
                 throw ToolFailure(
                     .damage,
-                    "\(log.contents.verdict); entries before it can be replayed: --until \(logEnd) or less"
+                    "\(log.contents.verdict); to replay the entries before the damage, use --until \(logEnd) or less"
                 )
             }
-            notes.append("the log is damaged behind what was replayed: \(log.contents.verdict)")
+            notes.append("the log is damaged after the replayed entries: \(log.contents.verdict)")
         }
         if index > committed {
             notes.append(
-                "the log says that entries through \(committed) are committed; whether those behind it are, only the cluster knows"
+                "the log marks entries through \(committed) as committed; later entries may not have been committed"
             )
         }
         return (index, notes)
@@ -232,8 +238,8 @@ private struct ReplaySource {
         let shards = older.map { "\($0.name.shard)" }.joined(separator: ", ")
         throw ToolFailure(
             .damage,
-            "\(log.contents.verdict); the log reads through index \(logEnd), and there is a tablet with index \(held): no index is good"
-                + " for all shards. One by one: --shard N --until \(logEnd) for shards \(shards); the others are whole as they are"
+            "\(log.contents.verdict); the log is readable through index \(logEnd), but a tablet already holds index \(held), so no index suits"
+                + " all shards. Use --shard N --until \(logEnd) for each of shards \(shards); the other shards need no replay"
         )
     }
 
@@ -249,13 +255,13 @@ private struct ReplaySource {
             }
         } catch {
             guard held < logEnd else { return held }
-            throw ToolFailure(.damage, "the log of group \(group) from index \(held + 1): \(error)")
+            throw ToolFailure(.damage, "cannot read the log of group \(group) from index \(held + 1): \(error)")
         }
         // Nothing behind the tablets is that old: then they may be younger themselves.
         if !isBefore, let mark = manifestTime, mark > time {
             throw ToolFailure(
                 .usage,
-                "the tablets hold entries of \(UTCTime.text(mark)) already: a replay can go to that time or a later one"
+                "the tablets already hold entries from \(UTCTime.text(mark)); --until must be that time or later"
             )
         }
         return index
@@ -293,7 +299,7 @@ private struct ReplaySource {
                         guard entry.holdsChecksum(group: group) else {
                             throw ApplyError.unreadableEntry(
                                 index: entry.index,
-                                .invalid(offset: 0, what: "its checksum does not fit")
+                                .invalid(offset: 0, what: "its checksum does not match")
                             )
                         }
                         try replay.apply(entry)
@@ -312,10 +318,10 @@ private struct ReplaySource {
             let first = (log.groups[group]?.cut.index ?? 0) + 1
             throw ToolFailure(
                 .damage,
-                "shard \(source.name.shard) holds index \(mark.appliedIndex), the log of group \(group) begins at \(first): \(error)"
+                "shard \(source.name.shard) holds index \(mark.appliedIndex), but the log of group \(group) begins at \(first): \(error)"
             )
         } catch {
-            throw ToolFailure(.inputOutput, "replay of shard \(source.name.shard) into \(directory): \(error)")
+            throw ToolFailure(.inputOutput, "cannot replay shard \(source.name.shard) into \(directory): \(error)")
         }
     }
 

@@ -13,7 +13,9 @@ package enum KeyFormat: String, CaseIterable, Sendable {
         case .hex: bytes = ByteText.fromHexadecimal(Array(text.utf8))
         case .base64: bytes = ByteText.fromBase64(Array(text.utf8))
         }
-        guard let bytes else { throw ToolFailure(.usage, "'\(text)' is no key in format \(rawValue)") }
+        guard let bytes else {
+            throw ToolFailure(.usage, "'\(text)' is not a valid \(rawValue) key; check --key-format")
+        }
         return bytes
     }
 

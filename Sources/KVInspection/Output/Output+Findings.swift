@@ -32,7 +32,7 @@ extension Output {
         line(
             "flip",
             finding.flip.map {
-                "bit \($0.bit) of byte \($0.byte): flipped back, the checksum matches: suspect hardware (memory, cable, disk)"
+                "bit \($0.bit) of byte \($0.byte): the checksum matches if this bit is flipped back; suspect hardware (memory, cable, disk)"
             }
         )
         line("lost", finding.lost)

@@ -59,7 +59,7 @@ package struct Verdict: Equatable, Sendable {
             self.init(.unreadable, first.what)
         } else if !tornTails.isEmpty {
             let tails = tornTails.joined(separator: "; ")
-            self.init(.torn, "torn tail, past the last position that is proven durable, at \(tails); \(message)")
+            self.init(.torn, "torn tail (an incomplete write after the last known sync) at \(tails); \(message)")
         } else {
             self.init(.ok, message)
         }

@@ -49,7 +49,7 @@ extension SSTDump {
         guard case .user(let wanted) = StoredKey(key, isRaw: output.showsRawKeys) else { return search }
         guard fileSystem.exists(directory) else {
             search.note =
-                "there is no log at \(directory), so newer commands are not known of; where log.dir puts it elsewhere: --log-dir"
+                "there is no log at \(directory), so newer commands may be missing; if log.dir is set, pass it with --log-dir"
             return search
         }
         let reader = WALReplay(fileSystem, Output(.json) { _ in })

@@ -123,8 +123,8 @@ extension SSTDump {
         }
         guard !behind.isEmpty else { return "" }
         return
-            " in the tables, which the node's log may go beyond: to have all of it, export what 'walreplay replay' makes of "
-            + behind.sorted().joined(separator: ", and of ")
+            " in the tables; the node's log may hold newer writes. To include them, export the result of 'walreplay replay' on "
+            + behind.sorted().joined(separator: " and ")
     }
 
     func show(
@@ -168,7 +168,7 @@ extension SSTDump {
         }
         guard batches > 0 else { return }
         output.note(
-            "\(directory)/log holds \(batches) batches that are not in tables yet: walreplay records \(directory)/log"
+            "\(directory)/log holds \(batches) batches that are not in tables yet; list them with: walreplay records \(directory)/log"
         )
     }
 
@@ -224,7 +224,9 @@ extension SSTDump {
         )
         if let best { show(best.entry, hasExpired ? "expired" : "value", nil, true) }
         if best == nil, output.format == .json { output.row("absent", output.keyFields(key), "") }
-        if newer > 0 { output.note("sstdump find shows the commands; walreplay replay applies what is committed") }
+        if newer > 0 {
+            output.note("use sstdump find to show the commands, or walreplay replay to apply the committed ones")
+        }
         for log in logs { if let note = log.note { output.note(note) } }
         output.findings(findings.advised())
         return exit

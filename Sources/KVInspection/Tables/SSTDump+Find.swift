@@ -58,7 +58,7 @@ extension SSTDump {
                 traces.append(
                     Trace(
                         fields: [("where", .text("manifest")), ("edit", .count(number)), ("removed", .number(table))],
-                        text: "manifest, edit \(number): table \(table) goes",
+                        text: "manifest, edit \(number): table \(table) is removed",
                         isHit: false
                     )
                 )
@@ -72,7 +72,7 @@ extension SSTDump {
                             ("level", .count(table.level)),
                         ],
                         text:
-                            "manifest, edit \(number): table \(table.number) comes into level \(table.level); its bounds hold the key",
+                            "manifest, edit \(number): table \(table.number) is added to level \(table.level); its key range includes the key",
                         isHit: false
                     )
                 )
@@ -94,9 +94,15 @@ extension SSTDump {
         let found = merge.next()?.entries ?? []
         if found.isEmpty {
             let passes = inspector.filterMayContain(key)
-            let filter = passes.map { $0 ? "the filter lets it pass" : "the filter denies it" } ?? "no filter reads"
+            let filter =
+                passes.map { $0 ? "the filter matches the key" : "the filter excludes the key" }
+                ?? "the filter is unreadable"
             traces.append(
-                location.trace("not in it; \(filter)", [("filter", passes.map { .flag($0) } ?? .null)], isHit: false)
+                location.trace(
+                    "not in this table; \(filter)",
+                    [("filter", passes.map { .flag($0) } ?? .null)],
+                    isHit: false
+                )
             )
         }
         for (entry, _) in found {

@@ -13,7 +13,10 @@ extension SSTDump {
     ) throws(ToolFailure) -> ToolExit {
         let targets = try paths.targets(names)
         guard targets.count(where: { $0.directory != nil }) <= 1 else {
-            throw ToolFailure(.usage, "several tablets: their sequences do not compare; salvage one at a time")
+            throw ToolFailure(
+                .usage,
+                "cannot merge several tablets, because their sequence numbers are unrelated; salvage one at a time"
+            )
         }
         try fileSystem.makeNewDirectory(directory)
         let manifest = targets.compactMap(\.manifest).first
@@ -43,40 +46,40 @@ extension SSTDump {
             try tablet.write(batch, mark: mark)
             try tablet.finish()
         } catch {
-            throw ToolFailure(.inputOutput, "\(directory) cannot be written: \(error)")
+            throw ToolFailure(.inputOutput, "cannot write \(directory): \(error)")
         }
         let findings = targets.flatMap(\.findings)
-        let verdict = Verdict(findings, "\(keys) keys are in \(directory)")
+        let verdict = Verdict(findings, "\(keys) keys were written to \(directory)")
         output.verdict(verdict)
         output.row(
             "salvaged",
             [("directory", .text(directory)), ("keys", .count(keys)), ("findings", .count(findings.count))],
-            "\(keys) keys are in \(directory)"
+            "\(keys) keys were written to \(directory)"
         )
         for target in targets {
             for table in target.inspectors where !table.knowsRanges {
-                output.note("range deletions of \(table.path) do not read: keys that they deleted may be back")
+                output.note("the range deletions of \(table.path) are unreadable: deleted keys may reappear")
             }
             if let directory = target.directory, target.manifest?.findings.isEmpty == false {
                 output.note(
-                    "the manifest of \(directory) is damaged, so all tables there were read: keys that were deleted may be back, and the"
-                        + " new tablet may hold more than its mark says"
+                    "the manifest of \(directory) is damaged, so every table file was read. Deleted keys may reappear, and the"
+                        + " new tablet may hold writes newer than its applied index"
                 )
             }
             if let directory = target.directory, fileSystem.exists(JournalInspection.directory(of: directory)) {
-                output.note("\(directory)/log was not read into it: walreplay salvage \(directory)/log")
+                output.note("\(directory)/log was not included; recover it with: walreplay salvage \(directory)/log")
             }
         }
         if findings.contains(where: { $0.part?.hasPrefix("data block") == true }) {
             output.note(
-                "keys between the bounds of a block that does not read may be missing, old, or deleted ones come back; the bounds follow"
+                "in the key ranges of the unreadable blocks below, keys may be missing or stale, and deleted keys may reappear"
             )
         }
         for table in targets.flatMap(\.tables) where table.inspector == nil {
             guard let expected = table.expected else { continue }
             output.note(
-                "keys from \(output.shownKey(expected.smallest)) to \(output.shownKey(expected.largest)) may be missing, old, or deleted ones"
-                    + " come back: \(table.path) does not read"
+                "keys from \(output.shownKey(expected.smallest)) to \(output.shownKey(expected.largest)) may be missing or stale, and deleted keys"
+                    + " may reappear: \(table.path) is unreadable"
             )
         }
         output.findings(findings.advised())

@@ -45,7 +45,7 @@ extension SSTDump {
             findings,
             tornTails: total.tornTails,
             "\(Self.count(total.tableCount, "table")), \(Self.count(total.blockCount, "data block")), \(total.entryCount) entries\(scope):"
-                + " every byte was read and is what was written"
+                + " every byte was read and verified"
         )
         output.verdict(verdict)
         for note in total.notes { output.note(note) }

@@ -56,7 +56,7 @@ package struct SSTDump {
         let tables = targets.reduce(0) { $0 + $1.tables.count }
         let exit = conclude(
             targets,
-            "\(Self.count(tables, "table")) in \(Self.count(targets.count, "place")); data blocks were not read: sstdump verify reads all"
+            "\(Self.count(tables, "table")) in \(Self.count(targets.count, "location")); data blocks were not read (use sstdump verify to check them)"
         )
         for target in targets {
             if let directory = target.directory, let manifest = target.manifest {
@@ -96,7 +96,7 @@ package struct SSTDump {
             ],
             "tablet \(directory): \(Self.count(manifest.tables.count, "table")), \(bytes) bytes, applied index \(mark.appliedIndex)"
                 + " (term \(mark.appliedTerm)), revision \(mark.revision), sequence \(manifest.lastSequence)"
-                + (manifest.isClosed ? ", closed" : ", not closed in good order")
+                + (manifest.isClosed ? ", closed" : ", not closed cleanly")
         )
     }
 
@@ -173,7 +173,7 @@ package struct SSTDump {
     package func manifest(_ names: [String]) throws(ToolFailure) -> ToolExit {
         let targets = try paths.targets(names)
         guard targets.contains(where: { $0.directory != nil }) else {
-            throw ToolFailure(.usage, "a table by itself has no manifest: name the tablet's directory")
+            throw ToolFailure(.usage, "a single table has no manifest; specify the tablet's directory")
         }
         let edits = targets.reduce(0) { $0 + ($1.manifest?.edits.count ?? 0) }
         let findings = targets.flatMap { $0.manifest?.findings ?? [] }

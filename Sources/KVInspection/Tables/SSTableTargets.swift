@@ -65,7 +65,7 @@ struct Paths {
     /// The tables and tablets that the paths name.
     func targets(_ paths: [String]) throws(ToolFailure) -> [SSTableTarget] {
         guard !paths.isEmpty else {
-            throw ToolFailure(.usage, "name a table file, a tablet's directory, or one above it")
+            throw ToolFailure(.usage, "specify a table file, a tablet directory, or a directory that contains tablets")
         }
         var targets: [SSTableTarget] = []
         var known: Set<String> = []
@@ -76,7 +76,7 @@ struct Paths {
             } else if isDirectory(path) {
                 let found = search(path)
                 guard !found.tablets.isEmpty || !found.failures.isEmpty else {
-                    throw ToolFailure(.inputOutput, "\(path): no tablet is in this directory or below it")
+                    throw ToolFailure(.inputOutput, "\(path): no tablet found in this directory or below it")
                 }
                 targets += found.tablets.filter { known.insert($0).inserted }.map { tablet($0) }
                 if !found.failures.isEmpty {
@@ -95,10 +95,13 @@ struct Paths {
     private func tablet(ofFile path: String) throws(ToolFailure) -> String? {
         let name = fileName(of: path)
         if LogFormat.segmentNumber(name) != nil {
-            throw ToolFailure(.usage, "\(path) is a segment of a log: walreplay verify \(path)")
+            throw ToolFailure(.usage, "\(path) is a log segment, not a table; use: walreplay verify \(path)")
         }
         if name == "node.yaml" || name == "MANIFEST" {
-            throw ToolFailure(.usage, "\(path) belongs to a node, not to a tablet: walreplay verify DATA_DIRECTORY")
+            throw ToolFailure(
+                .usage,
+                "\(path) belongs to a node, not to a tablet; use: walreplay verify DATA_DIRECTORY"
+            )
         }
         return name == "CURRENT" || name.hasPrefix("MANIFEST-") ? parentDirectory(of: path) : nil
     }
@@ -133,7 +136,10 @@ struct Paths {
         do throws(FileError) { names = try fileSystem.list(directory) } catch {
             // A file cannot be listed either; nobody knows what is in a directory that may not be.
             if error.reason == .permission || error.reason == .inputOutput {
-                let failure = InspectionFinding(unreadable: directory, "\(error): tablets may be in it")
+                let failure = InspectionFinding(
+                    unreadable: directory,
+                    "\(error); any tablets in this directory were skipped"
+                )
                 failures.append(
                     SSTableLook(path: directory, inspector: nil, expected: nil, isLive: nil, failure: failure)
                 )
@@ -221,22 +227,22 @@ extension [InspectionFinding] {
         }
         let directory = parentDirectory(of: finding.file)
         if finding.isLive == false {
-            return "nothing: the file is not live, and the next opening of the tablet removes it"
+            return "nothing: the file is not live, and is removed when the tablet is next opened"
         }
         if finding.file.hasSuffix(".sst") {
             return
-                "have the node's data rebuilt from its peers; what still reads: sstdump salvage \(directory) --into NEW_TABLET"
+                "rebuild the node's data from its peers; to recover the readable keys, run: sstdump salvage \(directory) --into NEW_TABLET"
         }
         if finding.file.hasSuffix(".log") {
             return
-                "do not start the node with it: replace the node; what still reads: walreplay salvage \(directory) --into NEW_LOG"
+                "do not start with this log; replace the node. To recover the readable records, run: walreplay salvage \(directory) --into NEW_LOG"
         }
         if finding.file.hasSuffix("node.yaml") { return "restore node.yaml from a backup, or replace the node" }
         if finding.file.hasSuffix("/MANIFEST") {
-            return "replace the node; what the file says: walreplay records \(finding.file)"
+            return "replace the node; to inspect the file, run: walreplay records \(finding.file)"
         }
         return
-            "have the node's data rebuilt from its peers; what the manifest says: sstdump manifest \(directory); the tables alone:"
+            "rebuild the node's data from its peers. Inspect the manifest with 'sstdump manifest \(directory)'. To recover the tables, run:"
             + " sstdump salvage \(directory) --into NEW_TABLET"
     }
 }

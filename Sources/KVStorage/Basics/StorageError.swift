@@ -32,11 +32,11 @@ package enum StorageError: Error, Equatable, Sendable, CustomStringConvertible {
         case .corruption(let file, let offset, let length, let what):
             "\(file): bytes \(offset)..<\(offset &+ length): \(what)"
         case .unsupported(let file, let what): "\(file): \(what); use a newer version"
-        case .memtablesFull: "memtables are full: flushing does not keep up; retry"
-        case .batchTooLong(let bytes, let bytesMax): "batch of \(bytes) bytes, at most \(bytesMax) are taken"
+        case .memtablesFull: "memtables are full because flushes cannot keep up; try again"
+        case .batchTooLong(let bytes, let bytesMax): "a batch of \(bytes) bytes exceeds the limit of \(bytesMax)"
         case .readOnly(let why): "read-only: \(why)"
-        case .ingesting: "finished tables are being taken in; retry"
-        case .invalidIngest(let why): "the tables cannot be taken in: \(why); make them again"
+        case .ingesting: "writes are paused while tables are ingested; try again"
+        case .invalidIngest(let why): "cannot ingest the tables: \(why); build them again"
         case .closed: "the tablet is closed"
         }
     }

@@ -69,7 +69,7 @@ extension Tablet {
         let last = visible.load(ordering: .relaxed)
         for table in tables where table.metadata.sequenceMin != last + 1 || table.metadata.sequenceMax != last + 1 {
             throw .invalidIngest(
-                "\(table.path) was made for sequence \(table.metadata.sequenceMin), \(last + 1) is next"
+                "\(table.path) was built for sequence \(table.metadata.sequenceMin), but the next sequence is \(last + 1)"
             )
         }
         let sorted = tables.sorted { compareKeys($0.metadata.smallest, $1.metadata.smallest) < 0 }

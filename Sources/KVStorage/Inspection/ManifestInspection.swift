@@ -71,7 +71,7 @@ package enum ManifestInspection {
                         file: currentPath,
                         offset: 0,
                         length: size,
-                        what: "\(size) bytes are no name of a MANIFEST",
+                        what: "invalid size for a CURRENT file: \(size) bytes",
                         part: "CURRENT"
                     )
                 )
@@ -99,7 +99,7 @@ package enum ManifestInspection {
                 file: currentPath,
                 offset: 0,
                 length: UInt64(bytes.count),
-                what: "not the name of a MANIFEST and its checksum",
+                what: "expected the name of a MANIFEST and its checksum",
                 part: "CURRENT"
             )
             finding.flip = flip(bytes)
@@ -146,7 +146,7 @@ package enum ManifestInspection {
         report = found
         if case .inputOutput(let error) = file.verdict, error.reason == .notFound {
             report.findings.append(
-                InspectionFinding(file: path, offset: 0, length: 0, what: "CURRENT names it and it is missing")
+                InspectionFinding(file: path, offset: 0, length: 0, what: "the MANIFEST that CURRENT names is missing")
             )
             return
         }
@@ -156,7 +156,12 @@ package enum ManifestInspection {
         guard let state else {
             if report.findings.isEmpty {
                 report.findings.append(
-                    InspectionFinding(file: path, offset: 0, length: file.size, what: "no whole state in the MANIFEST")
+                    InspectionFinding(
+                        file: path,
+                        offset: 0,
+                        length: file.size,
+                        what: "the MANIFEST has no complete initial state"
+                    )
                 )
             }
             return
@@ -184,11 +189,13 @@ package enum ManifestInspection {
         _ state: inout ManifestState?,
         _ report: inout ManifestReport
     ) -> String? {
-        guard record.kind == .versionEdit else { return "a record of kind \(record.kind) in a tablet's manifest" }
+        guard record.kind == .versionEdit else {
+            return "unexpected record of kind \(record.kind) in a tablet's manifest"
+        }
         let edit: VersionEdit
         do throws(DecodingError) { edit = try VersionEdit(decoding: record.payload) } catch { return "\(error)" }
         if edit.isSnapshot { state = ManifestState() }
-        guard state != nil else { return "the first edit is not a whole state" }
+        guard state != nil else { return "the first edit does not hold the whole state" }
         if let problem = state?.apply(edit) { return problem }
         report.edits.append(
             InspectedEdit(
@@ -228,7 +235,7 @@ package enum LogFindings {
                     file: file.path,
                     offset: offset,
                     length: file.size > offset ? file.size - offset : 0,
-                    what: "bytes that are not zero behind the end of the log at \(file.length)",
+                    what: "nonzero bytes after the end of the log at \(file.length)",
                     part: "behind the end"
                 )
             )

@@ -92,11 +92,11 @@ package enum TabletInspection {
         for name in (try? fileSystem.list(directory)) ?? [] where !live.contains(name) {
             if name.hasSuffix(".sst"), !manifest.findings.isEmpty {
                 report.notes.append(
-                    "\(directory)/\(name) may be live: an edit of the MANIFEST that does not read may have named it"
+                    "\(directory)/\(name) may be live: an unreadable edit of the MANIFEST may have added it"
                 )
             } else if name.hasSuffix(".sst") || name.hasPrefix("MANIFEST-") || name.hasSuffix(".new") {
                 report.notes.append(
-                    "\(directory)/\(name) is not live: a job that was cut short left it, and the next opening removes it"
+                    "\(directory)/\(name) is not live: an interrupted job left it behind, and it is removed when the tablet is next opened"
                 )
             }
         }
@@ -107,6 +107,6 @@ extension ManifestReport {
     /// What is lost with a table that it names and that cannot be read.
     package func loss(of table: InspectedSSTable) -> String {
         let entries = "up to \(table.entryCount) entries"
-        return findings.isEmpty ? entries : entries + ", unless an edit that does not read took the table out"
+        return findings.isEmpty ? entries : entries + ", unless an unreadable edit removed the table"
     }
 }

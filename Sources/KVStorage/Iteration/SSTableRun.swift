@@ -110,7 +110,7 @@ final class SSTableRun {
     /// Reports bytes that did not parse.
     func check(_ cursor: BlockCursor) throws(StorageError) {
         guard cursor.isCorrupt, let reader else { return }
-        throw reader.corrupt(try reader.handle(at: blockIndex), "entries do not parse")
+        throw reader.corrupt(try reader.handle(at: blockIndex), "malformed entries")
     }
 
     private func firstTable(notBefore key: ByteView) -> Int {

@@ -139,7 +139,7 @@ final class ManifestStore: @unchecked Sendable {
                 file: currentPath,
                 offset: 0,
                 length: UInt64(bytes.count),
-                what: "not the name of a MANIFEST and its checksum"
+                what: "expected the name of a MANIFEST and its checksum"
             )
         }
         let path = directory + "/" + ManifestFormat.name(number)
@@ -151,7 +151,7 @@ final class ManifestStore: @unchecked Sendable {
             reader = try LogSegmentReader(file)
         } catch {
             if error.reason == .notFound {
-                throw .corruption(file: path, offset: 0, length: 0, what: "CURRENT names it and it is missing")
+                throw .corruption(file: path, offset: 0, length: 0, what: "the MANIFEST that CURRENT names is missing")
             }
             throw .file(error)
         }
@@ -163,13 +163,13 @@ final class ManifestStore: @unchecked Sendable {
             func corrupt(_ what: String) -> StorageError {
                 .corruption(file: path, offset: offset, length: UInt64(reader.payload.count), what: what)
             }
-            guard reader.kind == .versionEdit else { throw corrupt("a record of kind \(reader.kind)") }
+            guard reader.kind == .versionEdit else { throw corrupt("unexpected record of kind \(reader.kind)") }
             let edit: VersionEdit
             do throws(DecodingError) { edit = try VersionEdit(decoding: reader.payload) } catch {
                 throw corrupt("edit: \(error)")
             }
             if edit.isSnapshot { state = ManifestState() }
-            guard state != nil else { throw corrupt("the first edit is not a whole state") }
+            guard state != nil else { throw corrupt("the first edit does not hold the whole state") }
             if let problem = state?.apply(edit) { throw corrupt(problem) }
             editCount += 1
         }
@@ -183,14 +183,14 @@ final class ManifestStore: @unchecked Sendable {
                 what: "\(damage)"
             )
         case .inputOutput(let error): throw .file(error)
-        case nil: throw .corruption(file: path, offset: 0, length: 0, what: "the MANIFEST did not read to an end")
+        case nil: throw .corruption(file: path, offset: 0, length: 0, what: "cannot read the MANIFEST to its end")
         }
         guard let state, let verdict = reader.verdict else {
             throw .corruption(
                 file: path,
                 offset: 0,
                 length: 0,
-                what: "no whole state in the MANIFEST that CURRENT names"
+                what: "the MANIFEST that CURRENT names has no complete initial state"
             )
         }
         if state.isFilePadded, let problem = verdict.lossOfEnd(ofPadded: size) {
@@ -257,7 +257,7 @@ struct ManifestState {
     /// Returns what is wrong with it.
     mutating func apply(_ edit: VersionEdit) -> String? {
         for number in edit.removed where tables.removeValue(forKey: number) == nil {
-            return "table \(number) is removed and was not there"
+            return "an edit removes table \(number), which does not exist"
         }
         for added in edit.added {
             guard tables.updateValue(added, forKey: added.table.number) == nil else {

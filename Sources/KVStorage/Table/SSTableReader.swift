@@ -111,7 +111,7 @@ final class SSTableReader: Sendable {
         case .found(let tag, let value):
             if cached == nil { cache.insert(blockKey, block) }
             return .found(tag: tag, value: value, pin: block)
-        case .corrupt: throw corrupt(handle, "entries do not parse")
+        case .corrupt: throw corrupt(handle, "malformed entries")
         }
     }
 
@@ -196,7 +196,7 @@ final class SSTableReader: Sendable {
     }
 
     private func indexCorrupt() -> StorageError {
-        .corruption(file: path, offset: 0, length: size, what: "index entries do not parse")
+        .corruption(file: path, offset: 0, length: size, what: "malformed index entries")
     }
 }
 
@@ -255,7 +255,7 @@ struct BlockFile {
             case SSTableFormat.Codec.zstd where scratch.decompress(payload, into: memory, count: rawLength):
                 break
             default:
-                throw corrupt(handle, "block of codec \(codec) does not make \(rawLength) bytes")
+                throw corrupt(handle, "block of codec \(codec) does not decompress to \(rawLength) bytes")
             }
         }
     }
@@ -284,7 +284,7 @@ extension File {
                     file: path,
                     offset: offset,
                     length: UInt64(buffer.count),
-                    what: "the file ends \(done) bytes in"
+                    what: "the file ends after \(done) of these bytes"
                 )
             }
             done += count

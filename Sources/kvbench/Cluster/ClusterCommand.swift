@@ -5,49 +5,55 @@ import FoundationEssentials
 struct ClusterCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "cluster",
-        abstract: "Put a load on a cluster over the Redis protocol and measure latency.",
+        abstract: "Generate load on a cluster over the Redis protocol and measure latency.",
         discussion: """
-            Without --rate each connection sends as soon as it has room (closed loop). With it requests are due at equal \
-            distances (open loop), and latency counts from when a request was due, sent or not: a stall shows. \
-            docs/operations/benchmarks.md says how to read the figures.
+            Without --rate, each connection sends whenever its pipeline has room (closed loop). With --rate, \
+            requests are scheduled at fixed intervals (open loop). Latency then counts from the scheduled time, so \
+            it includes stalls. docs/operations/benchmarks.md explains the results.
             """
     )
 
-    @Option(help: "Where the nodes are, with commas: HOST:PORT,…; connections are spread over them.")
+    @Option(help: "Spread the connections over these nodes: HOST:PORT,HOST:PORT,...")
     var endpoints = "127.0.0.1:6401,127.0.0.1:6402,127.0.0.1:6403"
-    @Option(help: "Connections, all threads together.")
+    @Option(help: "Open this many connections in total.")
     var connections = 64
-    @Option(help: "Requests under way on one connection (open loop: at most so many).")
+    @Option(help: "Keep up to this many requests in flight per connection.")
     var pipeline: Int?
-    @Option(help: "Threads.")
+    @Option(help: "Use this many threads.")
     var threads = 1
-    @Option(help: "Requests a second; without it a closed loop.")
+    @Option(help: "Send this many requests per second, instead of running a closed loop.")
     var rate: Double?
-    @Option(help: "How long to measure, in seconds.")
+    @Option(help: "Measure for this many seconds.")
     var duration = 10.0
-    @Option(help: "How many requests to send, instead of --duration.")
+    @Option(help: "Stop after this many requests, instead of after --duration.")
     var requests: UInt64?
-    @Option(help: "Seconds of load before the measuring begins.")
+    @Option(help: "Run the load for this many seconds before measuring.")
     var warmup = 1.0
-    @Option(help: "What is drawn how often: put=N,get=N,delete=N.")
+    @Option(help: "Mix operations with these weights: put=N,get=N,delete=N.")
     var mix = "put=50,get=50"
-    @Option(help: "How many different keys there are.")
+    @Option(help: "Use this many distinct keys.")
     var keys: UInt64 = 100_000
-    @Option(help: "Bytes of a key.")
+    @Option(help: "Set the key size in bytes.")
     var keySize = 16
-    @Option(help: "How keys are drawn: \(KeyChooser.Order.allCases.map(\.rawValue).joined(separator: ", ")).")
+    @Option(
+        help:
+            "Choose keys with this distribution: \(KeyChooser.Order.allCases.map(\.rawValue).joined(separator: ", "))."
+    )
     var distribution = "uniform"
-    @Option(help: "Bytes of a value: N, or MIN-MAX drawn evenly.")
+    @Option(help: "Set the value size in bytes: N, or MIN-MAX for uniformly random sizes.")
     var valueSize = "256"
-    @Option(help: "Where random draws start.")
+    @Option(help: "Set the random seed.")
     var seed: UInt64 = 1
-    @Option(help: "Seconds after which an unanswered request counts as failed and its connection is closed.")
+    @Option(help: "Fail a request and close its connection after this many seconds without a reply.")
     var timeout = 10.0
-    @Flag(help: "Write every key once before, unmeasured.")
+    @Flag(help: "Write every key once before measuring.")
     var fill = false
-    @Flag(help: "One JSON object, with a line for each second.")
+    @Flag(help: "Print one JSON object, which includes a per-second timeline.")
     var json = false
-    @Option(help: "Write each kind's percentile distribution, in HdrHistogram's text form and ms, to FOLDER/KIND.hgrm.")
+    @Option(
+        help:
+            "Write the latency percentiles of each operation to FOLDER/KIND.hgrm (HdrHistogram text, in milliseconds)."
+    )
     var histograms: String?
     @Option(help: "Exit 1 if more requests than this fail.")
     var failedMax: UInt64?
@@ -57,10 +63,12 @@ struct ClusterCommand: ParsableCommand {
             connections <= 65_536, keys > 0, (5...65_536).contains(keySize), duration > 0, warmup >= 0, timeout > 0,
             timeout <= 3_600, duration <= 86_400, warmup <= 86_400, (rate ?? 1) > 0, (rate ?? 1) <= 1e8
         else {
-            throw ValidationError("counts, sizes and times must be positive, --threads at most --connections")
+            throw ValidationError(
+                "counts, sizes and times must be positive, and --threads must not exceed --connections"
+            )
         }
         guard KeyChooser.Order(rawValue: distribution) != nil else {
-            throw ValidationError("no distribution is named \(distribution)")
+            throw ValidationError("unknown distribution '\(distribution)'; see --help for the list")
         }
         do {
             _ = try OperationMix(mix)
@@ -80,7 +88,7 @@ struct ClusterCommand: ParsableCommand {
             if let histograms { try write(tally, to: histograms) }
             guard report.operations > 0 else { throw BenchmarkError("no request succeeded") }
             if let failedMax, report.failed > failedMax {
-                throw BenchmarkError("\(report.failed) requests failed; \(failedMax) may")
+                throw BenchmarkError("\(report.failed) requests failed; --failed-max allows \(failedMax)")
             }
         } catch {
             throw reported(error)
@@ -95,7 +103,7 @@ struct ClusterCommand: ParsableCommand {
         filling.keys.order = .sequential
         filling.pipeline = max(settings.pipeline, 16)
         let (tally, _, _) = try LoadRun.run(filling)
-        guard tally.failures.isEmpty else { throw BenchmarkError("cannot write the keys first: \(tally.failures)") }
+        guard tally.failures.isEmpty else { throw BenchmarkError("--fill could not write the keys: \(tally.failures)") }
     }
 
     private func settings() throws -> LoadSettings {
@@ -125,7 +133,7 @@ struct ClusterCommand: ParsableCommand {
         let sides = valueSize.split(separator: "-").map { Int($0) ?? -1 }
         guard (1...2).contains(sides.count), let low = sides.first, let high = sides.last, low >= 0, low <= high,
             high <= 512 << 20
-        else { throw BenchmarkError("'\(valueSize)' is no size; expected N or MIN-MAX") }
+        else { throw BenchmarkError("invalid value size '\(valueSize)'; expected N or MIN-MAX") }
         return low...high
     }
 

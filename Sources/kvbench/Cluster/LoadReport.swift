@@ -109,7 +109,9 @@ struct LoadReport: Codable {
             "\(operations) operations in \(fixed(seconds, 2)) s: \(fixed(opsPerSecond, 0)) a second; "
                 + "\(failed) failed; the generator was busy \(fixed(clientBusy * 100, 0)) % of the time"
         )
-        if unsent > 0 { lines.append("\(unsent) requests were due and not sent: the cluster does not keep up") }
+        if unsent > 0 {
+            lines.append("\(unsent) scheduled requests were not sent: the cluster cannot keep up with --rate")
+        }
         for (code, count) in failures.sorted(by: { $0.key < $1.key }) { lines.append("  failed: \(code) \(count)") }
         lines.append("latency, ms      count      mean       p50       p90       p99     p99.9    p99.99       max")
         for kind in kinds {

@@ -42,16 +42,18 @@ struct OperationMix: Sendable, Equatable {
         for part in text.split(separator: ",") {
             let sides = part.split(separator: "=", maxSplits: 1)
             guard sides.count == 2, let share = UInt64(sides[1]), share <= 1_000_000 else {
-                throw BenchmarkError("'\(part)' is no part of a mix; expected put=N, get=N or delete=N")
+                throw BenchmarkError("invalid part '\(part)' in --mix; expected put=N, get=N or delete=N")
             }
             switch sides[0] {
             case "put": put = share
             case "get": get = share
             case "delete": delete = share
-            default: throw BenchmarkError("a mix has put, get and delete, not '\(sides[0])'")
+            default: throw BenchmarkError("unknown operation '\(sides[0])' in --mix; expected put, get or delete")
             }
         }
-        guard put + get + delete > 0 else { throw BenchmarkError("the mix '\(text)' has nothing in it") }
+        guard put + get + delete > 0 else {
+            throw BenchmarkError("the mix '\(text)' needs at least one weight above 0")
+        }
     }
 
     /// The kind that a random number stands for.

@@ -26,15 +26,17 @@ private func translated(_ name: String, value: String?) throws -> [String] {
         case let value: throw ValidationError("\(name)=\(value): expected 1 or 0")
         }
     }
-    guard let value else { throw ValidationError("\(name) takes its value behind '=', as db_bench has it") }
+    guard let value else { throw ValidationError("\(name) needs a value in db_bench's form: \(name)=VALUE") }
     if let ours = dbBenchOptions[name] { return [ours, value] }
     switch (name, value) {
     case ("--compression_type", "none"): return ["--compression", "none"]
     case ("--compression_type", "zstd"), ("--bloom_bits", "10"), ("--level_compaction_dynamic_level_bytes", "1"):
         return []
     case ("--compression_type", _), ("--bloom_bits", _), ("--level_compaction_dynamic_level_bytes", _):
-        throw ValidationError("\(name)=\(value): this engine has zstd or none, 10 bits a key, and dynamic levels")
-    default: throw ValidationError("\(name) has no counterpart here; 'kvbench engine --help' has what there is")
+        throw ValidationError(
+            "\(name)=\(value) is not supported: this engine uses zstd or no compression, 10 filter bits per key, and dynamic levels"
+        )
+    default: throw ValidationError("\(name) is not supported; see 'kvbench engine --help' for the options")
     }
 }
 

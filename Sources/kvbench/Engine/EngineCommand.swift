@@ -4,70 +4,75 @@ import ArgumentParser
 struct EngineCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "engine",
-        abstract: "Measure the storage engine by itself, with the workloads of RocksDB's db_bench.",
+        abstract: "Benchmark the storage engine alone, with the workloads of RocksDB's db_bench.",
         discussion: """
-            The defaults go with db_bench's parity flags; docs/operations/benchmarks.md says how to compare. Flags may be written as db_bench has \
-            them, such as --benchmarks=fillseq --key_size=16.
+            The defaults match the db_bench flags in docs/operations/benchmarks.md, which explains how to compare \
+            the two. Flags in db_bench's form also work, such as --benchmarks=fillseq --key_size=16.
 
-            crash kills the process as a power cut would: the next call finds what it left, and reopen measures how long that takes.
+            The crash workload kills the process without closing the tablet. Run the reopen workload next to measure \
+            the recovery time.
             """
     )
 
-    @Option(help: "Workloads in order, with commas: \(Workload.allCases.map(\.rawValue).joined(separator: ", ")).")
+    @Option(
+        help:
+            "Run these comma-separated workloads in order: \(Workload.allCases.map(\.rawValue).joined(separator: ", "))."
+    )
     var workloads = "fillseq,fillrandom,overwrite,readrandom,readmissing,seekrandom,readseq,readreverse"
-    @Option(help: "The tablet's directory; fill workloads empty it first.")
+    @Option(help: "Store the tablet in this directory. Fill workloads empty it first.")
     var db: String
-    @Option(help: "How many keys there are, and how many operations each thread does.")
+    @Option(help: "Set the number of keys, which is also the number of operations per thread.")
     var num: UInt64 = 1_000_000
-    @Option(help: "How many reads each thread does, if not --num.")
+    @Option(help: "Do this many reads per thread. (default: --num)")
     var reads: UInt64?
-    @Option(help: "How many writes each thread does, if not --num.")
+    @Option(help: "Do this many writes per thread. (default: --num)")
     var writes: UInt64?
-    @Option(help: "Bytes of a key.")
+    @Option(help: "Set the key size in bytes.")
     var keySize = 32
-    @Option(help: "Bytes of a value.")
+    @Option(help: "Set the value size in bytes.")
     var valueSize = 256
-    @Option(help: "Threads of each workload.")
+    @Option(help: "Run each workload on this many threads.")
     var threads = 1
-    @Option(help: "Where random draws start; a thread's number is added.")
+    @Option(help: "Set the random seed. Each thread adds its number to it.")
     var seed: UInt64 = 1
     @Flag(help: "Sync the log after each put.")
     var sync = false
-    @Flag(help: "No log: what a crash loses is for somebody else to keep (as in the server).")
+    @Flag(help: "Disable the tablet's write-ahead log, as in the server, which uses the Raft log instead.")
     var disableLog = false
     @Flag(help: "Do not empty the directory for fill workloads.")
     var useExisting = false
-    @Option(help: "Bytes of the block cache.")
+    @Option(help: "Set the block cache size in bytes.")
     var cacheSize = 1 << 30
-    @Option(help: "Raw bytes of a data block.")
+    @Option(help: "Set the uncompressed size of a data block in bytes.")
     var blockSize = 4096
-    @Option(help: "Bytes of a memtable.")
+    @Option(help: "Set the memtable size in bytes.")
     var memtableSize = 64 << 20
-    @Option(help: "Memtables, the active one and those that wait for their flush.")
+    @Option(help: "Allow this many memtables, including those waiting to be flushed.")
     var memtables = 4
     @Option(
-        help: "Bytes of all memtables: who writes while they take more waits for a flush. (default: --memtable-size)"
+        help:
+            "Make writers wait for a flush while all memtables together exceed this many bytes. (default: --memtable-size)"
     )
     var memtablesSize: Int?
-    @Option(help: "Bytes of a table.")
+    @Option(help: "Set the table size in bytes.")
     var tableSize: UInt64 = 64 << 20
-    @Option(help: "Bytes of the base level.")
+    @Option(help: "Set the size of the base level in bytes.")
     var baseLevelSize: UInt64 = 256 << 20
-    @Option(help: "Bytes of a segment of the log; one takes its room ahead of its use.")
+    @Option(help: "Set the log segment size in bytes. One segment is preallocated.")
     var logSegmentSize: UInt64 = 64 << 20
-    @Option(help: "Zstandard's level, or none.")
+    @Option(help: "Set the Zstandard level, or 'none' for no compression.")
     var compression = "3"
-    @Option(help: "Threads for flushes, which have one of these to themselves, and compactions.")
+    @Option(help: "Use this many threads for flushes and compactions. One of them only flushes.")
     var backgroundThreads = 2
-    @Flag(help: "One JSON object a workload and line.")
+    @Flag(help: "Print one line of JSON per workload.")
     var json = false
 
     func validate() throws {
         guard keySize > 0, valueSize >= 0, threads > 0, num > 0, memtables > 1, backgroundThreads > 0,
             memtableSize > 4096, logSegmentSize >= 1 << 16
-        else { throw ValidationError("sizes and counts must be positive, --memtables at least 2") }
+        else { throw ValidationError("sizes and counts must be positive, and --memtables must be at least 2") }
         guard compression == "none" || Int(compression) != nil else {
-            throw ValidationError("--compression is a level or none, not \(compression)")
+            throw ValidationError("invalid --compression '\(compression)'; expected a Zstandard level or 'none'")
         }
         _ = try chosen()
     }
@@ -85,7 +90,7 @@ struct EngineCommand: ParsableCommand {
     private func chosen() throws -> [Workload] {
         try workloads.split(separator: ",").map { name in
             guard let workload = Workload(rawValue: String(name)) else {
-                throw ValidationError("no workload is named \(name)")
+                throw ValidationError("unknown workload '\(name)'; see --help for the list")
             }
             return workload
         }

@@ -23,7 +23,7 @@ struct EngineFolder {
         guard names.isEmpty || names.contains(Self.mark) else {
             let some = names.sorted().prefix(3).joined(separator: ", ")
             throw BenchmarkError(
-                "\(path) holds files that no benchmark made (\(some)), and this workload would remove them: name a new directory"
+                "\(path) holds files that kvbench did not create (\(some)), and this workload would remove them; choose a new directory"
             )
         }
         try FileManager.default.removeItem(atPath: path)

@@ -132,7 +132,7 @@ final class EngineSession: @unchecked Sendable {
         } else {
             guard workload.isFresh else {
                 throw BenchmarkError(
-                    "no tablet is in \(settings.directory): begin with a workload that makes one, such as fillrandom"
+                    "no tablet found in \(settings.directory); start with a workload that creates one, such as fillrandom"
                 )
             }
             tablet = try Tablet.create(options)

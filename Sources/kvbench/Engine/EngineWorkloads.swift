@@ -126,7 +126,8 @@ extension EngineSession {
                     return value.count
                 }
                 if count == -2 {
-                    tally.failure = "a value is not of \(settings.valueBytes) bytes"
+                    tally.failure =
+                        "read a value of the wrong size; expected \(settings.valueBytes) bytes (--value-size)"
                     return
                 }
                 if count >= 0 {

@@ -53,7 +53,7 @@ struct FailoverReport: Codable, BenchmarkReport {
 
     var text: String {
         var lines = rounds.map { round in
-            let gap = round.gapMilliseconds.map { "\(fixed($0, 1)) ms" } ?? "did not come back"
+            let gap = round.gapMilliseconds.map { "\(fixed($0, 1)) ms" } ?? "did not recover"
             return "round \(padded("\(round.round)", 3)): \(padded(gap, 12)); \(round.failedRequests) requests failed"
         }
         if let medianMilliseconds, let worstMilliseconds {
@@ -63,7 +63,7 @@ struct FailoverReport: Codable, BenchmarkReport {
             "\(writes) writes: \(acknowledged) acknowledged, \(refused) refused, \(unknown) with unknown outcome; "
                 + "\(lost) lost, \(duplicated) duplicated"
         )
-        if refusedButThere > 0 { lines.append("\(refusedButThere) were refused and are there all the same") }
+        if refusedButThere > 0 { lines.append("\(refusedButThere) writes were refused but stored anyway") }
         if unread > 0 { lines.append("\(unread) keys could not be read at the end") }
         for (code, count) in failures.sorted(by: { $0.key < $1.key }) { lines.append("  failed: \(code) \(count)") }
         return lines.joined(separator: "\n")

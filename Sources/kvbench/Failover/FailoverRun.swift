@@ -71,7 +71,7 @@ struct FailoverRun {
             commandExit: code,
             failedRequests: failed
         )
-        let shown = result.gapMilliseconds.map { "\(fixed($0, 1)) ms" } ?? "no service again"
+        let shown = result.gapMilliseconds.map { "\(fixed($0, 1)) ms" } ?? "did not recover"
         complain("kvbench: round \(number): \(shown)")
         return result
     }
@@ -94,7 +94,7 @@ struct FailoverRun {
             return isLong && probes.eventCount >= start + GapMeasurement.rowLength
         }
         guard isCalm else {
-            throw BenchmarkError("round \(number): writes do not succeed without failures: \(probes.failures)")
+            throw BenchmarkError("cannot start round \(number), because writes keep failing: \(probes.failures)")
         }
         return start
     }

@@ -151,7 +151,7 @@ final class CallConnection {
                     guard let then = sent.removeValue(forKey: UInt32(truncatingIfNeeded: id)) else { return }
                     completed(now - then, !isError)
                 }
-                guard isWhole else { throw BenchmarkError("\(host) sent what is no answer") }
+                guard isWhole else { throw BenchmarkError("\(host) sent a malformed reply") }
             } else {
                 answered.insert(stream)
             }
@@ -182,7 +182,7 @@ final class CallConnection {
         case Frame.windowUpdate:
             let count = payload.reduce(0) { $0 << 8 | Int($1) }
             if stream == 0 { window += count } else if kind == .pipeline { streamWindow += count }
-        case Frame.goAway: throw BenchmarkError("\(host) ends the connection")
+        case Frame.goAway: throw BenchmarkError("\(host) is closing the connection")
         default: return
         }
     }

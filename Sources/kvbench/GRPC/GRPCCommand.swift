@@ -5,42 +5,44 @@ import Histogram
 struct GRPCCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "grpc",
-        abstract: "Put a load of gRPC calls on this store, or the same on etcd.",
+        abstract: "Generate gRPC load on a kv node or on etcd.",
         discussion: """
-            A closed loop: as many calls as --in-flight are under way at any time, spread over --connections. HTTP/2 is spoken \
-            over plain sockets, a few microseconds a call, so that what is measured is the server.
+            Runs a closed loop that keeps --in-flight calls outstanding, spread over --connections. The client is a \
+            minimal HTTP/2 implementation that takes a few microseconds per call, so the result reflects the server.
             """
     )
 
-    @Option(help: "Where to send: HOST:PORT of a node's gRPC listener, or of etcd.")
+    @Option(help: "Connect to this gRPC listener of a node or of etcd: HOST:PORT.")
     var endpoint = "127.0.0.1:9081"
-    @Option(help: "What to call: \(CallKind.allCases.map(\.rawValue).joined(separator: ", ")).")
+    @Option(help: "Send this kind of call: \(CallKind.allCases.map(\.rawValue).joined(separator: ", ")).")
     var call = "put"
-    @Option(help: "Connections.")
+    @Option(help: "Open this many connections.")
     var connections = 8
-    @Option(help: "Calls under way, all connections together.")
+    @Option(help: "Keep this many calls in flight over all connections.")
     var inFlight = 64
-    @Option(help: "How long to measure, in seconds.")
+    @Option(help: "Measure for this many seconds.")
     var duration = 5.0
-    @Option(help: "Seconds of load before the measuring begins.")
+    @Option(help: "Run the load for this many seconds before measuring.")
     var warmup = 1.0
-    @Option(help: "How many different keys there are.")
+    @Option(help: "Use this many distinct keys.")
     var keys: UInt64 = 10_000
-    @Option(help: "Bytes of a key.")
+    @Option(help: "Set the key size in bytes.")
     var keySize = 16
-    @Option(help: "Bytes of a value.")
+    @Option(help: "Set the value size in bytes.")
     var valueSize = 256
-    @Flag(help: "One JSON object.")
+    @Flag(help: "Print the result as one JSON object.")
     var json = false
 
     func validate() throws {
-        guard CallKind(rawValue: call) != nil else { throw ValidationError("nothing is called '\(call)'") }
+        guard CallKind(rawValue: call) != nil else {
+            throw ValidationError("unknown call '\(call)'; see --help for the list")
+        }
         guard connections > 0, connections <= 4_096, inFlight >= connections, inFlight <= 65_536, duration > 0,
             warmup >= 0,
             keys > 0, (8...65_536).contains(keySize), (0...12_000).contains(valueSize), duration + warmup <= 86_400
         else {
             throw ValidationError(
-                "counts and times must be positive, --in-flight at least --connections, values at most 12,000"
+                "counts and times must be positive, --in-flight at least --connections, and --value-size at most 12,000"
             )
         }
     }
@@ -76,7 +78,7 @@ struct GRPCReport: BenchmarkReport {
     var text: String {
         let latency = latencyMicroseconds
         return
-            "\(call): \(operations) calls in \(fixed(seconds, 2)) s over \(connections) connections, \(inFlight) under way: "
+            "\(call): \(operations) calls in \(fixed(seconds, 2)) s over \(connections) connections, \(inFlight) in flight: "
             + "\(fixed(opsPerSecond, 0)) a second; \(failed) failed; p50 \(fixed(latency.p50 / 1_000, 3)) ms, "
             + "p99 \(fixed(latency.p99 / 1_000, 3)) ms; the generator was busy \(fixed(clientBusy * 100, 0)) % of the time"
     }

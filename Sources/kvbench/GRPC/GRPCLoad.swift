@@ -20,7 +20,9 @@ final class GRPCLoad {
         self.settings = settings
         self.kind = kind
         set = kv_epoll_create()
-        guard set >= 0 else { throw BenchmarkError("the system has no epoll: \(String(cString: strerror(errno)))") }
+        guard set >= 0 else {
+            throw BenchmarkError("cannot create an epoll instance: \(String(cString: strerror(errno)))")
+        }
         let endpoint = try LoadEndpoint(settings.endpoint)
         connections = try (0..<settings.connections).map { _ in try CallConnection(endpoint, kind) }
         value = (0..<settings.valueSize).map { UInt8(ascii: "a") + UInt8($0 % 26) }
@@ -88,7 +90,7 @@ final class GRPCLoad {
             switch connection.output.write(connection.descriptor) {
             case .moved: break
             case .wouldBlock: isBlocked = true
-            case .ended: throw BenchmarkError("\(settings.endpoint) is not there or closed the connection")
+            case .ended: throw BenchmarkError("\(settings.endpoint) is unreachable or closed the connection")
             }
         }
         guard kv_epoll_watch(set, connection.descriptor, tag, 0, isBlocked ? 1 : 0) == 0 else {

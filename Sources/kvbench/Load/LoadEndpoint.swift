@@ -11,7 +11,7 @@ struct LoadEndpoint: Sendable {
     /// - Throws: what is wrong with the text, or that the name is unknown.
     init(_ text: String) throws {
         guard let colon = text.lastIndex(of: ":"), let port = UInt16(text[text.index(after: colon)...]), port > 0 else {
-            throw BenchmarkError("'\(text)' is no endpoint; expected HOST:PORT")
+            throw BenchmarkError("invalid endpoint '\(text)'; expected HOST:PORT")
         }
         var host = String(text[..<colon])
         if host.hasPrefix("["), host.hasSuffix("]") { host = String(host.dropFirst().dropLast()) }

@@ -31,7 +31,9 @@ final class RequestLoop<Source: RequestSource> {
         self.source = source
         self.timeoutNanoseconds = timeoutNanoseconds
         set = kv_epoll_create()
-        guard set >= 0 else { throw BenchmarkError("the system has no epoll: \(String(cString: strerror(errno)))") }
+        guard set >= 0 else {
+            throw BenchmarkError("cannot create an epoll instance: \(String(cString: strerror(errno)))")
+        }
         connections = (0..<count).map { LoadConnection(endpoints, startingAt: offset + $0, depth: depth) }
     }
 

@@ -4,26 +4,27 @@ import ArgumentParser
 struct RaftCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "raft",
-        abstract: "Measure the consensus core by itself: three replicas, disks of memory, a network of queues.",
+        abstract: "Benchmark the Raft core alone: three replicas with in-memory disks and network.",
         discussion: """
-            A closed loop in one thread: --in-flight requests are under way at any time, each an entry of its own. All three replicas' \
-            work is counted, so a node of a cluster has about three times as much room. At the end all must have applied the same.
+            Runs a closed loop on one thread, with --in-flight requests outstanding and one entry per request. The \
+            time includes the work of all three replicas, so one node can handle about three times the rate. At the \
+            end, the replicas' applied entries are compared.
             """
     )
 
-    @Option(help: "Requests to commit.")
+    @Option(help: "Commit this many requests.")
     var requests: UInt64 = 1_000_000
-    @Option(help: "Requests under way.")
+    @Option(help: "Keep this many requests in flight.")
     var inFlight = 64
-    @Option(help: "Bytes of a request.")
+    @Option(help: "Set the request size in bytes.")
     var valueSize = 256
-    @Flag(help: "One JSON object.")
+    @Flag(help: "Print the result as one JSON object.")
     var json = false
 
     func validate() throws {
         guard requests > 0, (1...65_536).contains(inFlight), (0...65_536).contains(valueSize) else {
             throw ValidationError(
-                "--requests and --in-flight (at most 65,536) must be positive, --value-size at most 65,536"
+                "--requests must be positive, --in-flight between 1 and 65,536, and --value-size at most 65,536"
             )
         }
     }
@@ -53,7 +54,7 @@ struct RaftCommand: ParsableCommand {
             }
             try trio.turn()
             idleTurns = trio.committed == committed ? idleTurns + 1 : 0
-            guard idleTurns < 1_000 else { throw BenchmarkError("nothing is committed after \(committed) requests") }
+            guard idleTurns < 1_000 else { throw BenchmarkError("commits stopped after \(committed) requests") }
         }
         let seconds = (ContinuousClock.now - start) / .seconds(1)
         let cpu = ProcessUsage().cpuSeconds - before.cpuSeconds
@@ -79,8 +80,8 @@ struct RaftReport: BenchmarkReport {
     var cpuMicrosecondsPerRequest: Double
 
     var text: String {
-        "raft: \(requests) requests of \(valueSize) bytes in \(fixed(seconds, 2)) s, \(inFlight) under way: "
-            + "\(fixed(requestsPerSecond, 0)) a second, \(fixed(cpuMicrosecondsPerRequest, 2)) µs of processor for each; "
-            + "all three replicas applied the same"
+        "raft: \(requests) requests of \(valueSize) bytes in \(fixed(seconds, 2)) s, \(inFlight) in flight: "
+            + "\(fixed(requestsPerSecond, 0)) a second, \(fixed(cpuMicrosecondsPerRequest, 2)) µs of CPU each; "
+            + "all three replicas applied the same entries"
     }
 }

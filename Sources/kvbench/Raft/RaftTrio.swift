@@ -91,7 +91,7 @@ struct RaftTrio {
             hosts[index].outbox += effects.messagesNow
             hosts[index].outbox += effects.messagesAfterPersist
             guard effects.snapshotsToSend.isEmpty, effects.entriesNeeded.isEmpty else {
-                throw BenchmarkError("a replica fell behind the log that is kept")
+                throw BenchmarkError("a replica fell behind the retained log")
             }
             if let last = effects.entriesToApply.last {
                 apply(effects.entriesToApply, to: &hosts[index])

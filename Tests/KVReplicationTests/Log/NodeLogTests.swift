@@ -289,7 +289,7 @@ struct NodeLogTests {
         node.cuts = [GroupID(1): cut]
         for _ in 0..<2 {
             let error = #expect(throws: LogError.self) { try node.start() }
-            let expected = cut.index == 50 ? "entry 50 was in it" : "was of term 4"
+            let expected = cut.index == 50 ? "once held entry 50" : ", expected 4"
             #expect("\(error.map { "\($0)" } ?? "")".contains(expected))
         }
         node.cuts = [GroupID(1): LogCut(index: 30, term: 1)]

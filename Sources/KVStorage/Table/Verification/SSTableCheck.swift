@@ -40,7 +40,7 @@ package enum SSTableCheck {
                 .corruption(file: path, offset: offset, length: end - offset, what: what)
             }
             let headerBytes = UInt64(SSTableFormat.blockHeaderSize)
-            guard headerBytes <= end - offset else { throw corrupt("\(end - offset) bytes behind the last block") }
+            guard headerBytes <= end - offset else { throw corrupt("\(end - offset) extra bytes after the last block") }
             let header = try SSTableFooter.read(file, offset, SSTableFormat.blockHeaderSize)
             let stored = header[4..<8].reversed().reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
             guard stored <= end - offset - headerBytes else { throw corrupt("a block longer than the table") }

@@ -40,7 +40,12 @@ extension SSTableInspector {
         if let stated, lostBlocks == 0, isIndexed {
             let other = expected?.entryCount ?? stated
             if stated != counts.entries || other != counts.entries {
-                add(0, size, "\(counts.entries) entries, properties \(stated), manifest \(other)", part: "file")
+                add(
+                    0,
+                    size,
+                    "found \(counts.entries) entries; the properties say \(stated), the manifest says \(other)",
+                    part: "file"
+                )
             }
         }
         noteLosses(stated, counts, lostBlocks)
@@ -49,7 +54,7 @@ extension SSTableInspector {
 
     private func noteLosses(_ stated: UInt64?, _ counts: SSTableCounts, _ lostBlocks: Int) {
         guard lostBlocks > 0, let stated, stated >= counts.entries else { return }
-        setLost("\(stated - counts.entries) entries in \(lostBlocks) data blocks of this table do not read")
+        setLost("\(stated - counts.entries) entries in \(lostBlocks) data blocks of this table are unreadable")
     }
 
     private func problem(_ entry: InspectedEntry, after last: InspectedEntry?, in block: InspectedBlock) -> String? {
@@ -59,21 +64,23 @@ extension SSTableInspector {
         }
         if let bounds = expected?.metadata {
             if compareKeys(entry.key, bounds.smallest) < 0 || bounds.endsBefore(entry.key) {
-                return "a key outside the bounds that the manifest gives the table"
+                return "a key is outside the table's key range in the manifest"
             }
             if entry.sequence < bounds.sequenceMin || entry.sequence > bounds.sequenceMax {
                 return
-                    "sequence \(entry.sequence) outside \(bounds.sequenceMin) … \(bounds.sequenceMax) of the manifest"
+                    "sequence \(entry.sequence) is outside the manifest's range \(bounds.sequenceMin) … \(bounds.sequenceMax)"
             }
         }
         if let separator = block.separator, compareKeys(entry.key, separator) > 0 {
-            return "the index does not lead to a key: it is behind the block's index key"
+            return "a key cannot be found through the index: it sorts after its block's index key"
         }
         let before = previousSeparator(of: block)
         if let before, compareKeys(entry.key, before) <= 0 {
-            return "the index does not lead to a key: it is not behind the index key of the block before"
+            return "a key cannot be found through the index: it does not sort after the previous block's index key"
         }
-        if let filter, !entry.key.withView({ filter.mayContain(hashKey($0)) }) { return "the filter denies a key" }
+        if let filter, !entry.key.withView({ filter.mayContain(hashKey($0)) }) {
+            return "the filter excludes a key that the table holds"
+        }
         return nil
     }
 

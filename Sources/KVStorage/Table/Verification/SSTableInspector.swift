@@ -125,7 +125,7 @@ package final class SSTableInspector {
             add(
                 0,
                 size,
-                "\(size) bytes are too short for a table, which has \(SSTableFormat.headerSize + SSTableFormat.footerSize) at least",
+                "the file is too short for a table: \(size) bytes, expected at least \(SSTableFormat.headerSize + SSTableFormat.footerSize)",
                 part: "file"
             )
             return
@@ -137,7 +137,7 @@ package final class SSTableInspector {
             add(
                 size - UInt64(SSTableFormat.footerSize),
                 UInt64(SSTableFormat.footerSize),
-                "uid \(hexadecimal(uid)), the manifest says \(hexadecimal(expected.metadata.uid)): the file of another table",
+                "uid \(hexadecimal(uid)), the manifest says \(hexadecimal(expected.metadata.uid)): this file is another table",
                 part: "footer"
             )
         }
@@ -228,7 +228,7 @@ package final class SSTableInspector {
         readMeta(meta)
         var found = [filterBlock, index, meta]
         if let handle = properties?.ranges, !handle.isInside(size) {
-            add(meta, "names range deletions outside the file")
+            add(meta, "points to range deletions outside the file")
         } else if let handle = properties?.ranges {
             let block = InspectedBlock(kind: .ranges, number: 0, offset: handle.offset, length: handle.length)
             readRanges(block)
@@ -238,12 +238,12 @@ package final class SSTableInspector {
         }
         guard let raw = content(of: index) else { return false }
         guard let entries = parse(raw.view) else {
-            add(index, "its entries do not parse")
+            add(index, "its entries are malformed")
             return false
         }
         for (number, entry) in entries.enumerated() {
             guard let handle = entry.value.withView({ BlockHandle($0) }), handle.isInside(size) else {
-                add(index, "entry \(number) names no block inside the file")
+                add(index, "entry \(number) does not point to a block inside the file")
                 return false
             }
             found.append(
@@ -381,7 +381,7 @@ package final class SSTableInspector {
     package func entries(of block: InspectedBlock) -> [InspectedEntry]? {
         guard let raw = content(of: block) else { return nil }
         guard let entries = parse(raw.view) else {
-            add(block, "entries do not parse")
+            add(block, "malformed entries")
             return nil
         }
         return entries
