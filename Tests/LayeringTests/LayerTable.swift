@@ -32,6 +32,7 @@ struct Layer {
             ["KVBase", "KVEnvironment", "KVLog", "CLibZstd", "CMemory"],
             foreign: collections.union(["Glibc"])
         ),
+        "KVStandalone": Layer(["KVBase", "KVEnvironment", "KVLog", "KVStorage"]),
         "KVRaft": Layer(["KVBase"], foreign: collections),
         "KVController": Layer(["KVBase"]),
         "KVService": Layer(["KVBase"]),
@@ -100,13 +101,13 @@ struct Layer {
             foreign: ["ArgumentParser", "SystemPackage", "FoundationEssentials", "Glibc", "Dispatch"]
         ),
         "kvbench": Layer(
-            ["CEpoll", "KVBase", "KVEnvironment", "KVPosix", "KVLog", "KVStorage", "KVRaft"],
+            ["CEpoll", "KVBase", "KVEnvironment", "KVPosix", "KVLog", "KVStorage", "KVStandalone", "KVRaft"],
             // Glibc: the load generator's sockets.
             foreign: ["ArgumentParser", "Histogram", "FoundationEssentials", "Dispatch", "Glibc"]
         ),
         // docs/decisions/0013-the-tools-read-what-the-node-writes.md
         "KVInspection": Layer(
-            ["KVBase", "KVEnvironment", "KVLog", "KVStorage", "KVRaft", "KVReplication", "KVService"]
+            ["KVBase", "KVEnvironment", "KVLog", "KVStorage", "KVStandalone", "KVRaft", "KVReplication", "KVService"]
         ),
         // Foundation: the manifest is JSON.
         "KVBackup": Layer(
@@ -114,8 +115,9 @@ struct Layer {
             foreign: ["FoundationEssentials"]
         ),
         // Glibc: standard output and the exit code.
-        "sstdump": Layer(["KVBase", "KVPosix", "KVInspection"], foreign: ["ArgumentParser", "Glibc"]),
-        "walreplay": Layer(["KVBase", "KVPosix", "KVInspection"], foreign: ["ArgumentParser", "Glibc"]),
+        "KVOfflineTool": Layer(["KVPosix", "KVInspection"], foreign: ["ArgumentParser", "Glibc"]),
+        "sstdump": Layer(["KVBase", "KVPosix", "KVInspection", "KVOfflineTool"], foreign: ["ArgumentParser"]),
+        "walreplay": Layer(["KVBase", "KVPosix", "KVInspection", "KVOfflineTool"], foreign: ["ArgumentParser"]),
     ]
 
     /// Imported by any module.
