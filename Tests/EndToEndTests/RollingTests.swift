@@ -48,9 +48,12 @@ extension EndToEnd {
         @Test func `stops where a node does not come back, and touches nothing where one is down`() throws {
             try TestCluster.run { cluster in
                 let failed = try roll(cluster, "test $KV_NODE = 0", ["--only", "2"])
-                #expect(failed.code == 1 && failed.errors.contains("node 2 ended with 1"), "\(failed.everything)")
+                #expect(
+                    failed.code == 1 && failed.errors.contains("node 2 exited with status 1"),
+                    "\(failed.everything)"
+                )
                 let unknown = try roll(cluster, "false", ["--only", "9"])
-                #expect(unknown.code == 1 && unknown.errors.contains("no member is called 9"), "\(unknown.everything)")
+                #expect(unknown.code == 1 && unknown.errors.contains("unknown member: 9"), "\(unknown.everything)")
                 try cluster.script("kill", "3")
                 let lost = try roll(cluster, "echo touched", ["--only", "1", "--timeout", "2"])
                 #expect(lost.code == 1 && lost.errors.contains("nothing was restarted"), "\(lost.everything)")

@@ -1,8 +1,8 @@
 #!/bin/sh
-# Talks to a new cluster with curl and prints what it got: docs/transcripts/curl.txt.
+# Run curl against a new cluster and print docs/transcripts/curl.txt.
 #
-# Usage: curl_transcript.sh PORT OTHER_PORT, the ports for HTTP of two of its nodes. With SCHEME=https it speaks TLS; whom it believes and who
-# it is then stand in curl's own file, $CURL_HOME/.curlrc.
+# Usage: curl_transcript.sh PORT OTHER_PORT    (the HTTP ports of two nodes)
+# For TLS, set SCHEME=https and put the CA and the credentials in $CURL_HOME/.curlrc.
 set -eu
 node=${SCHEME:-http}://127.0.0.1:$1
 other=${SCHEME:-http}://127.0.0.1:$2

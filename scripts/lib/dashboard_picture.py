@@ -1,6 +1,7 @@
-"""Draws a Grafana dashboard as SVG, from its file and from what a Prometheus holds: Grafana is not needed for a page to show one.
+"""Draw a Grafana dashboard as SVG without running Grafana.
 
-What is drawn is what the queries give. The layout is Grafana's grid of 24 columns."""
+The data comes from the dashboard's Prometheus queries. The layout follows Grafana's 24-column grid.
+"""
 
 import html
 import math

@@ -1,7 +1,9 @@
-"""Does to a node's gRPC port what nobody should, with frames made by hand, and looks whether it serves on.
+"""Send malformed and abusive HTTP/2 frames to a test node's gRPC port, and check that it keeps serving.
 
-Usage: grpc_hostile.py PORT HTTP_PORT: of a node with grpc.idle_timeout, grpc.message_timeout and grpc.write_timeout of about a
-second and grpc.calls=128. Prints a line for each attack; only the standard library is used.
+Usage: grpc_hostile.py PORT HTTP_PORT
+
+The node needs grpc.calls=128, and about one second for grpc.idle_timeout, grpc.message_timeout and grpc.write_timeout.
+The script prints one line per attack and uses only the standard library.
 """
 
 import random

@@ -1,7 +1,9 @@
-"""Writes to a cluster with Python's grpcio while a node dies, then looks whether everything that was answered is there.
+"""Write to a cluster with grpcio while a node dies, then check that every acknowledged write is present.
 
-Usage: grpcio_failover.py PORT…, the ports for gRPC of all nodes. Prints "writing" when the first writes are answered; ends when
-writes succeeded after some had failed, or all nodes kept answering for a while.
+Usage: grpcio_failover.py PORT…    (the gRPC ports of all nodes)
+
+The script prints "writing" after the first acknowledgements. It finishes when writes succeed again after a failure, or
+when no write has failed for a while.
 """
 
 import sys

@@ -1,6 +1,8 @@
-"""Looks whether a secured cluster is closed over gRPC, with Python's grpcio.
+"""Check with grpcio that a secured cluster enforces TLS, login and permissions.
 
-Usage: grpcio_secure.py PORT CA USER PASSWORD TOKEN: a user who may read and write app/ alone, and a token of it.
+Usage: grpcio_secure.py PORT CA USER PASSWORD TOKEN
+
+USER must have read and write access to app/ only. TOKEN must belong to USER.
 """
 
 import base64

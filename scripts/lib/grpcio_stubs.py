@@ -1,4 +1,4 @@
-"""Makes Python stubs of Protos/ in a temporary folder, for the scripts that talk gRPC to a cluster."""
+"""Generate Python stubs for Protos/ in a temporary directory, for the scripts that use gRPC."""
 
 import pathlib
 import sys

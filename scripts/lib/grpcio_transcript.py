@@ -1,7 +1,8 @@
-"""Talks to a new cluster with Python's grpcio and prints what it got: docs/transcripts/grpcio.txt.
+"""Run grpcio against a new cluster and print docs/transcripts/grpcio.txt.
 
-Usage: grpcio_transcript.py PORT OTHER_PORT, the ports for gRPC of two of its nodes. A closed cluster is told by KV_CA, the file of the authority
-that signed its certificates, KV_USER and KV_PASSWORD.
+Usage: grpcio_transcript.py PORT OTHER_PORT    (the gRPC ports of two nodes)
+
+For a secured cluster, set KV_CA (the CA certificate file), KV_USER and KV_PASSWORD.
 """
 
 import base64

@@ -12,5 +12,5 @@ def kvbench(*words, timeout=900):
     try:
         report = json.loads(done.stdout)
     except ValueError:
-        raise ClusterError(f"kvbench {words[0]} said {(done.stdout + done.stderr).strip()[-500:]}") from None
+        raise ClusterError(f"kvbench {words[0]} printed: {(done.stdout + done.stderr).strip()[-500:]}") from None
     return report, done.returncode, done.stderr.strip()

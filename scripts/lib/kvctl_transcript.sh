@@ -1,7 +1,8 @@
 #!/bin/sh
-# Talks to a new cluster with kvctl and prints what it got: docs/transcripts/kvctl.txt.
+# Run kvctl against a new cluster and print docs/transcripts/kvctl.txt.
 #
-# Usage: kvctl_transcript.sh KVCTL; the cluster is named by KVCTL_ENDPOINTS and KVCTL_HTTP_ENDPOINTS, a closed one by KVCTL_CA and the others.
+# Usage: kvctl_transcript.sh KVCTL
+# Set KVCTL_ENDPOINTS and KVCTL_HTTP_ENDPOINTS. For a secured cluster, also set KVCTL_CA and the credentials.
 set -u
 kvctl=$1
 folder=$(mktemp -d)

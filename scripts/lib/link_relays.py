@@ -1,7 +1,7 @@
-"""Relays in front of the nodes' peer ports, so that the links between nodes can be cut, one way too, and made slow.
+"""Relay the nodes' peer connections, so that tests can slow down a link or cut it in either direction.
 
-Whoever connects to a node connects to its relay. Which node that is follows from the process that owns the connection. What is cut
-is held back and not lost, as it is with TCP; it goes on when the link heals.
+A relay identifies the calling node by the process that owns the connection. As with TCP, a cut link loses no data.
+Delivery resumes when the link is restored.
 """
 
 import asyncio

@@ -1,8 +1,8 @@
-"""Clusters of kvnode processes on this machine: what scripts/cluster, scripts/demo and scripts/bench-cluster stand on.
+"""Manage local clusters of kvnode processes for the other scripts, using only the standard library.
 
-A cluster lives in one directory: cluster.json says what it is made of, nI.pid and nI.log belong to its processes. In the
-default directories and without settings of their own, the nodes run from config/; otherwise from files that are written into
-the directory. Only the standard library is used.
+A cluster has one directory. cluster.json describes its nodes, and node I has the files nI.pid and nI.log. With the
+default directory and settings, the nodes use the files in config/. Otherwise their configuration is generated in the
+cluster's directory.
 """
 
 import contextlib
@@ -49,12 +49,12 @@ def find_program(name):
     if given:
         if os.access(given, os.X_OK):
             return given
-        raise ClusterError(f"{name.upper()}={given} is not a program")
+        raise ClusterError(f"{name.upper()}={given} is not an executable file")
     for build in ("release", "debug"):
         path = ROOT / ".build" / build / name
         if os.access(path, os.X_OK):
             return str(path)
-    raise ClusterError(f"{name} is not built yet: type `make build`")
+    raise ClusterError(f"{name} is not built yet; run `make build`")
 
 
 def free_ports(count):
@@ -286,7 +286,7 @@ class LocalCluster:
         if self.nodes and base_port is None and not settings and count in (None, len(self.nodes)):
             return
         if any(node.pid for node in self.nodes):
-            raise ClusterError(f"the cluster in {self.directory} runs; stop it before changing what it is made of")
+            raise ClusterError(f"the cluster in {self.directory} is running; stop it before changing its nodes or settings")
         if self.nodes and count not in (None, len(self.nodes)):
             raise ClusterError(f"{self.directory} holds a cluster of {len(self.nodes)}; choose another directory with --dir")
         count = count or len(self.nodes) or 3
@@ -384,7 +384,7 @@ class LocalCluster:
         self.nodes.remove(node)
         self.removed.append(node.id)
         self.save()
-        say(f"node {node.id} was removed from the cluster: it is not started any more; its data is left in {node.data}", sys.stderr)
+        say(f"node {node.id} was removed from the cluster and is no longer started; its data remains in {node.data}", sys.stderr)
 
     def ports(self, numbers, base_port):
         """RESP, HTTP, gRPC and peer port of each of these nodes.
@@ -456,7 +456,7 @@ class LocalCluster:
                 serving = [node for node in self.nodes if node.is_ready()]
                 if len(serving) * 2 > len(self.nodes):
                     names = ", ".join(str(node.id) for node in serving)
-                    raise PartialStart(f"{error}\nthe others serve: node {names}", processes) from error
+                    raise PartialStart(f"{error}\nstill serving: node {names}", processes) from error
                 # What came up for nothing ends again, and what ran before goes on.
                 for number in processes:
                     self.stop(str(number))
@@ -480,7 +480,7 @@ class LocalCluster:
                     node.launch()
                     continue
                 if not node.pid:
-                    hint = "\n`scripts/cluster start --base-port auto` takes ports that are free" if "port is in use" in node.log_tail() else ""
+                    hint = "\n`scripts/cluster start --base-port auto` picks free ports" if "port is in use" in node.log_tail() else ""
                     failed.append(f"node {node.id} did not start; its log ({node.log_file}) ends with\n{node.log_tail()}{hint}")
                     waiting.remove(node)
                     # Others that have been a cluster before can be one without it.
@@ -496,7 +496,7 @@ class LocalCluster:
             # Who was not added yet may wait for long; the others are a cluster without it.
             if drops and any(node not in waiting for node in self.nodes) and all(node.waits_to_join() for node in waiting):
                 for node in waiting:
-                    say(f"node {node.id} waits to join: kvctl member add {node.id} 127.0.0.1:{node.peer}", sys.stderr)
+                    say(f"node {node.id} is waiting to join; run: kvctl member add {node.id} 127.0.0.1:{node.peer}", sys.stderr)
                 return
             if time.monotonic() > deadline:
                 names = ", ".join(str(node.id) for node in waiting)
@@ -532,7 +532,7 @@ class LocalCluster:
         """SIGKILL to node `name`, or to the leader of the data group; returns the node."""
         node = self.wait_leader(10.0) if name == "leader" else self.node(name)
         if node.signal(signal.SIGKILL) is None:
-            raise ClusterError(f"node {node.id} does not run")
+            raise ClusterError(f"node {node.id} is not running")
         self.wait_gone([node], 10.0)
         return node
 

@@ -1,7 +1,7 @@
-"""Rewrites a Swift module so that it holds all its mutants at once, each chosen at run time by its number.
+"""Rewrite a Swift module so that one build contains all its mutants, selected by number at run time.
 
-A comparison `a >= b` becomes `a >=⊕⊖ b`, an operator of its own with the same precedence that looks up whether its mutant is the one
-that runs. Conditions are passed through a function, statements stand in an `if`. So one build is enough for all mutants.
+A comparison `a >= b` becomes `a >=⊕⊖ b`. This custom operator has the same precedence, and checks whether its mutant is
+active. Conditions are wrapped in a function call, and statements in an `if`.
 """
 
 import re

@@ -1,9 +1,9 @@
-"""Sends the commands of Tests/Fixtures/redis-examples.txt to a server and prints the file with that server's answers.
+"""Send the commands in Tests/Fixtures/redis-examples.txt to a server, and print the file with that server's replies.
 
 Usage: redis_examples.py PORT FILE
 
-A block begins with `## COMMAND`, on an empty server. A line is a command as a shell has it; below it, indented, is the answer:
-`+OK`, `:1`, `nil`, `"bytes"`, `-ERR …`, arrays in brackets.
+Each block starts with `## COMMAND` and runs on an empty server. Commands use shell quoting. The reply is indented below
+its command: `+OK`, `:1`, `nil`, `"bytes"`, `-ERR …`, or an array in brackets.
 """
 
 import shlex
@@ -26,7 +26,7 @@ def read(stream):
         return f'"{text}"'
     if kind == "*":
         return "[" + ", ".join(read(stream) for _ in range(count)) + "]"
-    raise SystemExit(f"no answer of RESP2: {line!r}")
+    raise SystemExit(f"not a RESP2 reply: {line!r}")
 
 
 def connect(port):
@@ -36,7 +36,7 @@ def connect(port):
             return socket.create_connection(("127.0.0.1", port), timeout=30)
         except ConnectionRefusedError:
             time.sleep(0.05)
-    raise SystemExit(f"nobody listens on port {port}")
+    raise SystemExit(f"nothing is listening on port {port}")
 
 
 def main(port, path):

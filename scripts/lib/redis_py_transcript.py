@@ -1,6 +1,8 @@
-"""Talks to a cluster with redis-py, single and cluster client, and prints what it got: docs/transcripts/redis-py.txt.
+"""Run redis-py's plain and cluster clients against a cluster, and print docs/transcripts/redis-py.txt.
 
-Usage: redis_py_transcript.py PORT CLUSTER_PORT, with KV_CA, KV_USER and KV_PASSWORD in the environment for a closed cluster.
+Usage: redis_py_transcript.py PORT CLUSTER_PORT
+
+For a secured cluster, set KV_CA, KV_USER and KV_PASSWORD.
 """
 
 import os

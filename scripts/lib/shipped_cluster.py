@@ -1,5 +1,8 @@
-"""Runs here what the compose file and the Kubernetes manifests describe: each container's files and variables as it gets them, with
-its paths in a folder and its addresses on this machine. Only kvnode and openssl are needed; the caller reads the YAML."""
+"""Run the nodes of the compose file or the Kubernetes manifests locally, without containers.
+
+Each node gets its container's files and variables, mapped to local paths and addresses. Only kvnode and openssl are
+required. The caller parses the YAML.
+"""
 
 import base64
 import http.client
@@ -77,7 +80,7 @@ def pod_container(name, template, folder, configs, secrets):
         if "secret" in volume:
             wanted = volume["secret"]["secretName"]
             if wanted not in secrets:
-                raise ClusterError(f"{name}: scripts/secrets makes no Secret {wanted}")
+                raise ClusterError(f"{name}: scripts/secrets does not create the Secret {wanted}")
             container.mount_files(mount["mountPath"], secrets[wanted])
         elif volume.get("configMap", {}).get("name") in configs:
             container.mount_files(mount["mountPath"], configs[volume["configMap"]["name"]], mount.get("subPath"))
@@ -102,7 +105,7 @@ def compose_container(name, description, folder, secrets):
         if here.is_relative_to(made):
             here = secrets / here.relative_to(made)
         if not here.exists():
-            raise ClusterError(f"{name}: {source} is not there")
+            raise ClusterError(f"{name}: {source} does not exist")
         container.mount(place, here)
     return container
 

@@ -1,6 +1,8 @@
-"""Runs a program on a terminal of its own and types what comes on standard input, a line after each prompt.
+"""Run a program in a pseudo-terminal, and type one line of standard input after each prompt.
 
-Usage: terminal.py PROMPT PROGRAM ARGUMENT…    The lines' own ends are not typed; everything else is, control characters too.
+Usage: terminal.py PROMPT PROGRAM ARGUMENT…
+
+Line endings are dropped. All other characters are typed, including control characters.
 """
 
 import os
