@@ -4,7 +4,7 @@ import KVNode
 import KVSimulation
 
 /// All nodes of a cluster lose their power while they write, and one of them never comes back: the others have what was acknowledged, and go
-/// on (docs/decisions/0054).
+/// on (docs/design.md, "Torn tails").
 package enum PowerLossRun {
     /// What the others came back with.
     package struct Outcome: Sendable {

@@ -154,7 +154,7 @@ struct SimulationTests {
         PlantedBug.losesAnEntry.plant(in: &options)
         options.expectsRebuild = true
         // Where a third is down, of two that differ nobody is judged; and if the wrong one leads and sends the third its snapshot, the majority is
-        // wrong (docs/decisions/0032). Without crashes nobody needs one before it is judged.
+        // wrong (docs/design.md, "Quarantine"). Without crashes nobody needs one before it is judged.
         options.faults.subtract([.crash, .powerLoss])
         let totals = try Self.run(Self.firstNew..<(Self.firstNew + 12), options)
         #expect(totals.rebuilds >= 5)
