@@ -59,4 +59,9 @@ package struct PlantedBugs: OptionSet, Sendable {
     package static let skipsMoveCheck = PlantedBugs(rawValue: 1 << 18)
     /// A shard that is taken over loses the writes that were not yet flushed.
     package static let moveLosesLastWrites = PlantedBugs(rawValue: 1 << 19)
+
+    // MARK: Administration
+
+    /// Quorum checks count connected nodes without asking whether they still run.
+    package static let skipsRollCall = PlantedBugs(rawValue: 1 << 20)
 }

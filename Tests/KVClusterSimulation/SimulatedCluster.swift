@@ -114,6 +114,7 @@ final class SimulatedCluster: @unchecked Sendable {
         settings.blockCacheBytes = 256 * 1024
         if options.faults.contains(.moves) { settings.featureLevel = 2 }
         if options.buggyNode.map({ $0 == id }) ?? true { settings.group.plantedBugs = options.bugs }
+        if !options.callsRoll { settings.group.plantedBugs.insert(.skipsRollCall) }
         return settings
     }
 

@@ -114,6 +114,8 @@ package struct SimulationOptions: Sendable {
     package var diskBytes: Int?
     /// Whether nodes compare their clocks.
     package var comparesClocks = true
+    /// Whether nodes ask their peers before a quorum check; the messages change the course of a run.
+    package var callsRoll = true
 
     /// Prints what the nodes log.
     package var logsEvents = false
@@ -126,6 +128,7 @@ package struct SimulationOptions: Sendable {
         faults.remove(.powerLoss)
         expiringClients = 0
         comparesClocks = false
+        callsRoll = false
     }
 }
 

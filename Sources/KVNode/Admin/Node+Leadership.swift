@@ -27,12 +27,16 @@ extension Node {
             }
             // From each look at the quorum to the next answers nobody was heard from lately.
             let patience = 2 * UInt64(settings.group.electionTicks) * settings.group.tickNanoseconds
+            let call = RollCall()
             wait(until: clock.monotonicNanoseconds + patience) { [self] in
-                led().allSatisfy { group in
-                    node.map { $0 == settings.node || couldLead($0, group) } ?? (successor(of: group) != nil)
+                let silent = poll(call)
+                return led().allSatisfy { group in
+                    // The best successor gets time to answer before another is chosen.
+                    guard let target = node ?? successor(of: group) else { return false }
+                    return target == settings.node || (couldLead(target, group) && !silent.contains(target))
                 }
             } then: { [self] in
-                begin(led().filter { _ in node != settings.node }, to: node, completion)
+                begin(led().filter { _ in node != settings.node }, to: node, silent: poll(call), completion)
             }
         }
     }
@@ -40,11 +44,12 @@ extension Node {
     private func begin(
         _ led: [GroupReplica],
         to node: NodeID?,
+        silent: Set<NodeID>,
         _ completion: @escaping @Sendable (Result<[LeadershipTransfer], ServiceError>) -> Void
     ) {
         var asked: [LeadershipTransfer] = []
         for group in led {
-            switch beginTransfer(of: group, to: node) {
+            switch beginTransfer(of: group, to: node, silent: silent) {
             case .failure(let error): return completion(.failure(error))
             case .success(let target):
                 asked.append(LeadershipTransfer(group: group.id, target: target, leader: nil))
@@ -53,17 +58,26 @@ extension Node {
         finish(asked, completion)
     }
 
-    private func beginTransfer(of group: GroupReplica, to node: NodeID?) -> Result<NodeID, ServiceError> {
-        guard let target = node ?? successor(of: group) else {
+    private func beginTransfer(
+        of group: GroupReplica,
+        to node: NodeID?,
+        silent: Set<NodeID>
+    ) -> Result<NodeID, ServiceError> {
+        guard let target = node ?? group.successor(where: { couldLead($0, group) && !silent.contains($0) }) else {
             let text = "group \(group.id) has no other voter that could lead it now"
-            return .failure(ServiceError(.conflict, text + shortfallText(of: voterNodes(in: group), in: group)))
+            return .failure(
+                ServiceError(.conflict, text + shortfallText(of: voterNodes(in: group), in: group, silent: silent))
+            )
         }
         guard isConnected(target) else {
             return .failure(ServiceError(.conflict, "node \(target) is not connected, so it cannot lead"))
         }
+        guard !silent.contains(target) else {
+            return .failure(ServiceError(.conflict, "node \(target) does not answer, so it cannot lead"))
+        }
         guard couldLead(target, group) else {
             let text = "node \(target) cannot lead group \(group.id) before it has caught up"
-            return .failure(ServiceError(.conflict, text + shortfallText(of: [target], in: group)))
+            return .failure(ServiceError(.conflict, text + shortfallText(of: [target], in: group, silent: silent)))
         }
         if node != nil, group.isDiskFull(on: target) {
             let text = "the disk of node \(target) is full: as leader of group \(group.id) it would refuse writes"
@@ -110,7 +124,9 @@ extension Node {
                 }
                 return sortedGroups.allSatisfy { isHandedOver($0) || $0.successor(where: isConnected) == nil }
             } then: { [self] in
-                if !isRemoved, members.count > 1, let reason = quorumLoss(without: settings.node, isRemoval: false) {
+                if !isRemoved, members.count > 1,
+                    let reason = quorumLoss(without: settings.node, isRemoval: false, silent: [])
+                {
                     log.warning("the node stops, and writes wait for others", metadata: ["reason": "\(reason)"])
                 }
                 completion()

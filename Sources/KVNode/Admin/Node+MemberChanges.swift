@@ -13,13 +13,13 @@ extension Node: AdminService {
     ) {
         onHome { [self] in
             guard case .replace(let node, let new, _, isKnownLost: false) = change, new == node, isAway(node) else {
-                return waitForStandings { [self] in carryOut(change, completion) }
+                return checkAndCarryOut(change, completion)
             }
             // The host may have been started a moment ago, and calls again within a second.
             wait(until: clock.monotonicNanoseconds + Self.callNanosecondsMax) { [self] in
                 hasNewLife(node) || !isAway(node)
             } then: { [self] in
-                carryOut(change, completion)
+                checkAndCarryOut(change, completion)
             }
         }
     }
@@ -27,14 +27,30 @@ extension Node: AdminService {
     /// How long a host that asks to join may take until it asks again.
     private static let callNanosecondsMax: UInt64 = 4_000_000_000
 
-    private func carryOut(
+    private func checkAndCarryOut(
         _ change: MemberChange,
         _ completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void
     ) {
+        callRoll { [self] silent in
+            // A follower only names the leader.
+            guard groups[.controller]?.isLeader == true else { return true }
+            return controllerLoss(silent: silent) == nil && (isSo(change) || refusal(of: change, silent: silent) == nil)
+        } then: { [self] silent in
+            carryOut(change, silent: silent, completion)
+        }
+    }
+
+    private func carryOut(
+        _ change: MemberChange,
+        silent: Set<NodeID>,
+        _ completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void
+    ) {
         let group: GroupReplica
-        do throws(ServiceError) { group = try controllerForOrders() } catch { return completion(.failure(error)) }
+        do throws(ServiceError) { group = try controllerForOrders(silent: silent) } catch {
+            return completion(.failure(error))
+        }
         if isSo(change) { return completion(.success(false)) }
-        if let refusal = refusal(of: change) { return completion(.failure(refusal)) }
+        if let refusal = refusal(of: change, silent: silent) { return completion(.failure(refusal)) }
         let command: ControllerCommand =
             switch change {
             case .add(let node, let address, let staysLearner):

@@ -56,7 +56,7 @@ extension Node {
     }
 
     /// Why a change cannot be made now; nil where it can.
-    func refusal(of change: MemberChange) -> ServiceError? {
+    func refusal(of change: MemberChange, silent: Set<NodeID>) -> ServiceError? {
         let nodes = controller.state.nodes
         switch change {
         case .add(let node, let address, let staysLearner):
@@ -68,6 +68,13 @@ extension Node {
         case .promote(let node):
             guard let known = nodes[node] else { return unknown(node) }
             if known.isVoter { return nil }
+            // The leaders wait for a disconnected learner, but would promote a frozen one.
+            if silent.contains(node) {
+                return ServiceError(
+                    .conflict,
+                    "node \(node) does not answer, so it cannot become a voter; check it and try again"
+                )
+            }
             return refusalOfSecond(besides: node)
         case .remove(let node):
             guard let known = nodes[node] else { return unknown(node) }
@@ -75,7 +82,9 @@ extension Node {
             guard controller.state.voters.contains(where: { $0 != node }) else {
                 return ServiceError(.conflict, "node \(node) is the last voter: a cluster needs one")
             }
-            if let reason = quorumLoss(without: node, isRemoval: true) { return ServiceError(.conflict, reason) }
+            if let reason = quorumLoss(without: node, isRemoval: true, silent: silent) {
+                return ServiceError(.conflict, reason)
+            }
             // Who votes nowhere may go whatever else is under way.
             let votes = sortedGroups.contains { group in
                 group.configuration.voters.contains { group.node(of: $0) == node }
@@ -96,7 +105,7 @@ extension Node {
                     + " where its data is certainly lost: the directory that it had is refused for ever"
                 return ServiceError(.conflict, text)
             }
-            if new == old, let reason = quorumLoss(without: old, isRemoval: false) {
+            if new == old, let reason = quorumLoss(without: old, isRemoval: false, silent: silent) {
                 return ServiceError(.conflict, "the present life of node \(old) is cut off at once, and \(reason)")
             }
             return refusal(of: address, for: new, insteadOf: old) ?? refusalOfSecond(besides: old)

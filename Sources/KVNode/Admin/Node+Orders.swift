@@ -8,9 +8,9 @@ import KVService
 extension Node {
     /// Group 0's replica here, which leads and sees all that was ordered before.
     /// - Throws: where that is not so, with who leads or what to do.
-    func controllerForOrders() throws(ServiceError) -> GroupReplica {
+    func controllerForOrders(silent: Set<NodeID> = []) throws(ServiceError) -> GroupReplica {
         if let retirement { throw retirement }
-        if let controllerLoss { throw controllerLoss }
+        if let loss = controllerLoss(silent: silent) { throw loss }
         guard let group = groups[.controller], group.isLeader else {
             let text = "changes of members, groups and shards go to the leader of group 0"
             throw ServiceError(.notLeader, text, leader: controllerLeader)
@@ -42,10 +42,10 @@ extension Node {
     var controllerLeader: NodeID? { groups[.controller]?.leaderNode }
 
     /// Why nobody can take changes now, as far as this node sees; nil where somebody may.
-    private var controllerLoss: ServiceError? {
+    func controllerLoss(silent: Set<NodeID>) -> ServiceError? {
         let (voters, leader) = (voterNodes, controllerLeader)
-        let reachable = voters.filter(isReachable)
         let leads = groups[.controller]?.isLeader == true
+        let reachable = voters.filter { isReachable($0) && !(leads && silent.contains($0)) }
         guard leads ? reachable.count * 2 <= voters.count : !(leader.map(isReachable) ?? false) else { return nil }
         return ServiceError(
             .noLeader,

@@ -27,21 +27,26 @@ extension Node {
                 let target = connected.keys.sorted().first(where: { ScanPositions.isOf(cursor, $0) }),
                 proxies.count < settings.proxiedRequestsMax
             else { return completion(.failure(ScanPositions.expired)) }
-            var batch = RequestBatch()
-            ScanPositions.bytes(of: cursor).withUnsafeBytes { batch.get($0, tag: 0) }
-            guard let item = batch.items.first else { return }
-            let deadline = clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds
-            batch.bytes.withUnsafeBytes { bytes in
-                proxies.add(
-                    RoutedRequest(bytes: bytes, item: item, shard: ShardID(0), epoch: Epoch(0)),
-                    origin: Origin(sink: PositionReply(completion), tag: 0, deadline: deadline),
-                    target: target,
-                    group: .scanPositions,
-                    joinsPrevious: false
-                )
-            }
-            turnEnd.ask()
+            ask(target, forCursor: cursor, sink: PositionReply(completion))
         }
+    }
+
+    /// Asks another node for the position of a cursor; the reply's tag is that node's id.
+    func ask(_ target: NodeID, forCursor cursor: UInt64, sink: any ReplySink) {
+        var batch = RequestBatch()
+        ScanPositions.bytes(of: cursor).withUnsafeBytes { batch.get($0, tag: 0) }
+        guard let item = batch.items.first else { return }
+        let deadline = clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds
+        batch.bytes.withUnsafeBytes { bytes in
+            proxies.add(
+                RoutedRequest(bytes: bytes, item: item, shard: ShardID(0), epoch: Epoch(0)),
+                origin: Origin(sink: sink, tag: target.rawValue, deadline: deadline),
+                target: target,
+                group: .scanPositions,
+                joinsPrevious: false
+            )
+        }
+        turnEnd.ask()
     }
 
     /// Answers another node's question for places of this node's table.
@@ -51,9 +56,10 @@ extension Node {
             for item in items {
                 let start = Int(item.offset)
                 let view = UnsafeRawBufferPointer(rebasing: bytes[start..<(start + Int(item.length))])
-                // What the batch took in can be decoded; anything else is a place that nobody knows.
-                let key = (try? Request(view)).flatMap { ScanPositions.cursor(in: $0.key) }.flatMap(scanPositions.find)
-                guard let key else {
+                let cursor = (try? Request(view)).flatMap { ScanPositions.cursor(in: $0.key) }
+                // A node that is about to leave must not count for another node's quorum check.
+                if cursor == RollCall.cursor, shutdown.isImminent || retirement != nil { continue }
+                guard let key = cursor.flatMap(scanPositions.find) else {
                     proxy.complete(item.tag, .failed(ScanPositions.expired))
                     continue
                 }

@@ -8,13 +8,17 @@ extension Node {
             guard let onStopRequested else {
                 return completion(ServiceError(.unavailable, "this process cannot be stopped from here"))
             }
-            // Who was removed is in nobody's majority.
+            shutdown.stopRequested()
+            // No majority depends on a removed node.
             guard !force, !isRemoved else {
                 completion(nil)
                 return onStopRequested()
             }
-            waitForStandings { [self] in
-                if let reason = quorumLoss(without: settings.node, isRemoval: false) {
+            callRoll { [self] silent in
+                quorumLoss(without: settings.node, isRemoval: false, silent: silent) == nil
+            } then: { [self] silent in
+                if let reason = quorumLoss(without: settings.node, isRemoval: false, silent: silent) {
+                    shutdown.stopRefused()
                     return completion(
                         ServiceError(.conflict, "\(reason); --force (over HTTP \"force\": true) does it all the same")
                     )

@@ -15,8 +15,17 @@ struct Shutdown {
     }
 
     private(set) var phase = Phase.running
+    /// Requests to stop that are being checked or were accepted.
+    private var requestCount = 0
+
+    /// Whether the node is stopping, or may decide to stop at any moment.
+    var isImminent: Bool { phase != .running || requestCount > 0 }
 
     var refusesRequests: Bool { phase == .draining || phase == .closing }
+
+    mutating func stopRequested() { requestCount += 1 }
+
+    mutating func stopRefused() { requestCount -= 1 }
 
     /// Returns false if the node has already reached or passed that phase.
     @discardableResult
