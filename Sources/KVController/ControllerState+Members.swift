@@ -106,14 +106,14 @@ extension ControllerState {
 
     /// A node is known by its life now: where it has no place yet it gets one in every group.
     mutating func settle(_ id: NodeID, _ incarnation: Incarnation) {
-        var hasPlace = false
+        var hasReplica = false
         for (group, replicas) in groups {
             for (replica, placement) in replicas where placement.node == id && placement.incarnation == nil {
                 groups[group]?[replica]?.incarnation = incarnation
-                hasPlace = true
+                hasReplica = true
             }
         }
-        guard !hasPlace, let node = nodes[id], !node.isLeaving else { return }
+        guard !hasReplica, let node = nodes[id], !node.isLeaving else { return }
         let number = ReplicaID(nextReplica)
         nextReplica += 1
         for group in groups.keys {
@@ -153,9 +153,10 @@ extension ControllerState {
         guard let old = nodes[id]?.replaces, old != id, nodes[old]?.isLeaving == true else { return }
         var kept: [GroupID: ReplicaID] = [:]
         for (group, replicas) in groups {
-            guard let place = replicas.values.first(where: { $0.node == id })?.replaces, replicas[place]?.node == old
+            guard let replaced = replicas.values.first(where: { $0.node == id })?.replaces,
+                replicas[replaced]?.node == old
             else { return }
-            kept[group] = place
+            kept[group] = replaced
         }
         nodes[old]?.isLeaving = false
         for (group, replica) in kept { groups[group]?[replica]?.isLeaving = false }

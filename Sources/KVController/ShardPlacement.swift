@@ -32,7 +32,7 @@ package enum ShardPlacement {
         // The odd shards stay with those that own most.
         let bySize = groups.sorted { ((owned[$1]?.count ?? 0), $0) < ((owned[$0]?.count ?? 0), $1) }
         var room: [GroupID: Int] = [:]
-        for (place, group) in bySize.enumerated() { room[group] = least + (place < odd ? 1 : 0) }
+        for (index, group) in bySize.enumerated() { room[group] = least + (index < odd ? 1 : 0) }
         var homeless: [(shard: ShardID, source: GroupID)] = []
         for number in 0..<map.shardCount {
             let shard = ShardID(UInt32(number))

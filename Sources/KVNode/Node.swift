@@ -8,14 +8,13 @@ package import KVService
 import KVStorage
 import Logging
 
-/// A whole node put together: identity, log, groups, router.
+/// One node of a cluster: its identity, log, groups and router.
 ///
-/// It knows no socket: edges call it as a `KeyValueService`, the transport calls it as a `PeerReceiver`, and the
-/// simulator runs it as it is.
+/// The node has no sockets. The protocol servers call it as a `KeyValueService`, the transport calls it as a `PeerReceiver`, and
+/// the simulator runs it unchanged. Each folder of this module holds the state of one subject and the extensions that act on it.
 ///
-/// All state is touched on the home scheduler. The service calls may come from any thread and hop there.
-///
-/// SENDABLE: see above; what other threads read is constant or guards itself.
+/// SENDABLE: service calls hop to the home scheduler, which owns all state; what other threads read is constant or has its own
+/// lock.
 package final class Node: KeyValueService, @unchecked Sendable {
     let settings: NodeSettings
     let environment: NodeEnvironment
@@ -26,11 +25,10 @@ package final class Node: KeyValueService, @unchecked Sendable {
     let snapshots: SnapshotCoordinator
     let storage: NodeStorage
 
-    /// What the cluster's controller says of shards; what the configuration says until it is heard.
+    /// The map of group 0, or the configured map until group 0 has one.
     var shardMap: ShardMap
-    var controller: ControllerStateMachine
+    let controller: ControllerStateMachine
     var groups = HostedGroups()
-    /// How far shards are on their way from group to group.
     var moving: MovingShards
     var peers: Peers
     var parked: ParkedRequests
@@ -38,20 +36,18 @@ package final class Node: KeyValueService, @unchecked Sendable {
     var repliesReady: [IncomingProxy] = []
     let scanPositions: ScanPositions
     var participation: Participation
-    /// How the clocks of the cluster's hosts compare.
     var clocks: ClockWatch
-    /// Whether every group has applied what was committed when it was asked, and nothing speaks against it since.
     var readiness = Readiness()
-    /// Stops the process gracefully, where an administrator asks for it; nil where nobody can.
+    /// Stops the process gracefully at an administrator's request; if nil, such requests are refused.
     package var onStopRequested: (@Sendable () -> Void)?
     var ticks = TickSchedule()
     var shutdown = Shutdown()
     var duties = ControllerDuties()
     var health = HealthReports()
 
-    /// The users, for the edges of this node.
+    /// The users and their permissions, for the protocol servers.
     package let access: AccessControl
-    /// The sizes that edges enforce.
+    /// The size limits that the protocol servers enforce.
     package var requestLimits: RequestLimits { settings.limits }
     /// Sees every entry that is applied here; for tests.
     package var onApply: ((GroupID, AppliedEntry) -> Void)?
@@ -108,9 +104,9 @@ package final class Node: KeyValueService, @unchecked Sendable {
     var outbox: Outbox { host.outbox }
     var turnEnd: TurnEnd { host.turnEnd }
 
-    /// Takes part from now on.
+    /// Starts ticking and talking to peers.
     ///
-    /// Home scheduler, once.
+    /// Call it once, on the home scheduler.
     package func start(_ transport: any PeerTransport) {
         outbox.attach(transport)
         turnEnd.onEnd { [weak self] in self?.endTurn() }

@@ -93,11 +93,11 @@ package enum ExpiredScanRun {
         host.home?.execute { node.submit(filled, to: found) }
         calm.world.run(for: .milliseconds(1_150))
         guard found.written == 40 else { throw SimulationViolation("liveness", "\(found.written) writes are done") }
-        for (place, host) in calm.cluster.hosts.enumerated() {
+        for (index, host) in calm.cluster.hosts.enumerated() {
             found.seen.append(Seen(keys: nil, count: nil))
             host.home?.execute {
-                host.node?.scan(ScanRequest()) { found.seen[place].keys = try? $0.get().rows.count }
-                host.node?.count(.linearizable) { found.seen[place].count = try? $0.get() }
+                host.node?.scan(ScanRequest()) { found.seen[index].keys = try? $0.get().rows.count }
+                host.node?.count(.linearizable) { found.seen[index].count = try? $0.get() }
             }
         }
         calm.world.run(for: .seconds(1))

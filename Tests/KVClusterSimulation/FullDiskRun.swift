@@ -155,7 +155,7 @@ package enum FullDiskRun {
 
     /// Deletes half of the keys.
     private static func delete(_ client: Client, _ kept: inout [String: [UInt8]], _ round: inout Round) {
-        for (place, key) in kept.keys.sorted().enumerated() where place % 2 == 0 {
+        for (index, key) in kept.keys.sorted().enumerated() where index % 2 == 0 {
             if let code = client.delete(key) {
                 round.problems.append(code)
             } else {

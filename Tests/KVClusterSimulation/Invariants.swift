@@ -4,7 +4,7 @@ import KVReplication
 
 /// What must hold at every step of a run, whatever goes wrong: checked as nodes apply entries and change roles.
 struct Invariants {
-    private struct Place: Hashable {
+    private struct LogPosition: Hashable {
         let group: GroupID
         let index: LogIndex
     }
@@ -26,8 +26,8 @@ struct Invariants {
         let group: GroupID
     }
 
-    private struct WrittenPlace: Hashable {
-        let place: Place
+    private struct WrittenPosition: Hashable {
+        let position: LogPosition
         let term: Term
     }
 
@@ -44,10 +44,10 @@ struct Invariants {
         var vote: ReplicaID?
     }
 
-    private var applied: [Place: AppliedEntry] = [:]
+    private var applied: [LogPosition: AppliedEntry] = [:]
     private var words: [Holder: Word] = [:]
     private var lastCommands: [Holder: AppliedEntry] = [:]
-    private var written: [WrittenPlace: Written] = [:]
+    private var written: [WrittenPosition: Written] = [:]
     private var leaders: [Reign: NodeID] = [:]
     private(set) var appliedCount = 0
     private(set) var violation: SimulationViolation?
@@ -58,15 +58,15 @@ struct Invariants {
     mutating func applied(_ node: NodeID, _ group: GroupID, _ entry: AppliedEntry) {
         appliedCount += 1
         checkTime(entry, node, group)
-        let place = Place(group: group, index: entry.index)
-        if let known = applied[place] {
+        let position = LogPosition(group: group, index: entry.index)
+        if let known = applied[position] {
             guard known != entry else { return }
             report(
                 "committed entries never change",
                 "node \(node) applied \(entry) at \(entry.index) of group \(group), where \(known) was applied before"
             )
         } else {
-            applied[place] = entry
+            applied[position] = entry
         }
     }
 
@@ -115,12 +115,12 @@ struct Invariants {
     private mutating func compare(_ message: Message, _ node: NodeID, _ group: GroupID) {
         var previousTerm = message.logTerm
         for entry in message.entries {
-            let place = WrittenPlace(place: Place(group: group, index: entry.index), term: entry.term)
+            let position = WrittenPosition(position: LogPosition(group: group, index: entry.index), term: entry.term)
             let found = Written(checksum: entry.checksum, previousTerm: previousTerm)
             previousTerm = entry.term
-            let known = written.updateValue(found, forKey: place) ?? found
+            let known = written.updateValue(found, forKey: position) ?? found
             guard known != found else { continue }
-            report("log matching", "node \(node) sends \(found) at \(place), where \(known) was sent before")
+            report("log matching", "node \(node) sends \(found) at \(position), where \(known) was sent before")
         }
     }
 

@@ -248,12 +248,12 @@ final class SimulatedNetwork: @unchecked Sendable {
 
     private func damaged(_ message: Message) -> Message {
         var message = message
-        let place = randomness.below(message.entries.count)
-        if message.entries[place].payload.isEmpty {
-            message.entries[place].payload = [1]
+        let index = randomness.below(message.entries.count)
+        if message.entries[index].payload.isEmpty {
+            message.entries[index].payload = [1]
         } else {
-            let byte = randomness.below(message.entries[place].payload.count)
-            message.entries[place].payload[byte] ^= UInt8(1 << randomness.below(8))
+            let byte = randomness.below(message.entries[index].payload.count)
+            message.entries[index].payload[byte] ^= UInt8(1 << randomness.below(8))
         }
         return message
     }

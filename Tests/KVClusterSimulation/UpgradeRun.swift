@@ -27,10 +27,10 @@ package enum UpgradeRun {
         var outcome = Outcome()
         try settle(world, cluster)
         outcome.levels.append(level(cluster))
-        for (place, host) in cluster.hosts.enumerated() {
+        for (index, host) in cluster.hosts.enumerated() {
             restart(host, at: 2, cluster)
             try settle(world, cluster)
-            if place >= cluster.hosts.count - 2 { outcome.levels.append(level(cluster)) }
+            if index >= cluster.hosts.count - 2 { outcome.levels.append(level(cluster)) }
         }
         // What the level brings is in the data too, when the older program reads it.
         for host in cluster.live { host.node?.addGroup(nil) { _ in } }

@@ -1,7 +1,7 @@
 /// The invocations and answers of one key in order of time, as a doubly linked list from which the search takes an
 /// operation out and puts it back in constant time.
 struct EventList {
-    /// The place before the first event.
+    /// The position before the first event.
     static let head = 0
 
     private var next: [Int]
@@ -50,34 +50,34 @@ struct EventList {
         }
     }
 
-    /// The place after `place`.
-    func after(_ place: Int) -> Int { next[place] }
+    /// The position after `position`.
+    func after(_ position: Int) -> Int { next[position] }
 
-    /// The operation invoked at `place`; nil where an answer or the end stands there.
-    func invocation(at place: Int) -> Int? { isInvocationAt[place] ? operationAt[place] : nil }
+    /// The operation invoked at `position`; nil where an answer or the end stands there.
+    func invocation(at position: Int) -> Int? { isInvocationAt[position] ? operationAt[position] : nil }
 
-    /// The place at which `operation` is invoked.
-    func place(of operation: Int) -> Int { invocationOf[operation] }
+    /// The position at which `operation` is invoked.
+    func position(of operation: Int) -> Int { invocationOf[operation] }
 
     /// Takes both events of `operation` out.
     mutating func remove(_ operation: Int) {
         unlink(invocationOf[operation])
-        if let place = completionOf[operation] { unlink(place) }
+        if let position = completionOf[operation] { unlink(position) }
     }
 
     /// Puts both events of `operation` back; the reverse of the latest `remove`.
     mutating func restore(_ operation: Int) {
-        if let place = completionOf[operation] { link(place) }
+        if let position = completionOf[operation] { link(position) }
         link(invocationOf[operation])
     }
 
-    private mutating func unlink(_ place: Int) {
-        next[previous[place]] = next[place]
-        previous[next[place]] = previous[place]
+    private mutating func unlink(_ position: Int) {
+        next[previous[position]] = next[position]
+        previous[next[position]] = previous[position]
     }
 
-    private mutating func link(_ place: Int) {
-        next[previous[place]] = place
-        previous[next[place]] = place
+    private mutating func link(_ position: Int) {
+        next[previous[position]] = position
+        previous[next[position]] = position
     }
 }

@@ -9,7 +9,7 @@
 /// 3. Of operations with unknown outcome and the same call, the earliest open one goes first: only its start binds it,
 ///    so it can stand wherever a later one can.
 ///
-/// The search ends well once every completed operation has a place; those with unknown outcome need none.
+/// The search ends well once every completed operation has a position; those with unknown outcome need none.
 struct PartitionSearch<Model: SequentialModel> {
     /// How a search ended.
     enum Verdict {
@@ -65,26 +65,26 @@ struct PartitionSearch<Model: SequentialModel> {
     /// Runs the search to its end.
     mutating func run(configurationsMax: Int) -> Verdict {
         var state = 0
-        var place = events.after(EventList.head)
+        var position = events.after(EventList.head)
         var isNewNode = true
         while completedLeft > 0 {
             guard cache.count <= configurationsMax else { return .gaveUp }
             if isNewNode, let operation = firstRead(in: state) {
                 push(Step(operation: operation, stateBefore: state, isForced: true))
                 note(state)
-                place = events.after(EventList.head)
+                position = events.after(EventList.head)
                 continue
             }
             isNewNode = false
-            if let operation = events.invocation(at: place) {
+            if let operation = events.invocation(at: position) {
                 if let following = take(operation, in: state) {
                     push(Step(operation: operation, stateBefore: state, isForced: false))
                     state = following
                     note(state)
-                    place = events.after(EventList.head)
+                    position = events.after(EventList.head)
                     isNewNode = true
                 } else {
-                    place = events.after(place)
+                    position = events.after(position)
                 }
                 continue
             }
@@ -99,21 +99,21 @@ struct PartitionSearch<Model: SequentialModel> {
                 }
             }
             guard let undone else { return .violation(order: bestOrder, state: states[bestState]) }
-            place = events.after(events.place(of: undone.operation))
+            position = events.after(events.position(of: undone.operation))
         }
         return .linearizable
     }
 
     /// The first read that may come next, is answered as it was, and teaches nothing new about the state.
     private func firstRead(in state: Int) -> Int? {
-        var place = events.after(EventList.head)
-        while let operation = events.invocation(at: place) {
+        var position = events.after(EventList.head)
+        while let operation = events.invocation(at: position) {
             if let result = operations[operation].result, model.isRead(operations[operation].call, result),
                 model.step(states[state], operations[operation].call, result) == states[state]
             {
                 return operation
             }
-            place = events.after(place)
+            position = events.after(position)
         }
         return nil
     }

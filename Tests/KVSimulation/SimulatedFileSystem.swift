@@ -76,10 +76,10 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
     /// - Precondition: the file exists and has that bit.
     package func flipBit(_ bit: Int, of path: String) {
         guard let node = try? fileNode(path, .open) else { preconditionFailure("\(path) is not a file") }
-        let place = bit / 8
-        precondition(place < node.content.count, "\(path) has no byte \(place)")
-        node.content[place] ^= 1 << (bit % 8)
-        if place < node.durable.count { node.durable[place] ^= 1 << (bit % 8) }
+        let offset = bit / 8
+        precondition(offset < node.content.count, "\(path) has no byte \(offset)")
+        node.content[offset] ^= 1 << (bit % 8)
+        if offset < node.durable.count { node.durable[offset] ^= 1 << (bit % 8) }
         statistics.bitsFlipped += 1
     }
 

@@ -99,12 +99,12 @@ package final class SimulatedWorld: @unchecked Sendable {
         if hasEnded { return }
         heap.append(Event(time: time, tieBreak: randomness.next(), sequence: nextSequence, body: body))
         nextSequence += 1
-        var place = heap.count - 1
-        while place > 0 {
-            let parent = (place - 1) / 2
-            guard heap[place].isBefore(heap[parent]) else { break }
-            heap.swapAt(place, parent)
-            place = parent
+        var index = heap.count - 1
+        while index > 0 {
+            let parent = (index - 1) / 2
+            guard heap[index].isBefore(heap[parent]) else { break }
+            heap.swapAt(index, parent)
+            index = parent
         }
     }
 
@@ -120,15 +120,15 @@ package final class SimulatedWorld: @unchecked Sendable {
         let last = heap.removeLast()
         guard !heap.isEmpty else { return first }
         heap[0] = last
-        var place = 0
+        var index = 0
         while true {
-            var least = place
-            for child in [2 * place + 1, 2 * place + 2] where child < heap.count && heap[child].isBefore(heap[least]) {
+            var least = index
+            for child in [2 * index + 1, 2 * index + 2] where child < heap.count && heap[child].isBefore(heap[least]) {
                 least = child
             }
-            if least == place { return first }
-            heap.swapAt(place, least)
-            place = least
+            if least == index { return first }
+            heap.swapAt(index, least)
+            index = least
         }
     }
 

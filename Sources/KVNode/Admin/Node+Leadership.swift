@@ -25,7 +25,7 @@ extension Node {
                 let text = "node \(settings.node) does not lead group \(group)"
                 return completion(.failure(ServiceError(.notLeader, text, leader: groups[group]?.leaderNode)))
             }
-            // From each look at the quorum to the next answers nobody was heard from lately.
+            // After each check of its quorum, a leader counts followers as inactive until they answer again.
             let patience = 2 * UInt64(settings.group.electionTicks) * settings.group.tickNanoseconds
             let call = RollCall()
             wait(until: clock.monotonicNanoseconds + patience) { [self] in
@@ -91,7 +91,7 @@ extension Node {
         }
     }
 
-    /// Waits until others lead, or that did not come about in time.
+    /// Waits a bounded time until other nodes lead.
     private func finish(
         _ asked: [LeadershipTransfer],
         _ completion: @escaping @Sendable (Result<[LeadershipTransfer], ServiceError>) -> Void
@@ -119,7 +119,7 @@ extension Node {
             let until = clock.monotonicNanoseconds + Self.handOverNanosecondsMax
             wait(until: until) { [self] in
                 for group in sortedGroups where group.isLeader && !group.isTransferring {
-                    // One that is behind would keep writes waiting: it gets what it lacks, as long as there is time.
+                    // A successor that is behind would stall writes, so it catches up first while there is time.
                     if let target = successor(of: group) { handOver(group, to: target) }
                 }
                 return sortedGroups.allSatisfy { isHandedOver($0) || $0.successor(where: isConnected) == nil }

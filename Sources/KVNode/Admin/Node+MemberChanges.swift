@@ -3,8 +3,7 @@ import KVController
 import KVReplication
 package import KVService
 
-// What administrators ask for. A change of members is checked against what this node sees as leader of group 0, and then written down
-// as an aim; see Node+Membership.
+// The leader of group 0 checks a membership change and logs it as the desired state. Node+Membership carries it out.
 
 extension Node: AdminService {
     package func change(
@@ -17,14 +16,14 @@ extension Node: AdminService {
             }
             // The host may have been started a moment ago, and calls again within a second.
             wait(until: clock.monotonicNanoseconds + Self.callNanosecondsMax) { [self] in
-                hasNewLife(node) || !isAway(node)
+                hasNewIncarnation(node) || !isAway(node)
             } then: { [self] in
                 checkAndCarryOut(change, completion)
             }
         }
     }
 
-    /// How long a host that asks to join may take until it asks again.
+    /// The longest pause between two join requests of a host.
     private static let callNanosecondsMax: UInt64 = 4_000_000_000
 
     private func checkAndCarryOut(
@@ -34,7 +33,8 @@ extension Node: AdminService {
         callRoll { [self] silent in
             // A follower only names the leader.
             guard groups[.controller]?.isLeader == true else { return true }
-            return controllerLoss(silent: silent) == nil && (isSo(change) || refusal(of: change, silent: silent) == nil)
+            return controllerLoss(silent: silent) == nil
+                && (isAlreadyDone(change) || refusal(of: change, silent: silent) == nil)
         } then: { [self] silent in
             carryOut(change, silent: silent, completion)
         }
@@ -49,7 +49,7 @@ extension Node: AdminService {
         do throws(ServiceError) { group = try controllerForOrders(silent: silent) } catch {
             return completion(.failure(error))
         }
-        if isSo(change) { return completion(.success(false)) }
+        if isAlreadyDone(change) { return completion(.success(false)) }
         if let refusal = refusal(of: change, silent: silent) { return completion(.failure(refusal)) }
         let command: ControllerCommand =
             switch change {

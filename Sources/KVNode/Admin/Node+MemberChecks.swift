@@ -6,8 +6,8 @@ import KVService
 // Decides whether a membership change is needed and safe.
 
 extension Node {
-    /// Whether things stand already as a change is to bring them about.
-    func isSo(_ change: MemberChange) -> Bool {
+    /// Whether the change has already been made.
+    func isAlreadyDone(_ change: MemberChange) -> Bool {
         let nodes = controller.state.nodes
         func isSteady(_ id: NodeID) -> Bool {
             nodes[id].map { memberState(id, $0, replicas(of: id)) == .steady } ?? false
@@ -22,31 +22,32 @@ extension Node {
         case .remove: return false
         case .replace(let old, let new, let address, let isKnownLost):
             if let present = nodes[new], present.replaces == old {
-                // A life that has come in its own place, and is not there now, may be about to start again.
-                return new != old || present.incarnation == nil || !(isAway(new) && (isKnownLost || hasNewLife(new)))
+                // The replacement of a node by itself may have lost its data again.
+                return new != old || present.incarnation == nil
+                    || !(isAway(new) && (isKnownLost || hasNewIncarnation(new)))
             }
-            // Whoever gives the order again after it was carried out finds the new life at work.
-            if new == old, !isKnownLost, !isAway(old), !hasNewLife(old) { return nodes[old] != nil }
+            // If the command is repeated after it finished, the new incarnation is running.
+            if new == old, !isKnownLost, !isAway(old), !hasNewIncarnation(old) { return nodes[old] != nil }
             return nodes[old] == nil && nodes[new]?.addresses["peer"] == address && nodes[new]?.isLeaving == false
         }
     }
 
-    /// Whether the life of a member's data directory that the cluster knows is not connected.
+    /// Whether the member's known incarnation is disconnected.
     func isAway(_ id: NodeID) -> Bool {
         guard id != settings.node else { return false }
         return controller.state.nodes[id].map { $0.incarnation == nil || connected[id]?.incarnation != $0.incarnation }
             ?? false
     }
 
-    /// Whether a host with another data directory asks for a member's place.
-    func hasNewLife(_ id: NodeID) -> Bool {
+    /// Whether a host with another data directory asks to join under a member's id.
+    func hasNewIncarnation(_ id: NodeID) -> Bool {
         let known = controller.state.nodes[id]?.incarnation
         return peers.strangers.hasOtherLife(of: id, than: known, now: clock.monotonicNanoseconds)
     }
 
-    /// Why a member is not added that is there already; nil where it is what was asked for.
+    /// Why an existing member cannot be added; nil if the request only repeats an earlier one.
     private func refusalOfKnown(_ id: NodeID, _ known: ControllerState.Node, _ isSame: Bool) -> ServiceError? {
-        if hasNewLife(id), !isAwaited(id) {
+        if hasNewIncarnation(id), !isAwaited(id) {
             let text =
                 "node \(id) is a member already, and a host with another data directory asks to join as node \(id): where it lost its data,"
                 + " give 'kvctl member replace \(id) \(id)'; else give it another node.id"
@@ -55,7 +56,7 @@ extension Node {
         return isSame ? nil : ServiceError(.conflict, "node \(id) is a member already: see 'kvctl member list'")
     }
 
-    /// Why a change cannot be made now; nil where it can.
+    /// Why a change cannot be made now; `silent` peers count for no majority.
     func refusal(of change: MemberChange, silent: Set<NodeID>) -> ServiceError? {
         let nodes = controller.state.nodes
         switch change {
@@ -64,7 +65,7 @@ extension Node {
                 let isSame = known.addresses["peer"] == address && known.isVoter == !staysLearner
                 return refusalOfKnown(node, known, isSame)
             }
-            return refusal(of: address, for: node) ?? refusalOfSecond(besides: nil)
+            return refusal(of: address, for: node) ?? refusalOfConcurrentChange(besides: nil)
         case .promote(let node):
             guard let known = nodes[node] else { return unknown(node) }
             if known.isVoter { return nil }
@@ -75,7 +76,7 @@ extension Node {
                     "node \(node) does not answer, so it cannot become a voter; check it and try again"
                 )
             }
-            return refusalOfSecond(besides: node)
+            return refusalOfConcurrentChange(besides: node)
         case .remove(let node):
             guard let known = nodes[node] else { return unknown(node) }
             if known.isLeaving { return nil }
@@ -85,11 +86,11 @@ extension Node {
             if let reason = quorumLoss(without: node, isRemoval: true, silent: silent) {
                 return ServiceError(.conflict, reason)
             }
-            // Who votes nowhere may go whatever else is under way.
+            // A node without a vote may leave during any other change.
             let votes = sortedGroups.contains { group in
                 group.configuration.voters.contains { group.node(of: $0) == node }
             }
-            return votes ? refusalOfSecond(besides: node) : nil
+            return votes ? refusalOfConcurrentChange(besides: node) : nil
         case .replace(let old, let new, let address, let isKnownLost):
             guard let known = nodes[old] else { return unknown(old) }
             if known.isLeaving { return ServiceError(.conflict, "node \(old) is leaving already") }
@@ -99,7 +100,7 @@ extension Node {
                     "node \(old) runs with its data, and another host asks for its place: give that one another node.id, or stop node \(old) first"
                 return ServiceError(.conflict, text)
             }
-            if new == old, !isKnownLost, !hasNewLife(old) {
+            if new == old, !isKnownLost, !hasNewIncarnation(old) {
                 let text =
                     "node \(old) cannot be reached, and no host with a new data directory asks for its place: start it with --join first. Force it"
                     + " where its data is certainly lost: the directory that it had is refused for ever"
@@ -108,7 +109,7 @@ extension Node {
             if new == old, let reason = quorumLoss(without: old, isRemoval: false, silent: silent) {
                 return ServiceError(.conflict, "the present life of node \(old) is cut off at once, and \(reason)")
             }
-            return refusal(of: address, for: new, insteadOf: old) ?? refusalOfSecond(besides: old)
+            return refusal(of: address, for: new, insteadOf: old) ?? refusalOfConcurrentChange(besides: old)
         }
     }
 
@@ -130,8 +131,8 @@ extension Node {
         return taken.map { ServiceError(.conflict, "\(address) is the address of node \($0.key)") }
     }
 
-    /// Why no other change may begin: one is under way that is not about `node`.
-    func refusalOfSecond(besides node: NodeID?) -> ServiceError? {
+    /// Refuses a change while a shard moves, or a member other than `node` changes.
+    func refusalOfConcurrentChange(besides node: NodeID?) -> ServiceError? {
         if let (shard, move) = controller.state.currentMove {
             let text = "another change is under way: shard \(shard) is moving to group \(move.target); one at a time"
             return ServiceError(.conflict, text)

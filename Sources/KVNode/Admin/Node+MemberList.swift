@@ -9,7 +9,7 @@ package import KVService
 extension Node {
     package func members(completion: @escaping @Sendable (Result<ClusterMembers, ServiceError>) -> Void) {
         onHome { [self] in
-            // What it knows is as old as its removal.
+            // A removed node's list is out of date.
             if let retirement, isRemoved { return completion(.failure(retirement)) }
             completion(.success(currentMembers))
         }
@@ -54,7 +54,7 @@ extension Node {
         if node.isLeaving { return .leaving }
         if isAwaited(id) { return .awaited }
         let wanted = node.isVoter ? "voter" : "learner"
-        // Where it takes another's place it is not done before that one is out.
+        // A replacement is not finished until the old node has left.
         return replicas.contains { $0.role != wanted } || node.replaces != nil ? .catchingUp : .steady
     }
 

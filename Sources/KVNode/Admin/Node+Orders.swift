@@ -6,8 +6,8 @@ import KVService
 // Proposes administrators' commands to group 0.
 
 extension Node {
-    /// Group 0's replica here, which leads and sees all that was ordered before.
-    /// - Throws: where that is not so, with who leads or what to do.
+    /// The local replica of group 0, if it leads and has applied all earlier commands.
+    /// - Throws: otherwise, naming the leader or the remedy.
     func controllerForOrders(silent: Set<NodeID> = []) throws(ServiceError) -> GroupReplica {
         if let retirement { throw retirement }
         if let loss = controllerLoss(silent: silent) { throw loss }
@@ -15,18 +15,18 @@ extension Node {
             let text = "changes of members, groups and shards go to the leader of group 0"
             throw ServiceError(.notLeader, text, leader: controllerLeader)
         }
-        // Its state is not all applied before its term's first entry is.
+        // A new leader's state is current only after the first entry of its term is applied.
         guard controller.state.cluster != nil, group.hasAppliedItsTerm else {
             throw ServiceError(.noLeader, "the leader of group 0 has just been elected; try again")
         }
-        // What is on its way is not in what is seen yet, and two changes at once could each be right and both together wrong.
+        // The checks cannot see unapplied commands, and two changes that are each safe can be unsafe together.
         guard group.appliedIndex == group.lastIndex else {
             throw ServiceError(.overloaded, "another command to group 0 is on its way; try again")
         }
         return group
     }
 
-    /// Proposes a command to group 0 and says what became of it.
+    /// Proposes a command to group 0 and reports the result.
     func order(
         _ command: ControllerCommand,
         _ group: GroupReplica,
@@ -41,7 +41,7 @@ extension Node {
 
     var controllerLeader: NodeID? { groups[.controller]?.leaderNode }
 
-    /// Why nobody can take changes now, as far as this node sees; nil where somebody may.
+    /// Why group 0 cannot accept changes now, as far as this node knows.
     func controllerLoss(silent: Set<NodeID>) -> ServiceError? {
         let (voters, leader) = (voterNodes, controllerLeader)
         let leads = groups[.controller]?.isLeader == true

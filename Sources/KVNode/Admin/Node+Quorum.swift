@@ -2,7 +2,7 @@ import KVBase
 import KVReplication
 import KVService
 
-// What groups would be without a node: only those count that could take over now, as each group's leader knows them.
+// Checks whether every group keeps its majority without a node. Only nodes that answer now and have caught up count.
 
 extension Node {
     /// How long a check waits for answers, and for a new leader to learn how far its followers are.
@@ -44,22 +44,22 @@ extension Node {
         isReachable(id) && group.shortfall(on: id) == nil
     }
 
-    /// Whether a node could lead a group at once that this node leads.
+    /// Whether a node could immediately take over a group that this node leads.
     func couldLead(_ id: NodeID, _ group: GroupReplica) -> Bool {
         isConnected(id) && group.shortfalls != nil && group.shortfall(on: id) == nil
     }
 
-    /// The voter that is best placed to lead a group next.
+    /// The voter that is best suited to lead a group next.
     func successor(of group: GroupReplica) -> NodeID? { group.successor { couldLead($0, group) } }
 
-    /// Why a group would have no majority without this node; nil where all have.
+    /// Why a group would have no majority without `node` and the `silent` peers; nil if every group keeps one.
     func quorumLoss(without node: NodeID, isRemoval: Bool, silent: Set<NodeID>) -> String? {
         for group in sortedGroups {
             let voters = voterNodes(in: group)
             guard voters.contains(node) else { continue }
             let rest = voters.filter { $0 != node }
             let fit = rest.filter { !silent.contains($0) && couldTakeOver($0, group) }
-            // Who is removed counts no more; who is stopped or lost does.
+            // A removal shrinks the group; a stopped or lost node still counts as a voter.
             let count = isRemoval ? rest.count : voters.count
             guard fit.count * 2 <= count else { continue }
             let (all, majority) = ("\(count) voter\(count == 1 ? "" : "s")", "a majority is \(count / 2 + 1)")
@@ -77,7 +77,7 @@ extension Node {
         return nil
     }
 
-    /// What those of these nodes lack that can be reached and could not take over, as the end of a sentence.
+    /// Why the connected ones among these nodes could not take over, as the end of a sentence.
     func shortfallText(of nodes: [NodeID], in group: GroupReplica, silent: Set<NodeID>) -> String {
         let lacks = nodes.filter(isReachable).compactMap { id -> String? in
             if silent.contains(id) { return "node \(id) does not answer" }
@@ -88,7 +88,7 @@ extension Node {
         return lacks.isEmpty ? "" : ": " + lacks.joined(separator: ", ")
     }
 
-    /// Ids in parentheses; nothing where there is none.
+    /// The ids in parentheses; empty if there are none.
     static func names(_ ids: [NodeID]) -> String {
         ids.isEmpty ? "" : " (\(ids.map(\.description).joined(separator: ", ")))"
     }

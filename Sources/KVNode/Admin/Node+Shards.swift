@@ -62,7 +62,7 @@ extension Node: ShardAdministration {
                 throw ServiceError(.conflict, "the next group is \(id), not \(group)")
             }
             if let reason = state.refusalOfGroup { throw ServiceError(.conflict, reason) }
-            if let error = refusalOfSecond(besides: nil) { throw error }
+            if let error = refusalOfConcurrentChange(besides: nil) { throw error }
             if state.featureLevel < Self.levelOfGroups {
                 // Ahead in the same log: nobody who does not know groups and moves meets what follows.
                 control.proposeControl(try rise().encoded)
@@ -195,6 +195,6 @@ extension Node: ShardAdministration {
 
     /// - Throws: where other shards move or members change.
     private func checkQuiet() throws(ServiceError) {
-        if let error = refusalOfSecond(besides: nil) { throw error }
+        if let error = refusalOfConcurrentChange(besides: nil) { throw error }
     }
 }

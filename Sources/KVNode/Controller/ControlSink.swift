@@ -1,6 +1,6 @@
 import KVService
 
-/// Tells a caller how a command to the controller went.
+/// Passes the result of a command to group 0 to a callback.
 final class ControlSink: ReplySink {
     private let completion: @Sendable (ServiceError?) -> Void
 

@@ -3,7 +3,7 @@ import KVController
 import KVReplication
 
 extension Node {
-    /// The leader of group 0 writes down what the cluster starts with.
+    /// As leader of group 0, proposes the cluster's initial state.
     func initializeController() {
         guard controller.state.cluster == nil, let group = groups[.controller], group.isLeader,
             !group.hasControlInFlight
@@ -11,7 +11,7 @@ extension Node {
             return
         }
         let replicas = Dictionary(uniqueKeysWithValues: settings.members.map { (ReplicaID($0.id.rawValue), $0.id) })
-        // Its list may have been changed since the group was made: then another node writes down whom the cluster starts with.
+        // If this node's member list was edited after the group was created, another leader must do it.
         guard replicas == group.replicaNodes else { return }
         let plan = ControllerCommand.Plan(
             cluster: identity.cluster,
@@ -24,7 +24,7 @@ extension Node {
     }
 
     func controllerChanged() {
-        // Not in the middle of an apply: it may close connections.
+        // This may close connections, which must not happen while entries are being applied.
         home.execute { [weak self] in
             self?.syncPeers()
             self?.syncGroups()

@@ -4,19 +4,18 @@ package import KVReplication
 package import KVService
 import KVStorage
 
-// Groups that are added, and shards that go from one to another: what group 0 says is carried out here, as with members.
+// Carries out the shard moves that group 0 has planned.
 //
-//     the leader of the group that has the shard   freezes it, serves it on where the move was given up, lets its data go in the end
-//     the leader of the group that is to have it   has its replicas take it over
-//     the leader of group 0                        says whose it is, once a majority of the former group agrees on what was frozen;
-//                                                  or gives the move up where that takes too long
+// - The source group's leader freezes the shard, resumes it if the move is aborted, and finally releases its data.
+// - The target group's leader has its replicas adopt the shard.
+// - The leader of group 0 changes the owner once a majority of the source agrees on the frozen data, or aborts a slow move.
 //
-// Nothing but times is remembered between two looks (docs/decisions/0050).
+// Only times are remembered between steps, so any leader can resume a move. See docs/design.md, "Moving shards".
 
 extension Node {
     // MARK: Moves
 
-    /// Brings shards nearer to where group 0 says they belong; called with each tick, and does nothing where nothing moves.
+    /// Takes the next step of each move; called on every tick, and cheap if nothing moves.
     func pursueMoves(isTimeToLook: Bool) {
         if isTimeToLook {
             syncGroups()
@@ -41,7 +40,7 @@ extension Node {
                 guard let next = state.course(of: shard, in: group.id, holding: holding, isSafe: true) else { continue }
                 isBusy = true
                 if case .freeze(let epoch) = next, let tablet {
-                    // Writes that wait for storage were taken before the order: they go first.
+                    // Writes that wait for storage were accepted before the move, so they go first.
                     guard isFlushed(tablet, group, ahead: epoch), !group.isStorageBehind else { continue }
                 }
                 guard isFree, !hasProposed else { continue }
@@ -53,7 +52,7 @@ extension Node {
         moving.isBusy = isBusy
     }
 
-    /// Logs what is next for a shard; returns whether it did.
+    /// Proposes the next step for a shard; returns whether it did.
     private func propose(_ next: ShardCourse, _ shard: ShardID, _ group: GroupReplica, owner: GroupID) -> Bool {
         switch next {
         case .freeze(let epoch): group.propose(.freeze, shard: shard, epoch: epoch)
@@ -73,7 +72,7 @@ extension Node {
         return true
     }
 
-    /// Whether what a tablet held when its move was first seen is in tables, or that takes too long; has it flushed once.
+    /// Flushes a tablet once before its freeze; returns true when the flush has finished or taken too long.
     private func isFlushed(_ hosted: HostedTablet, _ group: GroupReplica, ahead epoch: Epoch) -> Bool {
         let step = moving.flushStep(
             hosted.shard,
@@ -94,7 +93,7 @@ extension Node {
         return group.isAgreed(shard)
     }
 
-    /// As leader of group 0: says whose the shard is that moves now.
+    /// As leader of group 0, finishes or aborts the current move.
     private func decide(_ state: ControllerState, _ map: ShardMap) {
         guard let (shard, move) = state.currentMove, let control = groups[.controller], control.hasAppliedItsTerm,
             !control.hasControlInFlight, !control.isTransferring
@@ -145,7 +144,7 @@ extension Node {
         guard let former = groups[group] else { return .awaited }
         guard let tablet = former.tablet(of: shard) else { return .awaited }
         if settings.plantedBugs.contains(.skipsMoveCheck), !tablet.isReleased { return .ready(tablet) }
-        // Quarantined, it gets a snapshot; stopped, the node is to be replaced, and others lead meanwhile.
+        // A quarantined source gets a snapshot. A stopped one needs the node replaced, and other nodes lead meanwhile.
         guard former.quarantine == nil, former.stopReason == nil, tablet.presentEpoch >= epoch else { return .awaited }
         guard tablet.presentEpoch == epoch, tablet.isFrozen, !tablet.isReleased else {
             return .gone("group \(group) has let it go here")

@@ -6,7 +6,7 @@ import KVService
 // Starts the replicas that group 0 places on this node.
 
 extension Node {
-    /// Makes the groups of what was opened.
+    /// Creates the replicas of opened groups.
     func adopt(_ opened: [OpenedGroup]) {
         for group in opened {
             let replica = GroupReplica(
@@ -26,7 +26,7 @@ extension Node {
         }
     }
 
-    /// Whether a group is needed for requests: group 0, and who owns a shard.
+    /// Whether requests need a group: it is group 0 or owns a shard.
     func isServing(_ group: GroupID) -> Bool { group == .controller || !shardMap.shards(of: group).isEmpty }
 
     /// Opens the groups that group 0 names and that this node has no replica of yet.
@@ -57,7 +57,7 @@ extension Node {
             log.notice("opened a group that was added", metadata: ["group": "\(id)"])
             turnEnd.ask()
         } catch {
-            // It is tried again with the next look at group 0.
+            // The next `syncGroups` tries again.
             health.raise(.groupStopped, of: id, "group \(id) cannot be opened on this node: \(error)")
             log.error("a group that was added cannot be opened", metadata: ["group": "\(id)", "error": "\(error)"])
         }

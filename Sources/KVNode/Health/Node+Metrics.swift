@@ -104,6 +104,6 @@ extension [UInt64] {
     /// Adds number by number; grows where `other` is longer.
     fileprivate mutating func add(_ other: [UInt64]) {
         if count < other.count { append(contentsOf: repeatElement(0, count: other.count - count)) }
-        for place in other.indices { self[place] += other[place] }
+        for index in other.indices { self[index] += other[index] }
     }
 }

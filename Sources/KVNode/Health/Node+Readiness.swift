@@ -62,8 +62,8 @@ extension Node {
     /// What this node lacks, for people.
     var behindText: String {
         let lacks = ownShortfalls.map { "group \($0.group.id) lacks \(Self.text($0.shortfall))" }
-        let places = sortedGroups.map { "group \($0.id) is at \($0.appliedIndex)" }.joined(separator: ", ")
-        let text = "this node applies what was written while it was away, and is ready after that: \(places)"
+        let indexes = sortedGroups.map { "group \($0.id) is at \($0.appliedIndex)" }.joined(separator: ", ")
+        let text = "this node applies what was written while it was away, and is ready after that: \(indexes)"
         return lacks.isEmpty ? text : text + "; \(lacks.joined(separator: ", "))"
     }
 

@@ -1,20 +1,19 @@
-/// What a node knows of how near it is to its groups' leaders.
+/// Tracks whether a node has caught up with its groups' leaders.
 struct Readiness {
-    /// For how long a group may have no leader before what this node knows is old.
+    /// How long a group may have no leader before this node counts as out of date.
     private static let leaderlessNanosecondsMax: UInt64 = 1_000_000_000
 
     /// Whether every group has applied what was committed when it was last asked.
     private(set) var hasCaughtUp = false
-    /// Whether it is being asked.
     private(set) var isAsking = false
     private var leaderlessSince: UInt64?
-    /// Which question is the present one: what a node heard before it lost touch answers none.
+    /// Numbers the questions, so that an answer from before the node lost touch is ignored.
     private var question = 0
 
     /// Whether the groups are to be asked now.
     var isToAsk: Bool { !hasCaughtUp && !isAsking }
 
-    /// Something was missed: what is known is old; returns whether that is news.
+    /// Marks the node as out of date; returns whether it had caught up before.
     mutating func loseTouch() -> Bool {
         question += 1
         isAsking = false
@@ -28,7 +27,7 @@ struct Readiness {
         return question
     }
 
-    /// Every group applied what was committed at that question, or one did not in time.
+    /// Records whether every group applied in time what was committed when the question was asked.
     mutating func answer(_ number: Int, isLevel: Bool) {
         guard number == question else { return }
         isAsking = false

@@ -3,10 +3,10 @@ import KVStorage
 package import Logging
 
 extension Node {
-    /// Opens a data directory, or makes one, and puts the node together.
+    /// Opens or creates a data directory, and assembles the node.
     ///
-    /// Blocks; call before the home scheduler serves anybody.
-    /// - Throws: `NodeError` with what is wrong and what to do; nothing was changed then that would not be changed again.
+    /// Blocks, so call it before the home scheduler serves requests.
+    /// - Throws: `NodeError` with the cause and the remedy; it is safe to try again.
     package static func open(_ settings: NodeSettings, environment: NodeEnvironment, log: Logger) throws -> Node {
         let opener = NodeOpener(settings: settings, environment: environment, log: log)
         do {
@@ -17,12 +17,12 @@ extension Node {
         } catch let error as NodeError {
             throw error
         } catch {
-            let place = "node \(settings.node) cannot open \(settings.dataDirectory)"
-            throw NodeError("\(place): \(error)\(advice(settings, error))")
+            let failure = "node \(settings.node) cannot open \(settings.dataDirectory)"
+            throw NodeError("\(failure): \(error)\(advice(settings, error))")
         }
     }
 
-    /// What to do about a directory that cannot be opened; empty where the error says it itself.
+    /// The remedy for a directory that cannot be opened; empty if the error already names one.
     private static func advice(_ settings: NodeSettings, _ error: any Error) -> String {
         if let remedy = NodeError.remedy(forFileErrorIn: error) { return ". \(remedy)" }
         let tool: String

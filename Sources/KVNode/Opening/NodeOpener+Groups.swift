@@ -7,10 +7,10 @@ import KVStorage
 // Builds each group's state machine and Raft core from its manifest and the log.
 
 extension NodeOpener {
-    /// Puts a group together that was added while the node runs and has no tablet yet.
+    /// Assembles a group that was added at run time and has no tablet yet.
     ///
     /// Home scheduler.
-    /// - Throws: where the store cannot be read.
+    /// - Throws: if the store cannot be read.
     func openAdded(
         _ id: GroupID,
         _ store: GroupStore,
@@ -38,8 +38,8 @@ extension NodeOpener {
     ) throws -> OpenedGroup {
         var membership = try GroupMembership(decoding: store.state.membership)
         let stored = store.state.replica
-        // The first nodes' replicas have the nodes' numbers. One that was removed goes on until it is told so by a member: until all
-        // others know of it, its vote may be needed.
+        // A founder's replica has the node's number. A removed replica runs until a member tells it to stop, because its vote may
+        // be needed until all others know of the removal.
         let replica =
             stored > 0
             ? ReplicaID(stored) : membership.replica(on: settings.node) ?? ReplicaID(settings.node.rawValue)
@@ -97,7 +97,7 @@ extension NodeOpener {
         var raft = RaftSettings()
         raft.electionTicks = settings.group.electionTicks
         raft.heartbeatTicks = settings.group.heartbeatTicks
-        // One may still be missed before anybody campaigns.
+        // A follower can miss one heartbeat without campaigning.
         raft.restingHeartbeatTicks = min(2 * settings.group.heartbeatTicks, settings.group.electionTicks * 2 / 5)
         raft.messageBytesMax = settings.group.appendBytesMax
         raft.inflightMessagesMax = settings.group.appendsInFlightMax

@@ -10,7 +10,7 @@ extension NodeOpener {
     func groupIDs(_ directory: String) throws(FileError) -> [GroupID] {
         var ids: Set<GroupID> = [.controller, GroupID(1)]
         for name in try fileSystem.list(directory + "/groups") {
-            // One without a manifest was about to be made: it is made anew where group 0 says so.
+            // A directory without a manifest is unfinished; it is created again if group 0 names the group.
             guard let number = UInt32(name), fileSystem.exists("\(directory)/groups/\(name)/MANIFEST") else { continue }
             ids.insert(GroupID(number))
         }
@@ -18,9 +18,9 @@ extension NodeOpener {
         return ids.sorted()
     }
 
-    /// Makes the directory of a group that was added while the node runs.
+    /// Creates the directory of a group that was added at run time; blocks, so call it on a worker.
     ///
-    /// For a worker. One of the group's first voters starts with that configuration; who came later knows nothing and gets a snapshot.
+    /// A founding voter starts with the group's first configuration. Any later replica starts empty and gets a snapshot.
     /// - Throws: `GroupStore.Failure`.
     func makeStore(
         _ id: GroupID,
@@ -60,9 +60,9 @@ extension NodeOpener {
         )
     }
 
-    /// A replica that knows nothing: a snapshot brings the configuration and the tablets.
+    /// An empty replica; a snapshot brings the configuration and the tablets.
     ///
-    /// Group 0's own needs a tablet to stand on.
+    /// The state machine of group 0 needs a tablet even before that.
     private func joiningState(of id: GroupID, _ join: JoinAnswer) -> GroupManifestState {
         var state = GroupManifestState()
         state.membership = GroupMembership(configuration: Configuration(), nodes: [:]).encoded
@@ -76,7 +76,7 @@ extension NodeOpener {
         return state
     }
 
-    /// Removes what an earlier life received of snapshots and cannot use.
+    /// Removes the unusable parts of snapshots that were being received before the restart.
     func removeUnfinishedSnapshots(_ directory: String, _ ids: [GroupID]) throws(FileError) {
         let isFull = try fileSystem.freeSpace(directory) < settings.logSegmentBytes
         for id in ids {

@@ -16,19 +16,19 @@ extension NodeOpener {
         _ reporter: FlushReporter
     ) -> TabletOptions {
         var options = settings.tablet.options(directory, environment, shared) { _ in reporter.flushed(id) }
-        // Two have to fit into the reserve: one that is written again, and a table that is flushed meanwhile.
+        // The reserve must hold two tables: one from a compaction and one from a concurrent flush.
         if let reserve = shared.reserve { options.tableBytes = min(options.tableBytes, reserve.rules.leastBytes / 2) }
         options.onStateChange = { [log] state in
-            let place: Logger.Metadata = .keys([.group: "\(id)", .path: directory])
-            guard let problem = state.problem else { return log.notice("tablet is well again", metadata: place) }
-            log.error("tablet has a problem", metadata: place.merging(.keys([.error: problem])) { $1 })
+            let metadata: Logger.Metadata = .keys([.group: "\(id)", .path: directory])
+            guard let problem = state.problem else { return log.notice("tablet is well again", metadata: metadata) }
+            log.error("tablet has a problem", metadata: metadata.merging(.keys([.error: problem])) { $1 })
         }
         return options
     }
 
-    /// A tablet that the manifest names exists, unless the node stopped while it was being set up.
+    /// Opens a tablet, or creates it if the node stopped before it was set up.
     ///
-    /// While the group's log was never cut, all that a tablet held can be applied again.
+    /// Creating it is safe only if the group's log was never cut, so that every entry can be applied again.
     func openOrCreate(
         _ directory: String,
         _ name: GroupManifestState.TabletName,

@@ -7,7 +7,7 @@ import KVReplication
 import KVStorage
 import Logging
 
-/// Opens what a node stands on, from the bottom up: lock, identity, group manifests, log, tablets, cores.
+/// Opens a data directory from the bottom up: lock, identity, group manifests, log, tablets, Raft cores.
 struct NodeOpener {
     let settings: NodeSettings
     let environment: NodeEnvironment
@@ -20,7 +20,7 @@ struct NodeOpener {
         try fileSystem.createDurableDirectory(directory)
         var locks = [try takeLock(directory)]
         do {
-            // The log by itself is locked too: tools that are told of it only would take it for nobody's.
+            // A tool that is given only the log directory must also see that it is in use.
             if let separate = settings.logDirectory, separate != directory {
                 try fileSystem.createDurableDirectory(separate)
                 locks.append(try takeLock(separate))
@@ -144,9 +144,9 @@ struct NodeOpener {
         )
     }
 
-    /// Says where the configuration lists other nodes than the cluster has: it counts only when a cluster is made.
+    /// Warns if `cluster.nodes` differs from the current members; the setting counts only when a cluster is created.
     ///
-    /// One who joined may list itself alone.
+    /// A node that joined may list only itself.
     private func noteList(_ state: ControllerState) {
         let listed = Dictionary(settings.members.map { ($0.id, $0.peerAddress) }) { one, _ in one }
         let members = state.nodes.mapValues { $0.addresses["peer"] ?? "" }
@@ -161,7 +161,7 @@ struct NodeOpener {
         )
     }
 
-    /// Refuses a configuration with another number of shards than a restored directory has, where group 0 does not say it yet.
+    /// Checks the configured shard count against a restored directory, whose group 0 has no shard map yet.
     private func checkShardCount(_ held: Int) throws(NodeError) {
         guard held > 0, settings.join == nil, held != settings.shardCount else { return }
         throw NodeError(
@@ -194,13 +194,13 @@ struct NodeOpener {
         }
     }
 
-    /// Opens what is kept of the disk for work that makes room, and takes of it what the start writes if the disk is full.
+    /// Opens the disk reserve, and borrows the space that starting needs if the disk is full.
     private func openReserve(_ directory: String) throws(FileError) -> DiskReserve {
         // Earlier versions kept one file.
         let former = directory + "/room"
         if fileSystem.exists(former) { try fileSystem.remove(former) }
         let reserve = try DiskReserve(fileSystem, directory: directory + "/reserve")
-        // The first files may give nothing back: one that was kept can have another name in a snapshot.
+        // Deleting a reserve file frees nothing if a snapshot has a hard link to it.
         let needed = reserve.rules.leastBytes / 2
         while reserve.lend(needed), try fileSystem.freeSpace(directory) < needed {}
         // An earlier version, or another program, may have used the reserve up.

@@ -36,7 +36,7 @@ final class IncomingProxy: ReplySink, @unchecked Sendable {
         if sentBytes + encoded.count > ProxyFormat.repliesBytesMax {
             // The caller hears so at once; more than that the connection between the nodes would not take.
             encoded.removeLast(encoded.count - start)
-            ProxyFormat.append(.failed(Self.error(inPlaceOf: reply.outcome)), tag: tag, to: &encoded)
+            ProxyFormat.append(.failed(Self.error(insteadOf: reply.outcome)), tag: tag, to: &encoded)
         } else if encoded.count >= ProxyFormat.repliesPayloadBytes {
             send()
         }
@@ -53,7 +53,7 @@ final class IncomingProxy: ReplySink, @unchecked Sendable {
     }
 
     /// Only of a read it is certain that nothing was done.
-    private static func error(inPlaceOf outcome: Reply.Outcome) -> ServiceError {
+    private static func error(insteadOf outcome: Reply.Outcome) -> ServiceError {
         let text = "the answers to requests that were sent together are over \(ProxyFormat.repliesBytesMax) bytes"
         guard outcome == .found || outcome == .absent else {
             return ServiceError(.unknownOutcome, "\(text): the write may have been done, read before a retry")

@@ -23,7 +23,7 @@ extension Node {
         while let next = parked.takeExpired(at: now) { next.fail(error) }
     }
 
-    /// Puts a request that nobody can serve now into the queue of those that try again when a leader is known.
+    /// Parks a request until a leader is known.
     func wait(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin) {
         let until = min(origin.deadline, clock.monotonicNanoseconds + settings.leaderWaitNanoseconds)
         guard park(bytes, item: item, origin: origin, for: .leader, until: until) else {
@@ -34,7 +34,7 @@ extension Node {
         }
     }
 
-    /// Keeps a write until those that its client sent before are answered, or back here, as a former leader did not take them.
+    /// Parks a write until a former leader has answered or returned the earlier writes of its client.
     func follow(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin) {
         guard park(bytes, item: item, origin: origin, for: .earlierWrites, until: origin.deadline) else {
             origin.fail(
@@ -47,7 +47,7 @@ extension Node {
         }
     }
 
-    /// Sends on what waited for earlier writes of its client, behind those that are back.
+    /// Routes the writes that waited for earlier ones; they queue behind any that were returned.
     func releaseFollowing() {
         guard proxies.takeCaughtUp(), parked.count(.earlierWrites) > 0 else { return }
         for request in parked.takeAll(.earlierWrites) {
@@ -56,7 +56,7 @@ extension Node {
         turnEnd.ask()
     }
 
-    /// Tries again what waits for a leader.
+    /// Retries the requests that wait for a leader.
     func retryWaiting() {
         guard parked.count(.leader) > 0 else { return }
         let now = clock.monotonicNanoseconds
@@ -87,7 +87,7 @@ extension Node {
         )
     }
 
-    /// Whether the leader here cannot serve a shard now, though it is its group's.
+    /// Whether a move keeps the local leader from serving a shard that its group owns.
     func isHeld(_ shard: ShardID, _ epoch: Epoch, _ group: GroupID) -> Bool {
         moving.isBusy && groups.shardMachine(of: group)?.serves(shard, epoch) != true
             && !settings.plantedBugs.contains(.writesFrozenShard)
@@ -97,7 +97,7 @@ extension Node {
         ServiceError(.moving, "shard \(shard) is moving to another group; try again")
     }
 
-    /// Keeps a request until its shard is served again, for as long as others wait for a leader.
+    /// Parks a request until its shard is served again, with the same time limit as for a leader.
     func hold(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin, until: UInt64? = nil) {
         let shard = shardMap.shard(of: item.slot)
         let until = until ?? min(origin.deadline, clock.monotonicNanoseconds + settings.leaderWaitNanoseconds)
@@ -106,7 +106,7 @@ extension Node {
         }
     }
 
-    /// Tries again what waits for a shard.
+    /// Retries the requests that wait for a shard.
     func retryHeld() {
         guard parked.count(.shard) > 0 else { return }
         let now = clock.monotonicNanoseconds

@@ -2,8 +2,7 @@ import KVBase
 import KVReplication
 package import KVService
 
-// From an edge to the group that serves: here where this node leads, else over the peer connection to the node that does, else
-// into the queue of those who wait for a leader.
+// Takes each request from a protocol server to the group that owns its shard. `Route` has the rules.
 
 extension Node {
     package func submit(_ batch: borrowing RequestBatch, to sink: any ReplySink) {
@@ -15,9 +14,9 @@ extension Node {
         }
     }
 
-    /// What is left of a batch where it has transactions over several shards, which are refused; nil where it has none.
+    /// Refuses transactions that span shards and returns the rest of the batch; nil if nothing is refused.
     ///
-    /// With several groups a shard may leave the one entry behind that all have in common: then a transaction is of one shard.
+    /// With several data groups, any shard can move to another log, so a transaction must stay within one shard.
     func withoutDivided(_ batch: borrowing RequestBatch, to sink: any ReplySink) -> RequestBatch? {
         batch.withoutDivided(
             { controller.state.hasFurtherGroups ? shardMap.shard(of: $0) : nil },
@@ -59,9 +58,9 @@ extension Node {
         }
     }
 
-    /// Sends one request where it belongs.
+    /// Routes one request.
     ///
-    /// The caller asks for the turn's end.
+    /// The caller must ask for the end of the turn.
     func route(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin, isRetry: Bool = false) {
         let shard = shardMap.shard(of: item.slot)
         let owner = shardMap.owner(of: shard)
@@ -121,12 +120,12 @@ extension Node {
 }
 
 extension [RequestBatch.Item] {
-    /// Has requests that take effect together do so in each group: the first that goes to a group joins nothing there.
+    /// Splits runs of atomic requests by group: the first request for each group starts a new run.
     mutating func joinByGroup(_ group: (Slot) -> GroupID) {
         var met: Set<GroupID> = []
-        for place in indices {
-            if !self[place].joinsPrevious { met.removeAll(keepingCapacity: true) }
-            if met.insert(group(self[place].slot)).inserted { self[place].joinsPrevious = false }
+        for index in indices {
+            if !self[index].joinsPrevious { met.removeAll(keepingCapacity: true) }
+            if met.insert(group(self[index].slot)).inserted { self[index].joinsPrevious = false }
         }
     }
 }

@@ -2,10 +2,10 @@ import KVBase
 import KVReplication
 package import KVService
 
-// SCAN's cursors: each is kept by the node that gave it, and any node takes it, because it asks that one.
+// The node that issues a SCAN cursor stores it. Any other node accepts the cursor too, by asking that node.
 //
-// The question is a proxied `get` of the cursor's eight bytes, addressed to a group that no node has; the answer's value is the key at
-// which the scan goes on. It is never routed by slot and never sent again: its asker hears what happened and may ask again.
+// The question is a proxied `get` of the cursor's eight bytes, addressed to a group that no node has. The answer is the key at
+// which the scan resumes. The question is never routed by slot or retried automatically.
 
 extension GroupID {
     /// Stands for the asked node itself, which is to look into its table of cursors.
@@ -49,7 +49,7 @@ extension Node {
         turnEnd.ask()
     }
 
-    /// Answers another node's question for places of this node's table.
+    /// Answers another node's cursor lookups and roll calls.
     func serveScanPositions(_ batch: borrowing RequestBatch, to proxy: IncomingProxy) {
         let items = batch.items
         batch.bytes.withUnsafeBytes { bytes in
@@ -69,7 +69,7 @@ extension Node {
     }
 }
 
-/// Waits for the place of a cursor.
+/// Waits for the position of a cursor.
 private final class PositionReply: ReplySink {
     private let completion: @Sendable (Result<[UInt8], ServiceError>) -> Void
 

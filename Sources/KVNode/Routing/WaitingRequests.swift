@@ -3,7 +3,7 @@ import KVBase
 import KVReplication
 import KVService
 
-/// Requests that found no leader or a frozen shard and wait, bounded in number and time, for another try.
+/// A queue of requests that wait for a retry, bounded in length and time.
 struct WaitingRequests {
     typealias Request = (bytes: [UInt8], item: RequestBatch.Item, origin: Origin, until: UInt64)
 
@@ -17,9 +17,9 @@ struct WaitingRequests {
 
     var count: Int { requests.count }
 
-    /// Takes a request in; false where no room is left.
+    /// Adds a request; returns false if the queue is full.
     ///
-    /// What joins the one before shares its fate: all of them or none.
+    /// Requests that must take effect atomically are all accepted or all refused.
     mutating func add(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin, until: UInt64) -> Bool {
         if !item.joinsPrevious { tookLast = requests.count < countMax }
         guard tookLast else { return false }
@@ -27,7 +27,6 @@ struct WaitingRequests {
         return true
     }
 
-    /// Takes out all that waits, for another try.
     mutating func takeAll() -> Deque<Request> {
         defer { requests = [] }
         return requests

@@ -29,7 +29,7 @@ extension Node {
         }
     }
 
-    /// How long the writes that were taken have to be committed before the node stops without knowing.
+    /// How long accepted writes may take to commit before the node stops and leaves their outcome unknown.
     private static let drainNanosecondsMax: UInt64 = 1_000_000_000
     private static let drainCheckNanoseconds: UInt64 = 2_000_000
 
@@ -80,7 +80,7 @@ extension Node {
         group.closeFiles { [self] in closeFiles(of: groups.dropFirst(), completion) }
     }
 
-    /// Why this node serves nobody any more; nil where it does.
+    /// Why this node no longer serves requests; nil while it does.
     var retirement: ServiceError? {
         if isStopping { return stoppingError }
         if isCopy {

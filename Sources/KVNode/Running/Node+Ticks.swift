@@ -22,7 +22,7 @@ extension Node {
         }
     }
 
-    /// Takes the next tick sooner than it was planned, where something has begun that waits for one.
+    /// Shortens an idle node's sleep if new work needs a tick.
     func tickSoonerIfDue() {
         guard host.pace.planned > 1, shutdown.phase != .closing else { return }
         let now = clock.monotonicNanoseconds
@@ -31,7 +31,7 @@ extension Node {
         scheduleTick(from: now)
     }
 
-    /// With how many ticks after the last something may happen.
+    /// How many ticks after the last one the next work is due.
     private var ticksUntilDue: Int {
         guard isFormed, readiness.hasCaughtUp, parked.count(.leader) == 0, parked.count(.shard) == 0,
             proxies.count == 0,
@@ -66,7 +66,7 @@ extension Node {
         initializeController()
         pursueMoves(isTimeToLook: span.isDue(every: 100))
         makeFirstAdministrator()
-        // At rest there seldom is anything to pursue; what there is keeps the groups from resting.
+        // An idle node checks less often; a change in progress keeps the groups from idling.
         if span.isDue(every: count > 1 ? 20 : 5) { pursueMembership() }
         retryWaiting()
         retryHeld()

@@ -2,14 +2,14 @@ import KVBase
 import KVReplication
 
 extension Node {
-    /// Runs at once on the home scheduler, else there later.
+    /// Runs a job on the home scheduler, immediately if the caller is already there.
     func onHome(_ job: @escaping @Sendable () -> Void) {
         if home.isCurrent { job() } else { home.execute(job) }
     }
 
-    /// What every turn ends with: groups propose and act, messages leave, groups apply, answers leave.
+    /// Ends a turn: groups propose, messages leave, groups apply, answers leave.
     ///
-    /// Disks and other nodes have their work before this node applies: it takes as long as they do.
+    /// The disk and the peers get their work first, so that they run while this node applies.
     func endTurn() {
         ticks.turnEnded()
         if isFormed {
@@ -29,9 +29,9 @@ extension Node {
         tickSoonerIfDue()
     }
 
-    /// Hands the log and the other nodes what is for them.
+    /// Submits the queued log writes and messages.
     private func dispatch() {
-        // The disk begins before the messages are written: it needs no processor, and they take a while to write.
+        // The disk goes first, so that it works while the messages are encoded.
         host.submitWork()
         outbox.flush { [self] _, requests in takeBack(requests) }
     }

@@ -2,7 +2,6 @@ import KVBase
 
 /// The snapshots that a node holds for backups.
 struct OpenBackups {
-    /// One of them.
     struct Backup {
         /// Each group's folder.
         var folders: [GroupID: String]
@@ -10,15 +9,15 @@ struct OpenBackups {
         var lastUsed: UInt64
     }
 
-    /// So many at most: each keeps its tables on the disk.
+    /// Limited, because each snapshot keeps its tables on the disk.
     static let countMax = 4
-    /// One that was not read for so long is removed.
+    /// A snapshot that is not read for this long is removed.
     static let idleNanoseconds: UInt64 = 600_000_000_000
-    /// The longest piece that is read at once.
+    /// The most bytes that one read returns.
     static let pieceBytesMax = 8 << 20
 
     private(set) var open: [String: Backup] = [:]
-    /// Those that are being made.
+    /// How many snapshots are being created.
     var makingCount = 0
 
     var hasRoom: Bool { open.count + makingCount < Self.countMax }
@@ -27,7 +26,7 @@ struct OpenBackups {
         open[id] = Backup(folders: folders, lastUsed: now)
     }
 
-    /// The folder of a group of a snapshot, which is in use from now on.
+    /// Returns a group's folder in a snapshot, and marks the snapshot as used.
     mutating func folder(_ id: String, _ group: GroupID, now: UInt64) -> String? {
         open[id]?.lastUsed = now
         return open[id]?.folders[group]
@@ -35,7 +34,7 @@ struct OpenBackups {
 
     mutating func remove(_ id: String) -> [String]? { open.removeValue(forKey: id).map { Array($0.folders.values) } }
 
-    /// Takes out those that nobody has read for long.
+    /// Removes idle snapshots and returns their folders.
     mutating func takeIdle(now: UInt64) -> [String] {
         let idle = open.filter { now > $0.value.lastUsed + Self.idleNanoseconds }
         for id in idle.keys { open[id] = nil }

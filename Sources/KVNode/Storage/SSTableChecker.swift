@@ -20,8 +20,8 @@ final class SSTableChecker: @unchecked Sendable {
     private let home: any Scheduler
     private var isBusy = false
     private var dueAt: UInt64
-    /// The tablet that is being looked at, by its place among all, and the last table of it that was.
-    private var place = (tablet: 0, table: UInt64(0))
+    /// The tablet that is being looked at, by its index among all, and the last table of it that was.
+    private var position = (tablet: 0, table: UInt64(0))
     /// How many bytes were read.
     private(set) var checkedBytes: UInt64 = 0
 
@@ -35,13 +35,13 @@ final class SSTableChecker: @unchecked Sendable {
     /// Begins the next table where it is time; `tablets` in an order that stays.
     func tick(_ tablets: [Tablet], now: UInt64) {
         guard bytesPerSecond > 0, !isBusy, now >= dueAt else { return }
-        guard place.tablet < tablets.count else {
-            place = (0, 0)
+        guard position.tablet < tablets.count else {
+            position = (0, 0)
             dueAt = now + Self.restNanoseconds
             return
         }
         isBusy = true
-        let (tablet, last) = (tablets[place.tablet], place.table)
+        let (tablet, last) = (tablets[position.tablet], position.table)
         workers.submit { [self] in
             let checked = tablet.checkTable(after: last)
             home.execute { [self] in finish(checked, now: now) }
@@ -51,10 +51,10 @@ final class SSTableChecker: @unchecked Sendable {
     private func finish(_ checked: (number: UInt64, bytes: UInt64)?, now: UInt64) {
         isBusy = false
         guard let checked else {
-            place = (place.tablet + 1, 0)
+            position = (position.tablet + 1, 0)
             return
         }
-        place.table = checked.number
+        position.table = checked.number
         checkedBytes += checked.bytes
         dueAt = now + UInt64(Double(checked.bytes) / Double(bytesPerSecond) * 1_000_000_000)
     }
