@@ -35,7 +35,7 @@ extension ControllerState {
         guard cluster != nil else { return .refused("the cluster is not initialized yet") }
         if let known = nodes[id] {
             let isSame = known.isVoter == isVoter && known.addresses["peer"] == addresses["peer"] && !known.isLeaving
-            return isSame ? .unchanged : .refused("node \(id) is a member already")
+            return isSame ? .unchanged : .refused("node \(id) is already a member")
         }
         if let reason = fullness { return .refused(reason) }
         var node = Node(addresses: addresses)
@@ -45,14 +45,14 @@ extension ControllerState {
     }
 
     mutating func promote(_ id: NodeID) -> Outcome {
-        guard let node = nodes[id], !node.isLeaving else { return .refused("node \(id) is no member") }
+        guard let node = nodes[id], !node.isLeaving else { return .refused("node \(id) is not a member") }
         guard !node.isVoter else { return .unchanged }
         nodes[id]?.isVoter = true
         return .applied
     }
 
     mutating func remove(_ id: NodeID) -> Outcome {
-        guard let node = nodes[id] else { return .refused("node \(id) is no member") }
+        guard let node = nodes[id] else { return .refused("node \(id) is not a member") }
         guard !node.isLeaving else { return .unchanged }
         let before = self
         keepReplaced(by: id)
@@ -65,13 +65,13 @@ extension ControllerState {
     }
 
     mutating func replace(_ old: NodeID, by new: NodeID, _ addresses: [String: String]) -> Outcome {
-        guard let known = nodes[old] else { return .refused("node \(old) is no member") }
+        guard let known = nodes[old] else { return .refused("node \(old) is not a member") }
         // A life that has come and is replaced again is lost as well: whoever orders it has looked.
         if let present = nodes[new], present.replaces == old, new != old || present.incarnation == nil {
             return .unchanged
         }
-        guard !known.isLeaving else { return .refused("node \(old) is leaving already") }
-        guard new == old || nodes[new] == nil else { return .refused("node \(new) is a member already") }
+        guard !known.isLeaving else { return .refused("node \(old) is already leaving") }
+        guard new == old || nodes[new] == nil else { return .refused("node \(new) is already a member") }
         if let reason = fullness { return .refused(reason) }
         var node = Node(addresses: addresses)
         node.isVoter = known.isVoter
@@ -79,7 +79,7 @@ extension ControllerState {
         if new == old {
             guard let incarnation = known.incarnation else {
                 return .refused(
-                    "node \(old) has not said which life of its data directory it is: remove it, then add it"
+                    "node \(old) has not reported its incarnation yet: remove it, then add it"
                 )
             }
             refuseForEver(old, incarnation)
@@ -136,11 +136,12 @@ extension ControllerState {
     private var fullness: String? {
         // Each of the nodes that are there may be removed one day.
         guard removed.count + nodes.count < ControllerFormat.removedNodesMax else {
-            return "\(removed.count) ids of nodes were used and given up: use one of them again"
+            return "\(removed.count) node ids have been retired, which is the limit: reuse one of them"
         }
         let most = groups.values.map(\.count).max() ?? 0
         return most < ControllerFormat.replicasMax && nodes.count < ControllerFormat.nodesMax
-            ? nil : "\(nodes.count) nodes and \(most) replicas of a group are the limit"
+            ? nil
+            : "the cluster is at its size limit, with \(nodes.count) nodes and \(most) replicas in one group: remove a node first"
     }
 
     private mutating func refuseForEver(_ id: NodeID, _ incarnation: Incarnation) {

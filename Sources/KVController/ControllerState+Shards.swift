@@ -68,12 +68,12 @@ extension ControllerState {
     package var refusalOfGroup: String? {
         guard let shardMap else { return "the cluster is not initialized yet" }
         guard dataGroups.count < shardMap.shardCount else {
-            return "there are \(dataGroups.count) groups for \(shardMap.shardCount) shards already"
+            return "cannot add a group: there are already \(dataGroups.count) groups for \(shardMap.shardCount) shards"
         }
         if let (id, _) = nodes.sorted(by: { $0.key < $1.key }).first(where: {
             $0.value.incarnation == nil || $0.value.isLeaving || $0.value.replaces != nil
         }) {
-            return "the change of node \(id) is under way; one at a time"
+            return "the change of node \(id) is under way; wait until it has finished"
         }
         return nil
     }
@@ -111,7 +111,7 @@ extension ControllerState {
         let owner = shardMap.owner(of: shard)
         if let move = moves[shard] {
             return move.target == target
-                ? .unchanged : .refused("shard \(shard) is on its way to group \(move.target) already")
+                ? .unchanged : .refused("shard \(shard) is already moving to group \(move.target)")
         }
         guard owner.group != target else { return .unchanged }
         moves[shard] = Move(to: target, epoch: owner.epoch.next)

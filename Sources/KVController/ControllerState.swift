@@ -135,7 +135,7 @@ package struct ControllerState: Sendable, Equatable {
     private mutating func initialize(_ plan: ControllerCommand.Plan) -> Outcome {
         if let cluster {
             return cluster == plan.cluster
-                ? .unchanged : .refused("cluster \(cluster) exists, so \(plan.cluster) cannot")
+                ? .unchanged : .refused("cannot initialize cluster \(plan.cluster): this is already cluster \(cluster)")
         }
         if let reason = plan.fault { return .refused(reason) }
         cluster = plan.cluster
@@ -169,13 +169,13 @@ package struct ControllerState: Sendable, Equatable {
         _ incarnation: Incarnation,
         _ addresses: [String: String]
     ) -> Outcome {
-        guard let known = nodes[id] else { return .refused("node \(id) is not of this cluster") }
+        guard let known = nodes[id] else { return .refused("node \(id) is not a member of this cluster") }
         if isRemoved(id, incarnation) {
             return .refused("node \(id) of incarnation \(incarnation) was removed from this cluster")
         }
         if let before = known.incarnation, before != incarnation {
             return .refused(
-                "node \(id) was \(before) and now says \(incarnation): it lost its data and must be replaced"
+                "node \(id) had incarnation \(before) and now reports \(incarnation): it lost its data and must be replaced"
             )
         }
         var node = known
@@ -228,13 +228,13 @@ package enum ControllerCommand: Sendable, Equatable {
                 if replicas.isEmpty { return "group \(group) has no replicas" }
                 if Set(replicas.values).count != replicas.count { return "group \(group) has two replicas on one node" }
                 for (replica, node) in replicas.sorted(by: { $0.key < $1.key }) where nodes[node] == nil {
-                    return "replica \(replica) of group \(group) is on node \(node), which is not named"
+                    return "replica \(replica) of group \(group) is on node \(node), which is not in the plan"
                 }
             }
             for shard in 0..<shardMap.shardCount {
                 let owner = shardMap.owner(of: ShardID(UInt32(shard)))
                 if groups[owner.group] == nil {
-                    return "shard \(shard) belongs to group \(owner.group), which is not named"
+                    return "shard \(shard) belongs to group \(owner.group), which is not in the plan"
                 }
             }
             return nil

@@ -93,7 +93,7 @@ package final class Node: KeyValueService, @unchecked Sendable {
         peers = Peers(idleNanoseconds: settings.peerIdleNanoseconds)
         access = AccessControl(isDemanded: settings.demandsAuthentication)
         if let position = parts.recovered.tornTail {
-            log.warning("the log's last write was torn and is cut", metadata: ["at": "\(position)"])
+            log.warning("truncated a torn write at the end of the log", metadata: ["at": "\(position)"])
         }
     }
 
@@ -126,7 +126,7 @@ package final class Node: KeyValueService, @unchecked Sendable {
         syncGroups()
         snapshots.onGivenUp = { [weak self] target, reason in
             self?.log.error(
-                "a snapshot was given up",
+                "gave up sending a snapshot",
                 metadata: ["group": "\(target.group)", "node": "\(target.node)", "reason": "\(reason)"]
             )
         }
@@ -142,9 +142,12 @@ package final class Node: KeyValueService, @unchecked Sendable {
 
     private func logSpaceChanged(_ reason: FileError?) {
         if let reason {
-            log.error("no room for the log: writes are refused until there is", metadata: ["reason": "\(reason)"])
+            log.error(
+                "no room for the log: writes are refused until disk space is freed",
+                metadata: ["reason": "\(reason)"]
+            )
         } else {
-            log.notice("there is room for the log again: writes are taken")
+            log.notice("there is room for the log again: writes are accepted")
         }
     }
 

@@ -69,14 +69,17 @@ extension EndToEnd {
                         Issue.record("a removed node answers \(words)")
                         continue
                     }
-                    #expect(text.contains("node 1 was removed from the cluster; ask another"), "\(text)")
+                    #expect(text.contains("node 1 was removed from the cluster; use another node"), "\(text)")
                 }
                 let alone = try cluster.kvctl("member", "list", node: 1)
-                #expect(alone.code == 1 && alone.everything.contains("ask another"), "\(alone.everything)")
+                #expect(alone.code == 1 && alone.everything.contains("use another node"), "\(alone.everything)")
                 let status = try cluster.kvctl("status")
                 #expect(status.code == 0, "\(status.everything)")
                 let snapshot = try cluster.kvctl("snapshot", "save", cluster.folder.file("backup").path, "--from", "1")
-                #expect(snapshot.code == 1 && snapshot.everything.contains("ask another"), "\(snapshot.everything)")
+                #expect(
+                    snapshot.code == 1 && snapshot.everything.contains("use another node"),
+                    "\(snapshot.everything)"
+                )
                 try expect(written, at: [2, 3, 5], cluster)
 
                 // Who was removed stays away and says why.
@@ -164,7 +167,10 @@ extension EndToEnd {
                 #expect(twice.code == 0 && twice.text.contains("it is so already"), "\(twice.everything)")
                 try cluster.script("kill", "2")
                 let third = try cluster.kvctl("member", "replace", "2", "2", "--timeout", "20s")
-                #expect(third.code == 5 && third.errors.contains("start it with --join first"), "\(third.everything)")
+                #expect(
+                    third.code == 5 && third.errors.contains("Start that host with --join first"),
+                    "\(third.everything)"
+                )
                 try cluster.script("start", "2")
                 #expect(try voters(cluster) == ["1", "2", "4"])
                 let written = load.stop()
@@ -268,7 +274,7 @@ extension EndToEnd {
                 try #require(try cluster.kvctl("member", "add", "7", "127.0.0.1:1").code == 0)
                 let second = try cluster.kvctl("member", "remove", "3")
                 #expect(second.code == 5)
-                #expect(second.everything.contains("one at a time"), "\(second.everything)")
+                #expect(second.everything.contains("only one change can run at a time"), "\(second.everything)")
                 try #require(try cluster.kvctl("member", "remove", "7", "--wait").code == 0)
 
                 try cluster.script("kill", "3")

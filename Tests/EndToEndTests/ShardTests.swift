@@ -38,7 +38,10 @@ extension EndToEnd {
         func `no group is added before that is open, and everything stays as it was`() throws {
             try TestCluster.run(nodes: 1) { cluster in
                 let refused = try cluster.kvctl("group", "add")
-                #expect(refused.code != 0 && refused.everything.contains("not open yet"), "\(refused.everything)")
+                #expect(
+                    refused.code != 0 && refused.everything.contains("upgrade it to add groups"),
+                    "\(refused.everything)"
+                )
                 #expect(try change(cluster, "shard", "rebalance").contains("it is so already"))
                 #expect(try counts(cluster) == ["1": 16])
             }

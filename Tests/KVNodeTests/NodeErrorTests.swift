@@ -7,7 +7,7 @@ import Testing
 
 struct NodeErrorTests {
     static let remedies: [(FileError.Reason, String)] = [
-        (.permission, "own and write"), (.noSpace, "Free space"), (.exists, "must name directories"),
+        (.permission, "owned and writable"), (.noSpace, "Free space"), (.exists, "must name directories"),
         (.other(20), "must name directories"), (.other(24), "ulimit -n"),
     ]
 

@@ -346,8 +346,8 @@ struct SimulationTests {
         #expect(outcome.joining["lost data"]?.contains("is a member already, with another data directory") == true)
         #expect(outcome.peers["lost data"]?.contains("this host lost its data") == true)
         #expect(outcome.peers["cluster"]?.contains("belongs to cluster") == true)
-        #expect(outcome.replacing.contains("runs with its data, and another host asks for its place"))
-        #expect(outcome.peers["stranger"]?.contains("is not among the members") == true)
+        #expect(outcome.replacing.contains("is running with its data, and another host asks to join under its id"))
+        #expect(outcome.peers["stranger"]?.contains("is not a member of the cluster") == true)
     }
 
     @Test

@@ -8,31 +8,32 @@ import KVLinearizability
 struct KVChaos: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "kvchaos",
-        abstract: "Works on a cluster until its input ends, then judges the recorded history.",
+        abstract:
+            "Run clients against a cluster until standard input ends, then check the history for linearizability.",
         discussion: """
-            Lines of the input: 'ports 6401 6402' names the nodes anew; 'progress' prints how many operations were answered. When the input \
-            ends the clients stop, and a line of JSON says how many operations there were and whether the history is linearizable.
+            Commands on standard input: 'ports 6401 6402' replaces the list of ports; 'progress' prints how many operations were answered. When the input \
+            ends, the clients stop. One line of JSON then reports the number of operations and whether the history is linearizable.
             """
     )
 
-    @Option(name: .customLong("port"), help: "A node's port for Redis clients; may be repeated.")
+    @Option(name: .customLong("port"), help: "Connect to this Redis port; repeat the option for each node.")
     var ports: [Int]
 
-    @Option(help: "How many clients.")
+    @Option(help: "Run this many clients.")
     var clients = 6
 
-    @Option(help: "How long each rests after an operation, in milliseconds.")
+    @Option(help: "Pause each client for this many milliseconds after every operation.")
     var pause = 2
 
-    @Option(help: "Seconds after which the clients turn to other keys.")
+    @Option(help: "Switch to new keys after this many seconds.")
     var era = 4.0
 
-    @Option(help: "Write the history here where it is not linearizable.")
+    @Option(help: "Write the history to this file if the check fails.")
     var history: String?
 
     func validate() throws {
         guard (1...900).contains(clients), pause >= 0, era > 0 else {
-            throw ValidationError("--clients takes 1 to 900, --pause and --era what is positive")
+            throw ValidationError("--clients must be from 1 to 900, --pause at least 0, and --era greater than 0")
         }
     }
 
@@ -107,7 +108,7 @@ struct KVChaos: ParsableCommand {
             report.details = "\(violation)"
         case .undecided(let key):
             report.verdict = "undecided"
-            report.details = "the history of \(key) was too much to judge"
+            report.details = "the history of \(key) is too complex to check"
         }
         if let history { keep(operations, in: history) }
         return report

@@ -10,62 +10,65 @@ import KVRaft
 struct KVSim: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "kvsim",
-        abstract: "Runs whole clusters in simulation, one run a seed, and checks what must hold.",
+        abstract: "Simulate a whole cluster for each seed, and check its invariants.",
         discussion: """
-            Five of twelve seeds have the usual faults: lost, doubled, late and damaged messages, cut links, crashes, power losses, wrong \
-            clocks, pauses, slow disks. The others have one of the kinds below beside them, by their number, or two. Where a kind is asked \
-            for, or --usual, all seeds are of that kind.
+            By default, five of every twelve seeds inject only the usual faults: lost, duplicated, delayed and damaged messages, cut links, crashes, power losses, wrong \
+            clocks, pauses, slow disks. The other seeds use one or two of the scenarios below, chosen by seed number. If you pass \
+            a scenario's flag or --usual, every seed runs that scenario.
             """
     )
 
-    @Option(help: "How many seeds to run.")
+    @Option(help: "Run this many seeds.")
     var seeds: UInt64 = 100
 
-    @Option(name: .customLong("from"), help: "The first seed.")
+    @Option(name: .customLong("from"), help: "Start with this seed.")
     var first: UInt64 = 1
 
-    @Option(help: "Nodes in a cluster, 1 to 7.")
+    @Option(help: "Simulate this many nodes, from 1 to 7.")
     var nodes = 3
 
-    @Option(help: "Client operations in a run, at least.")
+    @Option(help: "Run at least this many client operations for each seed.")
     var operations = 1_000
 
-    @Flag(help: "Only the usual faults.")
+    @Flag(help: "Inject only the usual faults.")
     var usual = false
 
-    @Flag(help: "Also wipe a node's data directory in each run.")
+    @Flag(help: "Wipe a node's data directory in each run.")
     var wipe = false
 
-    @Flag(help: "Also add, remove and replace members, and hand leadership over.")
+    @Flag(help: "Add, remove and replace members, and hand leadership over.")
     var membership = false
 
-    @Flag(help: "Also add groups and move shards between them.")
+    @Flag(help: "Add groups and move shards between them.")
     var moves = false
 
-    @Flag(help: "Also let logs stand still for seconds.")
+    @Flag(help: "Stall log writes for several seconds.")
     var stuckDisk = false
 
-    @Flag(help: "Also serve half of the reads by lease.")
+    @Flag(help: "Serve half of the reads by lease.")
     var leases = false
 
-    @Flag(help: "Also let disks fail, fill up and flip bits.")
+    @Flag(help: "Make disks fail, fill up and flip bits.")
     var disk = false
 
-    @Flag(help: "Run seeds as they were when they were kept: without power losses in a write and keys that expire.")
+    @Flag(
+        help:
+            "Repeat a regression seed: leave out power losses during writes, expiring keys, clock comparisons and roll calls."
+    )
     var kept = false
 
     @Option(help: "Plant a bug and expect to find it: \(PlantedBug.allCases.map(\.rawValue).joined(separator: ", ")).")
     var bug: PlantedBug?
 
-    @Flag(help: "Print what the nodes log, to follow a run that failed.")
+    @Flag(help: "Print the nodes' logs, to debug a failed run.")
     var log = false
 
     @Flag(help: "Print each seed's result.")
     var verbose = false
 
     func validate() throws {
-        guard (1...7).contains(nodes) else { throw ValidationError("--nodes takes 1 to 7, not \(nodes)") }
-        guard operations > 0, seeds > 0 else { throw ValidationError("--operations and --seeds take 1 or more") }
+        guard (1...7).contains(nodes) else { throw ValidationError("--nodes must be from 1 to 7, not \(nodes)") }
+        guard operations > 0, seeds > 0 else { throw ValidationError("--operations and --seeds must be at least 1") }
     }
 
     /// Whether the seed's number says which kind a run is of.
@@ -136,7 +139,7 @@ struct KVSim: ParsableCommand {
         if isVaried { for kind in 0..<UInt64(12) { faults.formUnion(varied(options, by: kind).faults) } }
         let missing = totals.missing(of: faults)
         if !missing.isEmpty, seeds >= (isVaried ? 240 : 20) {
-            print("never happened, so nothing was proved about it: \(missing.joined(separator: ", "))")
+            print("these events never happened, so they were not tested: \(missing.joined(separator: ", "))")
             throw ExitCode(1)
         }
     }

@@ -37,17 +37,18 @@ extension Node: BackupService {
     private func backupRefusal(_ cut: BackupCut, isCounted: Bool = false) -> ServiceError? {
         if let retirement { return retirement }
         guard holdsEachShardOnce else {
-            let text = "a shard is moving from group to group: a snapshot is made when it has arrived; try again"
+            let text =
+                "a shard is moving between groups, so no snapshot can be taken; try again when the move has finished"
             return ServiceError(.moving, text)
         }
         if cut == .fenced, let other = shardOwners.first(where: { !$0.isLeader || !$0.hasAppliedItsTerm }) {
             let text =
-                "a fenced snapshot is made by the leader of every group; node \(settings.node) does not lead group \(other.id):"
-                + " 'kvctl member transfer-leader --to \(settings.node)' hands it over"
+                "a fenced snapshot needs a node that leads every group, but node \(settings.node) does not lead group \(other.id):"
+                + " run 'kvctl member transfer-leader --to \(settings.node)'"
             return ServiceError(.notLeader, text, leader: other.leaderNode)
         }
         guard isCounted || storage.backups.hasRoom else {
-            let text = "\(OpenBackups.countMax) snapshots are held for backups already; end one, or wait"
+            let text = "\(OpenBackups.countMax) snapshots are already open for backups; wait for a backup to finish"
             return ServiceError(.overloaded, text)
         }
         return nil
@@ -73,7 +74,7 @@ extension Node: BackupService {
                 group.barrier { [self] error in
                     if error == nil, group.isLeader, group.term == term { return gathering.add(group.id, result) }
                     remove([checkpoint.folder])
-                    let text = "leadership of group \(group.id) changed meanwhile"
+                    let text = "leadership of group \(group.id) changed during the snapshot; try again"
                     gathering.add(group.id, .failure(error ?? ServiceError(.notLeader, text)))
                 }
             }
@@ -104,7 +105,7 @@ extension Node: BackupService {
         }
         if let failure {
             remove(found.values.map(\.folder))
-            return completion(.failure(ServiceError(.unavailable, "no snapshot can be made now: \(failure)")))
+            return completion(.failure(ServiceError(.unavailable, "cannot take a snapshot: \(failure)")))
         }
         storage.backups.add(id, found.mapValues(\.folder), now: clock.monotonicNanoseconds)
         log.info("made a snapshot for a backup", metadata: ["snapshot": "\(id)"])
@@ -156,11 +157,18 @@ extension Node: BackupService {
                 parts[2].utf8.allSatisfy({ Self.isPlain($0) }), parts[2] != ".", parts[2] != "..",
                 (1...OpenBackups.pieceBytesMax).contains(count)
             else {
-                return completion(.failure(ServiceError(.badRequest, "'\(path)' is no file of a snapshot")))
+                return completion(
+                    .failure(
+                        ServiceError(
+                            .badRequest,
+                            "'\(path)' is not a valid snapshot file name, or the byte count is out of range"
+                        )
+                    )
+                )
             }
             guard let folder = storage.backups.folder(id, GroupID(group), now: clock.monotonicNanoseconds) else {
                 let text =
-                    "node \(settings.node) holds no snapshot \(id) of group \(group): it was ended, or not read for long"
+                    "node \(settings.node) holds no snapshot \(id) of group \(group): it was closed or has expired; start the backup again"
                 return completion(.failure(ServiceError(.notFound, text)))
             }
             let (fileSystem, file) = (environment.fileSystem, "\(folder)/\(shard)/\(parts[2])")
@@ -220,7 +228,14 @@ extension Node: BackupService {
                 return completion(.failure(ServiceError(.notFound, "there is no group \(group) with shards")))
             }
             guard index > 0, (1...OpenBackups.pieceBytesMax).contains(bytesMax) else {
-                return completion(.failure(ServiceError(.badRequest, "an index from 1 and up to 8 MiB are read")))
+                return completion(
+                    .failure(
+                        ServiceError(
+                            .badRequest,
+                            "the log index must be at least 1, and the size must be between 1 byte and 8 MiB"
+                        )
+                    )
+                )
             }
             // A follower may be far behind: who reads up to `applied` has every write that was answered before it asked.
             replica.barrier { error in
@@ -232,10 +247,12 @@ extension Node: BackupService {
                         completion(.success(LogPage(last: page.last, applied: applied, bytes: page.bytes)))
                     case .failure(.unavailable(let index)):
                         let text =
-                            "the log of group \(group) no longer holds index \(index): take a new snapshot; log.retain says how much is kept"
+                            "the log of group \(group) no longer holds index \(index): take a new snapshot; log.retain sets how much of the log is kept"
                         completion(.failure(ServiceError(.notFound, text)))
                     case .failure(let error):
-                        completion(.failure(ServiceError(.corruption, "the log of group \(group): \(error)")))
+                        completion(
+                            .failure(ServiceError(.corruption, "cannot read the log of group \(group): \(error)"))
+                        )
                     }
                 }
             }

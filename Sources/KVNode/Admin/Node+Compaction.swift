@@ -15,7 +15,11 @@ extension Node {
         onHome { [self] in
             if let retirement { return completion(.failure(retirement)) }
             guard storage.beginManualCompaction() else {
-                return completion(.failure(ServiceError(.overloaded, "a compaction that was asked for is under way")))
+                return completion(
+                    .failure(
+                        ServiceError(.overloaded, "a manual compaction is already running; wait until it has finished")
+                    )
+                )
             }
             let chosen = groups.data.flatMap { group in
                 group.tablets.filter { shard == nil || $0.shard == shard }.map { (group: group.id, hosted: $0) }
@@ -42,12 +46,12 @@ extension Node {
         let before = tablet.statistics.bytesPerLevel.reduce(0, +)
         tablet.flush()
         tablet.compactAll { [weak self] result in
-            guard let self else { return completion(.failure(ServiceError(.unavailable, "the node is gone"))) }
+            guard let self else { return completion(.failure(ServiceError(.unavailable, "the node has stopped"))) }
             onHome { [self] in
                 switch result {
                 case .failure(let error):
                     storage.endManualCompaction()
-                    let text = "group \(next.group) shard \(next.hosted.shard): \(error)"
+                    let text = "cannot compact group \(next.group) shard \(next.hosted.shard): \(error)"
                     completion(.failure(ServiceError(error.isNoSpace ? .diskFull : .unavailable, text)))
                 case .success:
                     let outcome = CompactedShard(

@@ -16,7 +16,7 @@ extension Node {
                 return completion(.failure(ServiceError(.notFound, "there is no group \(group)")))
             }
             if let node, members[node] == nil {
-                return completion(.failure(ServiceError(.notFound, "node \(node) is no member")))
+                return completion(.failure(ServiceError(.notFound, "node \(node) is not a member")))
             }
             let led: @Sendable () -> [GroupReplica] = { [self] in
                 sortedGroups.filter { ($0.id == group || group == nil) && $0.isLeader }
@@ -127,7 +127,10 @@ extension Node {
                 if !isRemoved, members.count > 1,
                     let reason = quorumLoss(without: settings.node, isRemoval: false, silent: [])
                 {
-                    log.warning("the node stops, and writes wait for others", metadata: ["reason": "\(reason)"])
+                    log.warning(
+                        "stopping this node leaves no majority: writes will fail until more nodes are available",
+                        metadata: ["reason": "\(reason)"]
+                    )
                 }
                 completion()
             }
@@ -144,7 +147,7 @@ extension Node {
             try group.transferLeadership(to: node)
             log.info("handing leadership over", metadata: ["group": "\(group.id)", "to": "\(node)"])
         } catch {
-            log.warning("leadership stays", metadata: ["group": "\(group.id)", "reason": "\(error.message)"])
+            log.warning("cannot transfer leadership", metadata: ["group": "\(group.id)", "reason": "\(error.message)"])
         }
     }
 }

@@ -60,7 +60,7 @@ extension Node: AdminService {
             case .replace(let old, let new, let address, _):
                 .nodeReplaced(old, by: new, addresses: ["peer": address])
             }
-        log.notice("changing the members", metadata: ["change": "\(change)"])
+        log.notice("changing the membership", metadata: ["change": "\(change)"])
         order(command, group) { completion($0.map { .failure($0) } ?? .success(true)) }
     }
 }

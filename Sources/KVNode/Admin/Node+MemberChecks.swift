@@ -49,11 +49,11 @@ extension Node {
     private func refusalOfKnown(_ id: NodeID, _ known: ControllerState.Node, _ isSame: Bool) -> ServiceError? {
         if hasNewIncarnation(id), !isAwaited(id) {
             let text =
-                "node \(id) is a member already, and a host with another data directory asks to join as node \(id): where it lost its data,"
-                + " give 'kvctl member replace \(id) \(id)'; else give it another node.id"
+                "node \(id) is already a member, and a host with another data directory asks to join as node \(id). If the node lost its data,"
+                + " run 'kvctl member replace \(id) \(id)'; otherwise give the host another node.id"
             return ServiceError(.conflict, text)
         }
-        return isSame ? nil : ServiceError(.conflict, "node \(id) is a member already: see 'kvctl member list'")
+        return isSame ? nil : ServiceError(.conflict, "node \(id) is already a member: see 'kvctl member list'")
     }
 
     /// Why a change cannot be made now; `silent` peers count for no majority.
@@ -81,7 +81,10 @@ extension Node {
             guard let known = nodes[node] else { return unknown(node) }
             if known.isLeaving { return nil }
             guard controller.state.voters.contains(where: { $0 != node }) else {
-                return ServiceError(.conflict, "node \(node) is the last voter: a cluster needs one")
+                return ServiceError(
+                    .conflict,
+                    "node \(node) is the last voter and cannot be removed; add another voter first"
+                )
             }
             if let reason = quorumLoss(without: node, isRemoval: true, silent: silent) {
                 return ServiceError(.conflict, reason)
@@ -93,21 +96,21 @@ extension Node {
             return votes ? refusalOfConcurrentChange(besides: node) : nil
         case .replace(let old, let new, let address, let isKnownLost):
             guard let known = nodes[old] else { return unknown(old) }
-            if known.isLeaving { return ServiceError(.conflict, "node \(old) is leaving already") }
-            if new != old, nodes[new] != nil { return ServiceError(.conflict, "node \(new) is a member already") }
+            if known.isLeaving { return ServiceError(.conflict, "node \(old) is already leaving") }
+            if new != old, nodes[new] != nil { return ServiceError(.conflict, "node \(new) is already a member") }
             if new == old, !isKnownLost, !isAway(old) {
                 let text =
-                    "node \(old) runs with its data, and another host asks for its place: give that one another node.id, or stop node \(old) first"
+                    "node \(old) is running with its data, and another host asks to join under its id: give that host another node.id, or stop node \(old) first"
                 return ServiceError(.conflict, text)
             }
             if new == old, !isKnownLost, !hasNewIncarnation(old) {
                 let text =
-                    "node \(old) cannot be reached, and no host with a new data directory asks for its place: start it with --join first. Force it"
-                    + " where its data is certainly lost: the directory that it had is refused for ever"
+                    "node \(old) cannot be reached, and no host with a new data directory asks to replace it. Start that host with --join first. Use --force"
+                    + " only if the data is certainly lost: the old data directory will be refused permanently"
                 return ServiceError(.conflict, text)
             }
             if new == old, let reason = quorumLoss(without: old, isRemoval: false, silent: silent) {
-                return ServiceError(.conflict, "the present life of node \(old) is cut off at once, and \(reason)")
+                return ServiceError(.conflict, "replacing node \(old) would disconnect it immediately, and \(reason)")
             }
             return refusal(of: address, for: new, insteadOf: old) ?? refusalOfConcurrentChange(besides: old)
         }
@@ -115,7 +118,7 @@ extension Node {
 
     private func unknown(_ node: NodeID) -> ServiceError {
         let ids = controller.state.nodes.keys.sorted().map(\.description).joined(separator: ", ")
-        return ServiceError(.notFound, "node \(node) is no member; members are \(ids)")
+        return ServiceError(.notFound, "node \(node) is not a member; members are \(ids)")
     }
 
     private func refusal(of address: String, for node: NodeID, insteadOf old: NodeID? = nil) -> ServiceError? {
@@ -123,7 +126,7 @@ extension Node {
         guard (1...65_535).contains(port), address.utf8.count <= ControllerFormat.textBytesMax, !address.hasPrefix(":"),
             address.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7f }), node.rawValue > 0
         else {
-            return ServiceError(.badRequest, "'\(address)' is no peer address of a node; expected host:port")
+            return ServiceError(.badRequest, "'\(address)' is not a valid peer address; expected host:port")
         }
         let taken = controller.state.nodes.first {
             $0.key != node && $0.key != old && $0.value.addresses["peer"] == address
@@ -134,7 +137,8 @@ extension Node {
     /// Refuses a change while a shard moves, or a member other than `node` changes.
     func refusalOfConcurrentChange(besides node: NodeID?) -> ServiceError? {
         if let (shard, move) = controller.state.currentMove {
-            let text = "another change is under way: shard \(shard) is moving to group \(move.target); one at a time"
+            let text =
+                "another change is under way: shard \(shard) is moving to group \(move.target); wait until it has finished"
             return ServiceError(.conflict, text)
         }
         for member in currentMembers.members where member.id != node && member.state != .steady {
@@ -144,7 +148,7 @@ extension Node {
                 case .catchingUp: "node \(member.id) is catching up"
                 default: "node \(member.id) is leaving"
                 }
-            return ServiceError(.conflict, "another change is under way: \(what); one at a time")
+            return ServiceError(.conflict, "another change is under way: \(what); only one change can run at a time")
         }
         return nil
     }

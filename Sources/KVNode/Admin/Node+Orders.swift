@@ -12,7 +12,7 @@ extension Node {
         if let retirement { throw retirement }
         if let loss = controllerLoss(silent: silent) { throw loss }
         guard let group = groups[.controller], group.isLeader else {
-            let text = "changes of members, groups and shards go to the leader of group 0"
+            let text = "changes to members, groups and shards must be sent to the leader of group 0"
             throw ServiceError(.notLeader, text, leader: controllerLeader)
         }
         // A new leader's state is current only after the first entry of its term is applied.
@@ -21,7 +21,7 @@ extension Node {
         }
         // The checks cannot see unapplied commands, and two changes that are each safe can be unsafe together.
         guard group.appliedIndex == group.lastIndex else {
-            throw ServiceError(.overloaded, "another command to group 0 is on its way; try again")
+            throw ServiceError(.overloaded, "another command to group 0 is in progress; try again")
         }
         return group
     }
@@ -49,8 +49,8 @@ extension Node {
         guard leads ? reachable.count * 2 <= voters.count : !(leader.map(isReachable) ?? false) else { return nil }
         return ServiceError(
             .noLeader,
-            "group 0 has no leader that could take this: node \(settings.node) reaches \(reachable.count) of \(voters.count)"
-                + " voters\(Self.names(reachable)), a majority is \(voters.count / 2 + 1). Start the others; see 'kvctl status'"
+            "group 0 has no leader that can accept this change: node \(settings.node) reaches \(reachable.count) of \(voters.count)"
+                + " voters\(Self.names(reachable)), a majority is \(voters.count / 2 + 1). Start the other nodes; see 'kvctl status'"
         )
     }
 }

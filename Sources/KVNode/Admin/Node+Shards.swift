@@ -79,17 +79,23 @@ extension Node: ShardAdministration {
         guard settings.featureLevel >= Self.levelOfGroups else {
             throw ServiceError(
                 .conflict,
-                "this version serves all shards with one group: further groups are not open yet"
+                "this version serves all shards with one group; upgrade it to add groups"
             )
         }
         var levels = connected.mapValues(\.featureLevel)
         levels[settings.node] = settings.featureLevel
         for id in controller.state.nodes.keys.sorted() {
             guard let level = levels[id] else {
-                throw ServiceError(.conflict, "node \(id) is not connected: all members must say that they know groups")
+                throw ServiceError(
+                    .conflict,
+                    "node \(id) is not connected: every member must confirm that it supports additional groups"
+                )
             }
             guard level >= Self.levelOfGroups else {
-                throw ServiceError(.conflict, "node \(id) runs a version without further groups: upgrade it first")
+                throw ServiceError(
+                    .conflict,
+                    "node \(id) runs a version that does not support additional groups: upgrade it first"
+                )
             }
         }
         return .levelRaised(Self.levelOfGroups)
@@ -133,7 +139,7 @@ extension Node: ShardAdministration {
         guard difference > UInt64(ClockComparison.toleranceMilliseconds) else { return }
         throw ServiceError(
             .conflict,
-            "group \(ahead) logged times \(difference / 1_000) s ahead of group \(behind), since a clock was wrong once: keys would expire too"
+            "group \(ahead) logged times \(difference / 1_000) s ahead of group \(behind), because a clock was wrong earlier: keys would expire too"
                 + " early. Shards cannot move between them until real time has caught up"
         )
     }
@@ -166,7 +172,7 @@ extension Node: ShardAdministration {
                 if under.target == group { return [ShardMove(shard, from: owner, to: group)] }
                 guard owner == group else {
                     let text =
-                        "shard \(shard) is on its way to group \(under.target); move it to \(owner) to keep it there"
+                        "shard \(shard) is moving to group \(under.target); to cancel the move, move it back to group \(owner)"
                     throw ServiceError(.conflict, text)
                 }
                 return [ShardMove(shard, from: under.target, to: group)]
@@ -183,7 +189,10 @@ extension Node: ShardAdministration {
             guard owners.contains(group) else { return underWay.filter { $0.source == group } }
             groups = owners.subtracting([group])
             guard !groups.isEmpty else {
-                throw ServiceError(.conflict, "group \(group) is the last that owns shards: let another join first")
+                throw ServiceError(
+                    .conflict,
+                    "group \(group) is the last group that owns shards: let another group join first"
+                )
             }
         case .rebalance: groups = owners
         }

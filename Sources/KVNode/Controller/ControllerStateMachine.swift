@@ -122,7 +122,7 @@ final class ControllerStateMachine: GroupStateMachine {
     }
 
     func read(_ request: RoutedRequest, now: UInt64?, reply: (borrowing Reply) -> Void) throws -> ReadOutcome {
-        reply(.failed(ServiceError(.badRequest, "group 0 holds no keys of users")))
+        reply(.failed(ServiceError(.badRequest, "group 0 does not store client keys")))
         return .done
     }
 }

@@ -13,7 +13,9 @@ extension Node: AccessAdministration {
             guard let group = groups[.controller], group.isLeader else {
                 let leader = groups[.controller]?.leaderNode
                 return completion(
-                    leader.map { ServiceError(.notLeader, "changes of users go to the leader of group 0", leader: $0) }
+                    leader.map {
+                        ServiceError(.notLeader, "changes to users must be sent to the leader of group 0", leader: $0)
+                    }
                         ?? noLeaderError
                 )
             }
@@ -37,7 +39,7 @@ extension Node: AccessAdministration {
         guard !after.hasAdministrator else { return nil }
         return ServiceError(
             .accessConflict,
-            "nobody could administer the cluster any more: make another administrator with a password first"
+            "this change would leave the cluster without an administrator: create another administrator with a password first"
         )
     }
 
@@ -60,7 +62,7 @@ extension Node: AccessAdministration {
         change(.bootstrap(name, hash: hash, isRecovery: isRecovery)) { [log, weak self] error in
             if let error {
                 log.warning(
-                    "the administrator is not made yet",
+                    "cannot create the administrator yet; retrying",
                     metadata: ["user": "\(name)", "error": "\(error.message)"]
                 )
                 self?.makeAdministrator(name, hash: hash, isRecovery: isRecovery)

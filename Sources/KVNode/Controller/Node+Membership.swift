@@ -52,7 +52,7 @@ extension Node {
         let state = controller.state
         guard let transport = outbox.transport, state.cluster != nil, !isRemoved, !isStopping else { return }
         if state.isRemoved(settings.node, identity.incarnation) {
-            return becomeRemoved("group 0 says so")
+            return becomeRemoved("recorded in group 0")
         }
         if identity.isJoined, !identityStore.identity.isFormed, !participation.isForming { noteJoined() }
         for (id, node) in state.nodes.sorted(by: { $0.key < $1.key }) where id != settings.node {
@@ -71,7 +71,7 @@ extension Node {
         log.notice("joined", metadata: ["cluster": "\(identity.cluster)"])
         identityStore.markFormed { [self] error in
             participation.endForming(isStored: error == nil)
-            if let error { log.error("cannot store that the node joined", metadata: ["error": "\(error)"]) }
+            if let error { log.error("cannot record that the node joined", metadata: ["error": "\(error)"]) }
         }
     }
 
@@ -84,7 +84,7 @@ extension Node {
         health.raise(.removed, text)
         log.critical("\(text)")
         identityStore.markRemoved { [log] error in
-            if let error { log.error("cannot store that the node was removed", metadata: ["error": "\(error)"]) }
+            if let error { log.error("cannot record that the node was removed", metadata: ["error": "\(error)"]) }
         }
         for group in sortedGroups { group.stop("the node was removed from the cluster") }
         if let retirement { for request in parked.takeAll(.leader) { request.origin.fail(retirement) } }

@@ -68,7 +68,10 @@ extension Node {
             guard isTaken(shard, by: owner) else { return false }
             group.propose(.release(to: owner), shard: shard, epoch: epoch)
         }
-        log.info("a shard is on its way", metadata: ["shard": "\(shard)", "group": "\(group.id)", "next": "\(next)"])
+        log.info(
+            "proposed the next step of a shard move",
+            metadata: ["shard": "\(shard)", "group": "\(group.id)", "next": "\(next)"]
+        )
         return true
     }
 
@@ -123,17 +126,19 @@ extension Node {
             control.proposeControl(command.encoded)
             log.notice("a shard has moved", metadata: ["shard": "\(shard)", "to": "\(move.target)"])
         case .abortFrozenTooLong:
-            let reason = "group \(owner) does not agree on what it froze, or nobody leads group \(move.target)"
+            let reason =
+                "the replicas of group \(owner) have not agreed on the frozen data, or group \(move.target) has no leader"
             giveUp(shard, move, control, reason)
-        case .abortNotFrozen: giveUp(shard, move, control, "it was not frozen in time")
+        case .abortNotFrozen: giveUp(shard, move, control, "the shard was not frozen in time")
         }
     }
 
     private func giveUp(_ shard: ShardID, _ move: ControllerState.Move, _ control: GroupReplica, _ reason: String) {
         control.proposeControl(ControllerCommand.moveGivenUp(shard, move.epoch).encoded)
-        let text = "the move of shard \(shard) to group \(move.target) was given up: \(reason); it stays where it was"
+        let text =
+            "the move of shard \(shard) to group \(move.target) was aborted: \(reason); the shard stays in its group"
         moving.noteAbort(of: shard, text: text, now: clock.monotonicNanoseconds)
-        log.warning("a move was given up", metadata: ["shard": "\(shard)", "reason": "\(reason)"])
+        log.warning("a shard move was aborted", metadata: ["shard": "\(shard)", "reason": "\(reason)"])
     }
 }
 
@@ -147,7 +152,7 @@ extension Node {
         // A quarantined source gets a snapshot. A stopped one needs the node replaced, and other nodes lead meanwhile.
         guard former.quarantine == nil, former.stopReason == nil, tablet.presentEpoch >= epoch else { return .awaited }
         guard tablet.presentEpoch == epoch, tablet.isFrozen, !tablet.isReleased else {
-            return .gone("group \(group) has let it go here")
+            return .gone("group \(group) has already released the shard on this node")
         }
         return .ready(tablet)
     }

@@ -44,7 +44,7 @@ extension Node: GroupObserver {
 
     package func groupStepsAway(_ group: GroupReplica, to node: NodeID) {
         log.warning(
-            "leadership is handed over: the disk of this node is full or does not follow, its clock is wrong, or one of its replicas is not well",
+            "transferring leadership: this node has a full or slow disk, a wrong clock, or an unhealthy replica",
             metadata: ["group": "\(group.id)", "to": "\(node)"]
         )
     }

@@ -54,12 +54,12 @@ extension Node {
             adopt([try opener.openAdded(id, store, host.log, storage.shared, storage.reporter)])
             health.clear(.groupStopped, of: id)
             if let reason = groups.logLoss { groups[id]?.loseLog(reason) }
-            log.notice("opened a group that was added", metadata: ["group": "\(id)"])
+            log.notice("opened a new group", metadata: ["group": "\(id)"])
             turnEnd.ask()
         } catch {
             // The next `syncGroups` tries again.
             health.raise(.groupStopped, of: id, "group \(id) cannot be opened on this node: \(error)")
-            log.error("a group that was added cannot be opened", metadata: ["group": "\(id)", "error": "\(error)"])
+            log.error("cannot open a new group", metadata: ["group": "\(id)", "error": "\(error)"])
         }
     }
 

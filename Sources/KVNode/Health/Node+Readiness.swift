@@ -43,7 +43,7 @@ extension Node {
     /// What this node has may be old: it is not ready before it has asked.
     func loseTouch(_ reason: String) {
         guard readiness.loseTouch(), !isStopping, !isRemoved, !isCopy else { return }
-        log.notice("not ready before it has caught up", metadata: ["reason": "\(reason)"])
+        log.notice("not ready until this node has caught up", metadata: ["reason": "\(reason)"])
     }
 
     /// Finds out whether what was written while the node was away is applied here; asks again where that takes longer than a request may.
@@ -63,7 +63,7 @@ extension Node {
     var behindText: String {
         let lacks = ownShortfalls.map { "group \($0.group.id) lacks \(Self.text($0.shortfall))" }
         let indexes = sortedGroups.map { "group \($0.id) is at \($0.appliedIndex)" }.joined(separator: ", ")
-        let text = "this node applies what was written while it was away, and is ready after that: \(indexes)"
+        let text = "this node is applying the writes that it missed, and will be ready afterwards: \(indexes)"
         return lacks.isEmpty ? text : text + "; \(lacks.joined(separator: ", "))"
     }
 

@@ -29,12 +29,12 @@ extension Node {
         switch error {
         case LogError.damaged:
             let log = settings.logDirectory.map { " --log-dir \($0)" } ?? ""
-            tool = "'walreplay verify \(settings.dataDirectory)\(log)' says what is lost"
-        case StorageError.corruption: tool = "'sstdump verify \(settings.dataDirectory)' says what is lost"
+            tool = "'walreplay verify \(settings.dataDirectory)\(log)' shows what is lost"
+        case StorageError.corruption: tool = "'sstdump verify \(settings.dataDirectory)' shows what is lost"
         default: return ""
         }
         return
-            ". \(tool). With the other nodes up, give this host a new data directory: 'kvctl member replace'. A node alone is restored from a"
-            + " backup, or from what 'salvage' of the same tool saves"
+            ". \(tool). If the other nodes are running, give this host a new data directory and run 'kvctl member replace'. Restore a single node from a"
+            + " backup, or from the output of the same tool's 'salvage' command"
     }
 }

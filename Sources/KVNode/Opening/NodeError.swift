@@ -30,11 +30,11 @@ extension NodeError {
         switch failed.reason {
         case .permission:
             return
-                "Let the user that the node runs as own and write its data directory; a disk that is mounted read-only may be damaged"
+                "Make the data directory owned and writable by the user that the node runs as. If the disk is mounted read-only, check it for damage"
         case .noSpace:
-            return "Free space on that disk, or give it more, and start the node again: what it acknowledged is there"
+            return "Free space on that disk or enlarge it, then start the node again; no acknowledged write is lost"
         // ENOTDIR and EMFILE.
-        case .exists, .other(20): return "node.data_dir and log.dir must name directories, or such as can be made"
+        case .exists, .other(20): return "node.data_dir and log.dir must name directories that exist or can be created"
         case .other(24): return "Raise the limit of open files (LimitNOFILE in the unit, ulimit -n)"
         case .notFound, .inputOutput, .locked, .other: return nil
         }

@@ -56,8 +56,8 @@ extension NodeOpener {
         hard.commit = max(cut.index, min(hard.commit, found?.lastIndex ?? cut.index))
         for hosted in machine.tablets where hosted.tablet.mark.appliedIndex > max(found?.lastIndex ?? 0, cut.index) {
             throw NodeError(
-                "shard \(hosted.shard) of group \(id) holds index \(hosted.tablet.mark.appliedIndex), the log ends at"
-                    + " \(found?.lastIndex ?? 0): acknowledged entries are lost. This node must not vote with what is left: move its"
+                "shard \(hosted.shard) of group \(id) holds index \(hosted.tablet.mark.appliedIndex), but the log ends at"
+                    + " \(found?.lastIndex ?? 0): acknowledged entries are lost. This node cannot vote safely: move its"
                     + " data directory away and replace the node"
             )
         }

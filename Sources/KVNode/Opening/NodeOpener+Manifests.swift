@@ -47,7 +47,7 @@ extension NodeOpener {
         let directory = settings.dataDirectory + "/groups/\(id)"
         if identity.isFormed, !fileSystem.exists(directory + "/MANIFEST") {
             throw NodeError(
-                "\(directory)/MANIFEST is missing: the data directory lost a part. Restore it, or move the directory away and"
+                "\(directory)/MANIFEST is missing: the data directory is incomplete. Restore it, or move the directory away and"
                     + " replace the node"
             )
         }

@@ -20,7 +20,7 @@ extension NodeOpener {
         if let reserve = shared.reserve { options.tableBytes = min(options.tableBytes, reserve.rules.leastBytes / 2) }
         options.onStateChange = { [log] state in
             let metadata: Logger.Metadata = .keys([.group: "\(id)", .path: directory])
-            guard let problem = state.problem else { return log.notice("tablet is well again", metadata: metadata) }
+            guard let problem = state.problem else { return log.notice("tablet has recovered", metadata: metadata) }
             log.error("tablet has a problem", metadata: metadata.merging(.keys([.error: problem])) { $1 })
         }
         return options
@@ -41,7 +41,7 @@ extension NodeOpener {
         if Tablet.exists(fileSystem, directory) { return try open(directory) }
         guard isUncut else {
             throw NodeError(
-                "tablet \(directory) is missing or has lost its CURRENT; restore the directory or replace the node"
+                "tablet \(directory) is missing or has lost its CURRENT file; restore the directory or replace the node"
             )
         }
         var mark = TabletMark()

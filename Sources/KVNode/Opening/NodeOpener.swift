@@ -36,8 +36,8 @@ struct NodeOpener {
         let marker = directory + "/" + IdentityStore.restoringName
         if fileSystem.exists(marker), !fileSystem.exists(directory + "/node.yaml") {
             throw NodeError(
-                "data directory \(directory) is being restored from a backup and not whole: there is \(marker). Let 'kvctl snapshot"
-                    + " restore' end; where it was interrupted, give the same command again, which begins anew"
+                "data directory \(directory) is being restored from a backup and is incomplete (\(marker) exists). Wait for 'kvctl snapshot"
+                    + " restore' to finish. If it was interrupted, run the same command again"
             )
         }
         let reserve = try openReserve(directory)
@@ -63,7 +63,7 @@ struct NodeOpener {
         let (nodeLog, recovered) = try openLog(identity.identity, stores, reserve)
         if let lost = recovered.groups.keys.sorted().first(where: { stores[$0] == nil }) {
             throw NodeError(
-                "\(directory)/groups/\(lost)/MANIFEST is missing although the log knows group \(lost): the data directory lost a part."
+                "\(directory)/groups/\(lost)/MANIFEST is missing although the log has records of group \(lost): the data directory is incomplete."
                     + " Restore it, or move the directory away and replace the node"
             )
         }
@@ -156,7 +156,7 @@ struct NodeOpener {
             nodes.sorted { $0.key < $1.key }.map { "\($0.key) \($0.value)" }.joined(separator: ", ")
         }
         log.warning(
-            "cluster.nodes is not what the cluster has by now: the node goes on as the member that it is",
+            "cluster.nodes differs from the current membership and is ignored",
             metadata: ["cluster.nodes": "\(text(listed))", "members": "\(text(members))"]
         )
     }
@@ -165,8 +165,8 @@ struct NodeOpener {
     private func checkShardCount(_ held: Int) throws(NodeError) {
         guard held > 0, settings.join == nil, held != settings.shardCount else { return }
         throw NodeError(
-            "data directory \(settings.dataDirectory) has \(held) shards, the configuration says \(settings.shardCount): write"
-                + " cluster.shards: \(held), as the cluster had whose backup was restored"
+            "data directory \(settings.dataDirectory) has \(held) shards, but the configuration says \(settings.shardCount). Set"
+                + " cluster.shards: \(held) to match the restored backup"
         )
     }
 
@@ -182,8 +182,8 @@ struct NodeOpener {
     private func check(_ identity: NodeIdentity) throws {
         if identity.isRemoved {
             throw NodeError(
-                "node \(identity.node) was removed from cluster \(identity.cluster): its data directory takes no part in it any more."
-                    + " To bring the host back as a new member, move \(settings.dataDirectory) away, 'kvctl member add' it, and start"
+                "node \(identity.node) was removed from cluster \(identity.cluster): its data directory can no longer be used."
+                    + " To bring the host back as a new member, move \(settings.dataDirectory) away, run 'kvctl member add', and start"
                     + " it with --join"
             )
         }

@@ -54,11 +54,14 @@ final class IncomingProxy: ReplySink, @unchecked Sendable {
 
     /// Only of a read it is certain that nothing was done.
     private static func error(insteadOf outcome: Reply.Outcome) -> ServiceError {
-        let text = "the answers to requests that were sent together are over \(ProxyFormat.repliesBytesMax) bytes"
+        let text = "the replies to one batch of requests exceed \(ProxyFormat.repliesBytesMax) bytes"
         guard outcome == .found || outcome == .absent else {
-            return ServiceError(.unknownOutcome, "\(text): the write may have been done, read before a retry")
+            return ServiceError(
+                .unknownOutcome,
+                "\(text): the write may have been applied; read the key before retrying"
+            )
         }
-        return ServiceError(.tooLarge, "\(text): ask for fewer keys at once")
+        return ServiceError(.tooLarge, "\(text): request fewer keys at a time")
     }
 
     private func send() {

@@ -28,7 +28,10 @@ extension Node {
         let until = min(origin.deadline, clock.monotonicNanoseconds + settings.leaderWaitNanoseconds)
         guard park(bytes, item: item, origin: origin, for: .leader, until: until) else {
             origin.fail(
-                ServiceError(.overloaded, "\(parked.count(.leader)) requests wait for a leader already; send less")
+                ServiceError(
+                    .overloaded,
+                    "\(parked.count(.leader)) requests are already waiting for a leader; reduce the load"
+                )
             )
             return
         }
@@ -40,7 +43,7 @@ extension Node {
             origin.fail(
                 ServiceError(
                     .overloaded,
-                    "\(parked.count(.earlierWrites)) writes wait for earlier ones already; send less"
+                    "\(parked.count(.earlierWrites)) writes are already waiting for earlier writes; reduce the load"
                 )
             )
             return
@@ -82,7 +85,7 @@ extension Node {
         let connected = voters.filter { $0 == settings.node || isConnected($0) }.count
         return ServiceError(
             .noLeader,
-            "no leader within the waiting time; this node reaches \(connected) of \(voters.count) members, a majority is"
+            "no leader was found in time; this node reaches \(connected) of \(voters.count) members, a majority is"
                 + " \(voters.count / 2 + 1): see 'kvctl status'"
         )
     }

@@ -17,7 +17,7 @@ extension Node {
             }
         } catch {
             // The sender's own bytes are wrong, and it hears of it by its deadline.
-            log.error("requests that cannot be read", metadata: ["peer": "\(node)", "error": "\(error)"])
+            log.error("cannot decode forwarded requests", metadata: ["peer": "\(node)", "error": "\(error)"])
             return
         }
         if requests.group == .scanPositions {
@@ -40,7 +40,7 @@ extension Node {
                 let owner = shardMap.owner(of: shard)
                 guard owner.group == group.id, group.isLeader, !isStopping else {
                     origin.fail(
-                        ServiceError(.notLeader, "node \(settings.node) does not lead", leader: group.leaderNode)
+                        ServiceError(.notLeader, "node \(settings.node) is not the leader", leader: group.leaderNode)
                     )
                     continue
                 }
@@ -66,7 +66,7 @@ extension Node {
             }
             proxies.forgetIfDone(replies.id)
         } catch {
-            log.warning("replies that cannot be read", metadata: ["error": "\(error)"])
+            log.warning("cannot decode the replies to forwarded requests", metadata: ["error": "\(error)"])
             failProxied(replies.id, because: "the leader's answer could not be read")
         }
         releaseFollowing()
@@ -110,7 +110,7 @@ extension Node {
                     origin.fail(
                         ServiceError(
                             .unknownOutcome,
-                            "\(reason); the write may or may not have been done: read before a retry"
+                            "\(reason); the write may or may not have been applied: read the key before retrying"
                         )
                     )
                 } else {
@@ -130,7 +130,7 @@ extension Node {
         guard batch.group == .scanPositions else { return false }
         for origin in batch.origins {
             origin?.fail(
-                ServiceError(.unavailable, "node \(batch.target), which gave the cursor, does not answer; retry")
+                ServiceError(.unavailable, "node \(batch.target), which issued the cursor, does not answer; retry")
             )
         }
         return true

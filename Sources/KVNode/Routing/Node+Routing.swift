@@ -71,7 +71,7 @@ extension Node {
         case .readStale: group?.readStale(request, origin: origin)
         case .forward(let leader):
             guard proxies.hasRoom(for: item) else {
-                let text = "\(proxies.count) requests wait for node \(leader) already; send less"
+                let text = "\(proxies.count) requests are already waiting for node \(leader); reduce the load"
                 return origin.fail(ServiceError(.overloaded, text))
             }
             proxies.add(request, origin: origin, target: leader, group: owner.group, joinsPrevious: item.joinsPrevious)

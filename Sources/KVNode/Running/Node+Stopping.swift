@@ -6,7 +6,7 @@ extension Node {
     package func stopNode(force: Bool, completion: @escaping @Sendable (ServiceError?) -> Void) {
         onHome { [self] in
             guard let onStopRequested else {
-                return completion(ServiceError(.unavailable, "this process cannot be stopped from here"))
+                return completion(ServiceError(.unavailable, "this process does not support remote stop requests"))
             }
             shutdown.stopRequested()
             // No majority depends on a removed node.
@@ -20,7 +20,7 @@ extension Node {
                 if let reason = quorumLoss(without: settings.node, isRemoval: false, silent: silent) {
                     shutdown.stopRefused()
                     return completion(
-                        ServiceError(.conflict, "\(reason); --force (over HTTP \"force\": true) does it all the same")
+                        ServiceError(.conflict, "\(reason); use --force (over HTTP, \"force\": true) to stop it anyway")
                     )
                 }
                 completion(nil)
@@ -86,14 +86,14 @@ extension Node {
         if isCopy {
             return ServiceError(
                 .unavailable,
-                "this process is a copy of node \(settings.node) and takes no part; ask another"
+                "this process is a copy of node \(settings.node) and serves no requests; use another node"
             )
         }
         guard isRemoved else { return nil }
-        return ServiceError(.unavailable, "node \(settings.node) was removed from the cluster; ask another")
+        return ServiceError(.unavailable, "node \(settings.node) was removed from the cluster; use another node")
     }
 
     var stoppingError: ServiceError {
-        ServiceError(.unavailable, "node \(settings.node) is stopping; ask another")
+        ServiceError(.unavailable, "node \(settings.node) is stopping; use another node")
     }
 }

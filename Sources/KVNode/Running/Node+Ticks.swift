@@ -16,7 +16,7 @@ extension Node {
         let due = host.pace.due
         ticks.timer = home.schedule(afterNanoseconds: due > now ? due - now : 0) { [weak self] in
             guard let self, self.shutdown.phase != .closing else { return }
-            if self.hasStoodStill { self.loseTouch("this process stood still for a while") }
+            if self.hasStoodStill { self.loseTouch("this process was paused") }
             self.tick(self.host.pace.take())
             self.scheduleTick()
         }

@@ -68,8 +68,8 @@ extension TabletState {
     var problem: String? {
         switch self {
         case .healthy: nil
-        case .diskFull: "the disk is full: this node takes no writes but deletes until there is room"
-        case .retrying(let error): "a background job failed and is retried: \(error)"
+        case .diskFull: "the disk is full: this node refuses all writes except deletes until space is freed"
+        case .retrying(let error): "a background job failed and will be retried: \(error)"
         case .damaged(let error): "the tablet is damaged and must be fetched again from a peer: \(error)"
         case .readOnly(let error): "the manifest cannot be written, restart the node: \(error)"
         }
