@@ -2,42 +2,63 @@ import Foundation
 import Testing
 
 @Suite struct `documents` {
-    private static func text(_ path: String) throws -> String {
-        try String(contentsOf: SourceTree.root.appending(path: path), encoding: .utf8)
-    }
-
-    /// The README and every page under docs.
-    private static func pages() throws -> [String] {
-        try ["README.md"] + SourceTree.paths(in: "docs").filter { $0.hasSuffix(".md") }
-    }
-
-    @Test func `every relative link leads to a file`() throws {
+    @Test func `every link leads to a file, and to a heading if it names one`() throws {
+        let pages = try Page.all()
+        let anchors = Dictionary(uniqueKeysWithValues: pages.map { ($0.path, $0.anchors) })
         var broken: [String] = []
-        for page in try Self.pages() {
-            let folder = SourceTree.root.appending(path: page).deletingLastPathComponent()
-            for link in try Self.text(page).matches(of: #/\]\(([^)#\s]+)[^)]*\)/#).map(\.output.1)
-            where !link.contains("://") {
-                let target = folder.appending(path: String(link)).standardizedFileURL.path
-                if !FileManager.default.fileExists(atPath: target) { broken.append("\(page): \(link)") }
+        for page in pages {
+            for link in page.links {
+                if !SourceTree.exists(link.path) {
+                    broken.append("\(page.path): \(link.path)")
+                } else if let anchor = link.anchor, anchors[link.path]?.contains(anchor) != true {
+                    broken.append("\(page.path): \(link.path)#\(anchor)")
+                }
             }
         }
         #expect(broken == [])
     }
 
+    @Test func `links lead from the README to every file under docs`() throws {
+        let links = Dictionary(uniqueKeysWithValues: try Page.all().map { ($0.path, $0.links.map(\.path)) })
+        var (reached, open): (Set<String>, [String]) = ([], ["README.md"])
+        while let path = open.popLast() {
+            if reached.insert(path).inserted { open += links[path] ?? [] }
+        }
+        #expect(try SourceTree.paths(in: "docs").filter { $0.contains(".") && !reached.contains($0) } == [])
+    }
+
+    @Test func `links and headings are read outside of code blocks`() {
+        let page = Page(
+            path: "docs/a/b.md",
+            text: "## A `full` disk, again\n[x](../c.md#d) [y](#e) [z](https://example.net)\n```\n# no\n[w](no.md)\n```"
+        )
+        #expect(page.anchors == ["a-full-disk-again"])
+        #expect(page.links == [.init(path: "docs/c.md", anchor: "d"), .init(path: "docs/a/b.md", anchor: "e")])
+    }
+
+    @Test func `every page that a comment or a message names exists`() throws {
+        var missing: [String] = []
+        for file in try SourceTree.swiftFiles(in: "Sources") {
+            let names = file.lines.filter { $0.contains("docs/") }.flatMap { $0.matches(of: #/docs/[\w/-]+\.md/#) }
+            missing += names.filter { !SourceTree.exists(String($0.output)) }.map { "\(file.path): \($0.output)" }
+        }
+        #expect(missing == [])
+    }
+
     @Test func `every command of make and every script that is named exists`() throws {
-        let rules = try Self.text("Makefile").split(separator: "\n").compactMap { line in
+        let rules = try Page.read("Makefile").text.split(separator: "\n").compactMap { line in
             line.firstMatch(of: #/^([a-z][a-z-]*):/#).map { String($0.output.1) }
         }
         var missing: [String] = []
-        for page in try Self.pages() {
-            let text = try Self.text(page)
+        for page in try Page.all() {
+            let text = page.text
             for name in text.matches(of: #/(?:`|\n)make ([a-z][a-z-]*)/#).map({ String($0.output.1) })
             where !rules.contains(name) {
-                missing.append("\(page): make \(name)")
+                missing.append("\(page.path): make \(name)")
             }
             for path in text.matches(of: #/\bscripts/[a-z-]+/#).map({ String($0.output) }) {
                 let file = SourceTree.root.appending(path: path).path
-                if !FileManager.default.isExecutableFile(atPath: file) { missing.append("\(page): \(path)") }
+                if !FileManager.default.isExecutableFile(atPath: file) { missing.append("\(page.path): \(path)") }
             }
         }
         #expect(missing == [])
@@ -52,8 +73,7 @@ import Testing
         let targets = Set(try SourceTree.modules(in: "Tests"))
         var wrong: [String] = []
         var rows = 0
-        for line in try Self.text("docs/threat-model.md").split(separator: "\n") where line.hasPrefix("| ") {
-            let cells = line.split(separator: "|").map { $0.trimmingCharacters(in: .whitespaces) }
+        for cells in try Page.read("docs/threat-model.md").rows {
             guard cells.count == 3, cells[0] != "attack" else { continue }
             rows += 1
             let tests = cells[2].matches(of: #/`([A-Za-z]+)`/#).map { String($0.output.1) }
@@ -65,8 +85,13 @@ import Testing
         #expect(rows > 30)
     }
 
-    @Test func `the page on architecture names every module`() throws {
-        let text = try Self.text("docs/architecture.md")
-        #expect(try SourceTree.modules(in: "Sources").filter { !text.contains("`\($0)`") } == [])
+    @Test func `the table of modules on the architecture page agrees with the manifest`() throws {
+        var listed: Set<String> = []
+        for cells in try Page.read("docs/architecture.md").rows where cells.count == 3 {
+            guard let name = cells[0].wholeMatch(of: #/`(\w+)`/#)?.output.1 else { continue }
+            listed.insert("\(name): \(cells[2].matches(of: #/\w+/#).map(\.output).sorted())")
+        }
+        let declared = try Manifest.shared.get().modules.map { "\($0.name): \($0.ours.sorted())" }
+        #expect(listed.symmetricDifference(declared).sorted() == [])
     }
 }

@@ -64,10 +64,10 @@ import Testing
     }
 
     @Test func `every test folder belongs to a target of the manifest`() throws {
-        let manifest = try String(contentsOf: SourceTree.root.appending(path: "Package.swift"), encoding: .utf8)
+        let targets = try Manifest.shared.get().targets.map(\.name)
         let folders = try SourceTree.modules(in: "Tests") + SourceTree.modules(in: "Sources")
         // Files that tests read.
-        let unused = folders.filter { $0 != "Fixtures" && !manifest.contains("\"\($0)\"") }
+        let unused = folders.filter { $0 != "Fixtures" && !targets.contains($0) }
         #expect(unused == [], "nothing in a folder without a target is built")
     }
 

@@ -1,42 +1,49 @@
 import Testing
 
 @Suite struct `imports` {
-    @Test func `every module imports only what its layer allows`() throws {
+    /// Modules of the toolchain through which code reaches files, threads and clocks.
+    ///
+    /// All of `Foundation` is not among them: its language tables would add 34 MB to the programs.
+    private static let system: Set<String> = ["Glibc", "Dispatch", "FoundationEssentials"]
+
+    @Test func `every module imports only what the manifest declares`() throws {
         var problems: [String] = []
-        for file in try SourceTree.swiftFiles(in: "Sources") where !file.isGenerated {
-            // A folder without a layer is found by the test below.
-            guard let layer = Layer.table[file.module] else { continue }
-            for (index, line) in file.lines.enumerated() {
-                guard let module = ImportScanner.module(in: line), module != file.module, !layer.allows(module) else {
-                    continue
-                }
-                problems.append(
-                    "\(file.path):\(index + 1): imports \(module); \(file.module) may import \(layer.allowed)"
-                )
-            }
+        for module in try Manifest.shared.get().modules {
+            let allowed = module.ours.union(module.foreign).union(Self.system).union(["Synchronization"])
+            problems += try imports(of: module).subtracting(allowed).map { "\(module.name) imports \($0)" }
         }
         #expect(problems == [])
+    }
+
+    @Test func `every module imports all of our modules that the manifest declares`() throws {
+        let unused = try Manifest.shared.get().modules.flatMap { module in
+            try module.ours.subtracting(imports(of: module)).map { "\(module.name) does not import \($0)" }
+        }
+        #expect(unused == [])
+    }
+
+    /// The simulator can replace the world only if everything goes through `KVEnvironment`.
+    @Test func `a node and the modules below it do not reach the system`() throws {
+        let modules = try Manifest.shared.get().modules
+        var (core, open): (Set<String>, [String]) = ([], ["KVNode"])
+        while let name = open.popLast() {
+            guard core.insert(name).inserted else { continue }
+            let module = try #require(modules.first { $0.name == name })
+            let outside = try imports(of: module).filter { Self.system.contains($0) || $0.hasPrefix("NIO") }
+            #expect(outside == [], "\(name)")
+            open += module.ours
+        }
+        #expect(core.isSuperset(of: ["KVRaft", "KVStorage"]))
+    }
+
+    private func imports(of module: Manifest.Target) throws -> Set<String> {
+        let files = try SourceTree.swiftFiles(in: module.path).filter { !$0.isGenerated }
+        return Set(files.flatMap { $0.lines.compactMap(ImportScanner.module) })
     }
 
     @Test func `no module passes another one on`() throws {
         let files = try SourceTree.swiftFiles(in: "Sources")
         #expect(files.filter { $0.lines.contains { $0.contains("@_exported") } }.map(\.path) == [])
-    }
-
-    @Test func `every folder of Sources is in the table`() throws {
-        let folders = Set(try SourceTree.modules(in: "Sources"))
-        #expect(folders.subtracting(Layer.table.keys).sorted() == [])
-    }
-
-    @Test func `the table has no cycle`() {
-        // Modules whose imports are all settled are settled; what stays goes round in a circle.
-        var settled: Set<String> = []
-        var left = Layer.table
-        while let next = left.first(where: { $0.value.ours.isSubset(of: settled) }) {
-            settled.insert(next.key)
-            left[next.key] = nil
-        }
-        #expect(left.keys.sorted() == [])
     }
 
     @Test(arguments: [
@@ -51,13 +58,4 @@ import Testing
     func `other lines are no imports`(_ line: String) {
         #expect(ImportScanner.module(in: line[...]) == nil)
     }
-}
-
-extension Layer {
-    fileprivate func allows(_ module: String) -> Bool {
-        ours.contains(module) || foreign.contains(module) || Self.everywhere.contains(module)
-    }
-
-    /// What it may import, for a message.
-    fileprivate var allowed: String { ours.union(foreign).sorted().joined(separator: ", ") }
 }

@@ -21,6 +21,11 @@ enum SourceTree {
         return root
     }()
 
+    /// Whether the project has a file or folder at this path.
+    static func exists(_ path: String) -> Bool {
+        FileManager.default.fileExists(atPath: root.appending(path: path).path)
+    }
+
     /// The folders directly under `folder`.
     static func modules(in folder: String) throws -> [String] {
         try FileManager.default.contentsOfDirectory(atPath: root.appending(path: folder).path)

@@ -1,0 +1,49 @@
+import Foundation
+import Testing
+
+/// The table of modules in Package.swift, as the package manager evaluates it.
+struct Manifest: Decodable {
+    struct Target: Decodable {
+        fileprivate struct Dependency: Decodable {
+            /// The name comes first in both lists.
+            let target: [String?]?
+            let product: [String?]?
+        }
+
+        let name: String
+        let path: String
+        fileprivate let dependencies: [Dependency]
+
+        /// Its direct dependencies among this project's modules.
+        var ours: Set<String> { Set(dependencies.compactMap { $0.target?[0] }) }
+        /// Its direct dependencies among the products of other packages.
+        var foreign: Set<String> { Set(dependencies.compactMap { $0.product?[0] }) }
+    }
+
+    let targets: [Target]
+
+    /// The modules under Sources.
+    var modules: [Target] { targets.filter { $0.path.hasPrefix("Sources/") } }
+
+    /// Evaluated once for all tests.
+    static let shared = Result { try evaluate() }
+
+    private static func evaluate() throws -> Manifest {
+        // The running `swift test` holds the lock of the usual build folder.
+        let scratch = FileManager.default.temporaryDirectory.appending(path: "kv-manifest-\(UUID())")
+        defer { try? FileManager.default.removeItem(at: scratch) }
+        let (process, output) = (Process(), Pipe())
+        process.executableURL = URL(filePath: "/usr/bin/env")
+        process.arguments = [
+            "swift", "package", "--package-path", SourceTree.root.path, "--scratch-path", scratch.path, "dump-package",
+        ]
+        // These variables select a part of the table.
+        process.environment = ProcessInfo.processInfo.environment.filter { !$0.key.hasPrefix("KV_") }
+        process.standardOutput = output
+        try process.run()
+        let json = output.fileHandleForReading.readDataToEndOfFile()
+        process.waitUntilExit()
+        try #require(process.terminationStatus == 0)
+        return try JSONDecoder().decode(Manifest.self, from: json)
+    }
+}
