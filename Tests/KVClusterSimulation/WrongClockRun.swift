@@ -75,6 +75,35 @@ package enum WrongClockRun {
         return outcome
     }
 
+    /// All three nodes lose power, and only two start again, one of them with a wrong clock.
+    ///
+    /// One lock is taken before the outage and two after it. `leads` says whether the node with the wrong clock leads the data's group.
+    /// - Throws: `SimulationViolation` if the cluster does not come up, or an invariant does not hold.
+    package static func runOutage(seed: UInt64, secondsAhead: Int) throws -> Outcome {
+        let calm = CalmCluster(seed: seed)
+        defer { calm.end() }
+        try calm.requireReady()
+        let (world, cluster) = (calm.world, calm.cluster)
+        let locks = LockTaker(world, cluster)
+        locks.take()
+        world.run(for: .milliseconds(500))
+        for host in cluster.hosts { cluster.crash(host, .loseAll) }
+        turn([cluster.hosts[0]], by: secondsAhead, Trouble(secondsAhead: secondsAhead), cluster)
+        for host in cluster.hosts.prefix(2) { cluster.start(host) }
+        world.run(for: .seconds(3))
+        locks.take()
+        locks.take(untilMoment: true)
+        world.run(for: .seconds(10))
+        if let violation = calm.invariants.violation { throw violation }
+        return Outcome(
+            lives: locks.lives,
+            leads: try calm.leader(of: GroupID(1)).host === cluster.hosts[0],
+            alarmedInTheEnd: cluster.live.count {
+                $0.node?.standingAlarms.contains { $0.text.contains("clocks") } == true
+            }
+        )
+    }
+
     private static func turn(
         _ hosts: [SimulatedCluster.Host],
         by seconds: Int,

@@ -224,6 +224,15 @@ struct SimulationTests {
         }
     }
 
+    @Test(arguments: [3_600, -3_600])
+    func `after an outage, one wrong clock of two changes nothing for locks`(secondsAhead: Int) throws {
+        let outcomes = try (1...6).map { try WrongClockRun.runOutage(seed: $0, secondsAhead: secondsAhead) }
+        #expect(Set(outcomes.map(\.leads)) == [true, false])
+        for outcome in outcomes {
+            #expect(outcome.lives.allSatisfy(Self.lockLives.contains) && outcome.alarmedInTheEnd == 2, "\(outcome)")
+        }
+    }
+
     @Test func `a node alone goes by its monotonic clock`() throws {
         var trouble = WrongClockRun.Trouble(secondsAhead: 315_360_000)
         trouble.nodes = 1

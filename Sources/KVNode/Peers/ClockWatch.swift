@@ -38,10 +38,13 @@ struct ClockWatch {
     mutating func forget(_ peer: NodeID) { peers[peer] = nil }
 
     /// Compares this host's clock with the clocks of those peers that `counts` accepts.
-    mutating func compare(own: Int64, memberCount: Int, now: UInt64, counts: (NodeID) -> Bool) {
+    ///
+    /// `logged` is the latest time in this node's log, in milliseconds since 1970.
+    mutating func compare(own: Int64, logged: UInt64, memberCount: Int, now: UInt64, counts: (NodeID) -> Bool) {
         compared = peers.filter { counts($0.key) }
         compared[node] = own
         comparison = ClockComparison(compared, memberCount: max(memberCount, 1))
+        steady.noteLogged(logged, now: now)
         steady.observe(comparison, own: own, now: now)
     }
 

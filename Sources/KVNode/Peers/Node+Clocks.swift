@@ -23,7 +23,8 @@ extension Node {
     /// Compares the clocks of the connected members, and passes the result on to the groups.
     func compareClocks() {
         let (members, now) = (members, clock.monotonicNanoseconds)
-        clocks.compare(own: host.clock.hostOffset, memberCount: members.count, now: now) {
+        let logged = groups.sorted.reduce(0) { max($0, $1.lastLoggedTime) }
+        clocks.compare(own: host.clock.hostOffset, logged: logged, memberCount: members.count, now: now) {
             members[$0] != nil && isConnected($0)
         }
         host.clock.set(clocks.offset)

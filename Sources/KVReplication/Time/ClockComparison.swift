@@ -2,7 +2,7 @@ package import KVBase
 
 /// What the wall clocks of a cluster's hosts say about each other.
 ///
-/// One clock alone cannot be judged. Where a majority of the members show the same time, give or take the tolerance, that time is taken for right,
+/// One clock alone cannot be judged. If a majority of the members show the same time, give or take the tolerance, that time is taken for right,
 /// and a clock that is further away for wrong.
 package struct ClockComparison: Sendable, Equatable {
     /// By how much clocks may differ, in milliseconds.
@@ -14,6 +14,8 @@ package struct ClockComparison: Sendable, Equatable {
     package private(set) var wrong: [NodeID: Int64] = [:]
     /// Whether all clocks that are known agree.
     package let isUnanimous: Bool
+    /// The known clocks, earliest first.
+    let readings: [Int64]
 
     /// Compares what clocks showed at the same moment, in milliseconds; any common zero will do.
     ///
@@ -22,13 +24,14 @@ package struct ClockComparison: Sendable, Equatable {
     ///   - memberCount: How many members the cluster has.
     package init(_ clocks: [NodeID: Int64], memberCount: Int) {
         let sorted = clocks.values.sorted()
+        readings = sorted
         isUnanimous = sorted.last.map { $0 - sorted[0] <= Self.toleranceMilliseconds } ?? true
         var best = sorted[0..<0]
         for first in sorted.indices {
             let end = sorted[first...].firstIndex { $0 - sorted[first] > Self.toleranceMilliseconds } ?? sorted.endIndex
             if end - first > best.count { best = sorted[first..<end] }
         }
-        // One clock is no majority, also if its node is alone.
+        // One clock is not a majority, even if its node is alone.
         guard best.count > max(memberCount / 2, 1) else { return }
         let right = best[best.startIndex + best.count / 2]
         majority = right

@@ -6,9 +6,10 @@ import Synchronization
 ///
 /// | known | then |
 /// |---|---|
-/// | a majority of the cluster's clocks agree | it follows them: slowly, or at once if it is further off than the tolerance |
+/// | a majority of the cluster's clocks agree | it follows them: slowly, or immediately if it is further off than the tolerance |
 /// | all known clocks agree, but they are no majority; or the node is alone | it follows the own clock slowly; a jump only after ten minutes |
-/// | the known clocks disagree | it follows none |
+/// | the known clocks disagree, and a majority confirmed its time earlier | it follows none |
+/// | the known clocks disagree, and nothing confirmed its time | it takes the earliest clock that is not behind the log |
 ///
 /// So a clock that jumps and is set right soon after changes nothing.
 package struct SteadyTime: Sendable {
@@ -20,6 +21,8 @@ package struct SteadyTime: Sendable {
     private var followsMajority = false
     /// Where the own clock jumped to, and when.
     private var jump: (offset: Int64, since: UInt64)?
+    /// The lowest offset that agrees with the times in the log.
+    private var offsetMin = Int64.min
 
     /// How long the own clock must stay where it jumped to before it is believed.
     private static let jumpNanosecondsMin: UInt64 = 600_000_000_000
@@ -33,6 +36,12 @@ package struct SteadyTime: Sendable {
         adjustedAt = now
     }
 
+    /// Notes a time that the log holds, in milliseconds since 1970: a clock that shows less is probably wrong.
+    package mutating func noteLogged(_ time: UInt64, now: UInt64) {
+        let logged = Int64(clamping: time) - Int64(clamping: now / 1_000_000)
+        offsetMin = max(offsetMin, logged - ClockComparison.toleranceMilliseconds)
+    }
+
     /// Takes a comparison of clocks that were read as wall time minus this host's monotonic time.
     package mutating func observe(_ clocks: ClockComparison, own: Int64, now: UInt64) {
         if let majority = clocks.majority {
@@ -42,8 +51,7 @@ package struct SteadyTime: Sendable {
             if isFirst || isFar(majority) { return set(majority, now) }
             adjust(toward: majority, now)
         } else if !clocks.isUnanimous {
-            jump = nil
-            adjustedAt = now
+            set(followsMajority ? offset : earliestPlausible(of: clocks), now)
         } else if isFar(own) {
             followOwnJump(own, now)
         } else {
@@ -52,13 +60,22 @@ package struct SteadyTime: Sendable {
         }
     }
 
+    /// A time that is too early only delays expiry, while one that is too late deletes keys for good.
+    private func earliestPlausible(of clocks: ClockComparison) -> Int64 {
+        let earliest = (clocks.readings + [offset]).filter { $0 >= offsetMin }.min() ?? offset
+        // Readings jitter with the network; following each low one would make time creep backwards.
+        return isFar(earliest) ? earliest : offset
+    }
+
     private mutating func followOwnJump(_ own: Int64, _ now: UInt64) {
         adjustedAt = now
         guard let jump, (own - jump.offset).magnitude <= ClockComparison.toleranceMilliseconds else {
             self.jump = (own, now)
             return
         }
-        if now - jump.since >= Self.jumpNanosecondsMin { set(own, now) }
+        guard now - jump.since >= Self.jumpNanosecondsMin else { return }
+        followsMajority = false
+        set(own, now)
     }
 
     private func isFar(_ other: Int64) -> Bool { (other - offset).magnitude > ClockComparison.toleranceMilliseconds }

@@ -52,8 +52,31 @@ import Testing
         #expect(time.offset == 7_200_000)
     }
 
-    @Test mutating func `where two clocks disagree neither is followed`() {
-        pass(1..<2_000, own: 60_000, others: [-60_000])
+    @Test mutating func `a time that a majority confirmed stays if two clocks disagree`() {
+        pass(1..<2, own: 0, others: [0, 0])
+        pass(2..<2_000, own: 60_000, others: [-60_000])
+        #expect(time.offset == 0)
+    }
+
+    @Test mutating func `after a start, the earlier of two clocks that disagree is followed`() {
+        pass(1..<2, own: 0, others: [-3_600_000])
+        #expect(time.offset == -3_600_000)
+    }
+
+    @Test mutating func `a clock that is behind the log is not followed, however long the log stays idle`() {
+        time.noteLogged(3_500_000, now: 0)
+        pass(1..<2, own: 0, others: [3_600_000])
+        #expect(time.offset == 3_600_000)
+        time.noteLogged(3_500_000, now: 9_000 * Self.second)
+        pass(9_000..<9_001, own: 0, others: [3_600_000])
+        #expect(time.offset == 3_600_000)
+    }
+
+    @Test mutating func `a jump that a node believed while it was cut off ends when one peer disagrees`() {
+        pass(1..<2, own: 0, others: [0, 0])
+        pass(2..<700, own: 3_600_000)
+        #expect(time.offset == 3_600_000)
+        pass(700..<701, own: 3_600_000, others: [0])
         #expect(time.offset == 0)
     }
 }

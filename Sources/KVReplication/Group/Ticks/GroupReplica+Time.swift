@@ -19,6 +19,9 @@ extension GroupReplica {
     /// What clients' clocks may differ by anyway.
     private static let shiftMillisecondsMin: UInt64 = 1_000
 
+    /// The latest time in the log or the state, in milliseconds since 1970.
+    package var lastLoggedTime: UInt64 { max(core.log.lastTime, machine.loggedTime) }
+
     /// The time that an entry would carry now, in milliseconds; it may be ahead of real time.
     package var logTime: UInt64 {
         noteLoggedTime()
@@ -27,7 +30,7 @@ extension GroupReplica {
 
     /// Learns what time the log and the state hold.
     func noteLoggedTime() {
-        logClock.note(max(core.log.lastTime, machine.loggedTime), at: host.clock.monotonicNanoseconds)
+        logClock.note(lastLoggedTime, at: host.clock.monotonicNanoseconds)
     }
 
     /// Finds out how far the log's time is ahead of real time: once a tick, since every read needs to know.
