@@ -1,35 +1,38 @@
 # The commands of the project. `make` alone lists them.
 
-# What `make run` needs; `make build` makes the offline tools and the load generator too.
+# `make run` builds only these programs; `make build` adds the offline tools and the load generator.
 RUN_PRODUCTS = kvnode kvctl
 PRODUCTS = $(RUN_PRODUCTS) sstdump walreplay kvbench
 # All tests, and the programs that they start.
 TEST_PRODUCTS = kvPackageTests $(PRODUCTS) kvcrash kvchaos kvquickstart
 
 .DEFAULT_GOAL := help
+# Builds would wait for each other's lock, and tests would disturb each other.
+.NOTPARALLEL:
 .PHONY: dist check-deploy help run run-single test test-units test-computing test-programs check build build-run build-debug demo clean setup
 
 help:
-	@echo 'make run         three nodes on this machine, in the foreground; Ctrl-C stops them, the data stays'
-	@echo 'make run-single  the same with one node'
-	@echo 'make test        all tests'
-	@echo 'make check       the format of all Swift files, and whether what is generated is up to date'
-	@echo 'make demo        a real data set goes in while the leader is killed; nothing may be lost'
-	@echo 'make build       kvnode, kvctl and the tools, optimized, in .build/release'
-	@echo 'make dist        a tarball with the programs, for machines without Swift'
-	@echo 'make check-deploy  dashboards, alerts, manifests, commands of the pages, tarball: what can be checked here'
-	@echo 'make clean       removes what was built; data/ stays'
+	@echo 'make run            Build and run three nodes on this machine. Ctrl-C stops them; the data stays.'
+	@echo 'make run-single     Build and run one node.'
+	@echo 'make test           Run all tests.'
+	@echo 'make test M=KVLog   Run the tests of one module. F=REGEX selects tests by name.'
+	@echo 'make check          Check the format of Swift files, and that generated code is up to date.'
+	@echo 'make demo           Import a real data set while the leader is killed, and verify every record.'
+	@echo 'make build          Build all five programs, optimized, in .build/release.'
+	@echo 'make build M=KVLog  Compile one module, in the debug build.'
+	@echo 'make dist           Pack the programs into a tarball for machines without Swift.'
+	@echo 'make check-deploy   Check the dashboards, alerts, manifests, tarball and the commands in the manual.'
+	@echo 'make clean          Remove the build folder. data/ stays.'
 
 setup:
 	@scripts/setup
 
-# One build after the other: two at once would wait for each other's lock.
-# With KV_BUILT=1 what was built is taken as it is.
+# KV_BUILT=1 uses the existing build.
 ifdef KV_BUILT
 build build-run:
 else
 build: setup
-	@scripts/build-release $(PRODUCTS)
+	@$(if $(M),swift build --target $(M),scripts/build-release $(PRODUCTS))
 
 build-run: setup
 	@scripts/build-release $(RUN_PRODUCTS)
@@ -46,27 +49,45 @@ run: build-run
 run-single: build-run
 	@exec scripts/cluster start --nodes 1 --foreground
 
-# The end-to-end tests start real clusters and measure nothing else's load: they run by themselves, after the others.
-# A failure in one part does not keep the others from being run.
-test: build-debug
-	@code=0; for part in test-units test-computing test-programs; do $(MAKE) --no-print-directory $$part || code=1; done; exit $$code
+ifdef M
+# M names a module or its test target, in any letter case.
+SUITE = $(shell ls Tests | grep -ix '$(M:Tests=)Tests')
+PROGRAMS_OF_CrashTests = kvcrash
+PROGRAMS_OF_EndToEndTests = $(PRODUCTS) kvchaos kvquickstart
 
-# Tests that compute for minutes would keep those that wait for sockets from the few threads that tasks have.
+test: export KV_TESTS = $(SUITE)
+test: setup
+	@[ -n '$(SUITE)' ] || { echo '$(M) has no test target. M is one of:' $$(ls Tests | sed -n 's/Tests$$//p') >&2; exit 2; }
+	@for product in kvPackageTests $(PROGRAMS_OF_$(SUITE)); do swift build --product $$product || exit 1; done
+	$(REPEATABLE) $(NARROW) swift test --skip-build $(if $(F),--filter '$(F)')
+else ifdef F
+test: build-debug
+	$(REPEATABLE) $(NARROW) swift test --skip-build --filter '$(F)'
+else
+# End-to-end tests start real clusters, so they run alone. If one part fails, the others still run.
+test:
+	@$(MAKE) --no-print-directory --keep-going test-units test-computing test-programs
+endif
+
+# A seed repeats a run only if dictionaries always have the same order.
+REPEATABLE = SWIFT_DETERMINISTIC_HASHING=1
+NARROW = SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH=16
+
+# Tests that compute for minutes run apart: they would take all threads from the tests that wait for sockets.
 COMPUTING = SimulationTests|CrashTests|FuzzTests|KVStorageTests|KVStandaloneTests|KVRaftTests|KVReplicationTests|KVScriptTests|KVBenchTests
 
-test-units:
-	SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH=16 swift test --skip-build --skip 'EndToEndTests|$(COMPUTING)'
+test-units: build-debug
+	$(NARROW) swift test --skip-build --skip 'EndToEndTests|$(COMPUTING)'
 
-# A seed repeats a run only where dictionaries have one order.
-test-computing:
-	SWIFT_DETERMINISTIC_HASHING=1 swift test --skip-build --filter '$(COMPUTING)'
+test-computing: build-debug
+	$(REPEATABLE) swift test --skip-build --filter '$(COMPUTING)'
 
-test-programs:
+test-programs: build-debug
 	swift test --skip-build --filter EndToEndTests
 
 check:
 	@git ls-files -z '*.swift' | grep -zv '/Generated/' | xargs -0 swift format lint --strict
-	@sha256sum --check --strict --quiet Protos/generated.sha256 || { echo 'Protos/ and what is made of it differ: scripts/generate-protos' >&2; exit 1; }
+	@sha256sum --check --strict --quiet Protos/generated.sha256 || { echo 'The generated code does not match Protos/. Run scripts/generate-protos.' >&2; exit 1; }
 
 demo: build-run
 	@exec scripts/demo
