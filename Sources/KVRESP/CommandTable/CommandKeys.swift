@@ -1,74 +1,53 @@
-// Which arguments are keys and what happens to them: COMMAND GETKEYS and GETKEYSANDFLAGS.
+/// Which arguments of a command are keys, and what the command does with them.
+struct CommandKeys: Sendable {
+    /// What a command does with a key; the raw value holds the flags of Redis's key specification.
+    enum Use: String {
+        case inspect = "RO"
+        case read = "RO access"
+        case create = "OW insert"
+        case overwrite = "OW update"
+        case insert = "RW insert"
+        case update = "RW update"
+        case readAndUpdate = "RW access update"
+        case readAndDelete = "RW access delete"
+        case delete = "RM delete"
 
-/// What commands do to their keys, as Redis names it; one row for all keys, or one for each.
-let keyFlags: [String: [String]] = {
-    var flags: [String: [String]] = [
-        "rename": ["RW access delete", "OW update"], "renamenx": ["RW access delete", "OW insert"],
-        "copy": ["RO access", "OW update"], "append": ["RW insert"], "getdel": ["RW access delete"],
-    ]
-    for (does, names) in [
-        ("RO access", "get mget getrange substr ttl pttl expiretime pexpiretime"),
-        ("RO", "strlen exists touch type watch object memory"), ("OW update", "set setex psetex mset"),
-        ("OW insert", "setnx msetnx"), ("RM delete", "del unlink"),
-        ("RW update", "setrange expire pexpire expireat pexpireat persist"),
-        ("RW access update", "getex getset incr decr incrby decrby incrbyfloat"),
-    ] {
-        for name in names.split(separator: " ") { flags[String(name)] = [does] }
-    }
-    return flags
-}()
-
-extension RESPConnection {
-    /// COMMAND GETKEYS and GETKEYSANDFLAGS, from the command in question on.
-    func commandKeys(_ arguments: Arguments, withFlags: Bool) throws(RESPError) {
-        guard let index = shared.table.find(arguments[0]) else { throw .line("ERR Invalid command specified") }
-        let command = shared.table.commands[index]
-        let places = try keyPlaces(command, arguments)
-        var flags = keyFlags[command.name] ?? []
-        if command.name == "set", (3..<max(3, arguments.count)).contains(where: { arguments.matches($0, "GET") }) {
-            flags = ["RW access update"]
-        }
-        reply { output, isRESP3 in
-            output.writeArrayHead(places.count)
-            for (number, place) in places.enumerated() {
-                guard withFlags else {
-                    output.writeBulk(arguments[place])
-                    continue
-                }
-                output.writeArrayHead(2)
-                output.writeBulk(arguments[place])
-                let words = flags.isEmpty ? [] : flags[min(number, flags.count - 1)].split(separator: " ")
-                output.writeSetHead(words.count, isRESP3: isRESP3)
-                for word in words {
-                    output.writeStaticString("+")
-                    output.writeSubstring(word)
-                    output.writeStaticString("\r\n")
-                }
-            }
-        }
+        var flags: [String] { rawValue.split(separator: " ").map(String.init) }
     }
 
-    private func keyPlaces(_ command: Command, _ arguments: Arguments) throws(RESPError) -> [Int] {
-        if command.flags.contains(.script) {
-            guard command.accepts(argumentCount: arguments.count) else { throw .badCount }
-            let count = try scriptKeyCount(arguments)
-            guard count > 0 else { throw .keyless }
-            return Array(3..<(3 + count))
-        }
-        if !command.subcommands.isEmpty, arguments.count > 1 {
-            guard let found = command.subcommand(arguments[1]) else { throw .line("ERR Invalid command specified") }
-            guard found.accepts(argumentCount: arguments.count) else { throw .badCount }
-            guard found.key > 0 else { throw .keyless }
-            return [found.key]
-        }
-        guard command.firstKey > 0 else { throw .keyless }
-        guard command.accepts(argumentCount: arguments.count) else { throw .badCount }
-        let last = command.lastKey < 0 ? arguments.count + command.lastKey : command.lastKey
-        return Array(stride(from: command.firstKey, through: last, by: command.keyStep))
-    }
-}
+    /// The argument index of the first key, or 0 if there are no keys.
+    let first: Int
+    /// The argument index of the last key; −1 is the last argument.
+    let last: Int
+    /// The distance between two keys.
+    let step: Int
+    /// One use for all keys, or one for each key.
+    let uses: [Use]
+    /// An option after the key and the value that makes a write return the old value.
+    var readingOption: StaticString?
 
-extension RESPError {
-    fileprivate static let badCount = RESPError.line("ERR Invalid number of arguments specified for command")
-    fileprivate static let keyless = RESPError.line("ERR The command has no key arguments")
+    static let none = CommandKeys(first: 0, last: 0, step: 0, uses: [])
+
+    static func first(_ use: Use, readsWith option: StaticString? = nil) -> CommandKeys {
+        CommandKeys(first: 1, last: 1, step: 1, uses: [use], readingOption: option)
+    }
+
+    static func second(_ use: Use) -> CommandKeys {
+        CommandKeys(first: 2, last: 2, step: 1, uses: [use])
+    }
+
+    static func firstTwo(_ source: Use, _ destination: Use) -> CommandKeys {
+        CommandKeys(first: 1, last: 2, step: 1, uses: [source, destination])
+    }
+
+    static func all(_ use: Use, step: Int = 1) -> CommandKeys {
+        CommandKeys(first: 1, last: -1, step: step, uses: [use])
+    }
+
+    /// The uses in one particular call.
+    func uses(in arguments: Arguments) -> [Use] {
+        guard let readingOption else { return uses }
+        let options = (0..<arguments.count).dropFirst(last + 2)
+        return options.contains { arguments.matches($0, readingOption) } ? [.readAndUpdate] : uses
+    }
 }

@@ -65,14 +65,4 @@ extension RESPConnection {
         // Not at once: its bytes are being read.
         loop.eventLoop.execute { self.closeNow() }
     }
-
-    func unknownCommandLine(_ arguments: Arguments) -> String {
-        let name = arguments.shown(0, bytesMax: 128)
-        if let line = foreignCommandLine(name.lowercased()) { return line }
-        var shown = ""
-        for index in 1..<max(1, arguments.count) where shown.utf8.count < 128 {
-            shown += "'\(arguments.shown(index, bytesMax: 128 - shown.utf8.count))' "
-        }
-        return "ERR unknown command '\(name)', with args beginning with: \(shown)"
-    }
 }

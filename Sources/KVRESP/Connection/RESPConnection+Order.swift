@@ -1,55 +1,55 @@
 import KVBase
 import KVService
 
-// The order of a connection's commands: each sees what those before it did, and nothing of those behind it, also where all of them
-// came at once. Commands on other keys may be under way together.
+// Each command sees the effects of the connection's earlier commands and of no later one, even within a pipeline.
+// Commands on different keys may be in flight together.
 
 extension RESPConnection {
     /// When a command may run.
     enum Turn {
         case now
-        /// Once those before it are answered: the service does not order reads and writes that are under way together.
+        /// After earlier commands are answered, because the service does not order concurrent reads and writes.
         case later
-        /// Now, as a request of the log, where it stands behind the write that it follows.
+        /// Now, but through the log, which orders it after the earlier write.
         case behindWrite
     }
 
     /// When a command may run, so that it does not overtake an earlier one.
-    func turn(of index: Int, _ entry: CommandTable.Entry, _ arguments: Arguments) -> Turn {
+    func turn(of entry: CommandTable.Entry, _ arguments: Arguments) -> Turn {
         if entry.flags.contains(.waitsForWatch), watch.isAsking { return .later }
-        // An EXEC that only reads: behind writes it is one of the log, and reads have no order among them.
+        // A read-only EXEC goes through the log if writes precede it, and reads need no order among themselves.
         if entry.flags.isSuperset(of: [.write, .transaction]), queue?.onlyReads == true { return .now }
         if entry.flags.contains(.readOnly) || entry.flags.contains(.mayOnlyRead) {
             if submitted.writes > 0 { return .later }
             if batched.writes > 0 {
                 if entry.flags.contains(.waitsForWrites) { return .later }
-                if meets(writes: true, index, arguments) { return follows(index, arguments) ? .behindWrite : .later }
+                if meets(writes: true, entry, arguments) { return follows(entry, arguments) ? .behindWrite : .later }
             }
         }
         guard entry.flags.contains(.write) else { return .now }
-        return submitted.reads > 0 || (batched.reads > 0 && meets(writes: false, index, arguments)) ? .later : .now
+        return submitted.reads > 0 || (batched.reads > 0 && meets(writes: false, entry, arguments)) ? .later : .now
     }
 
-    /// Whether writes (or reads) that were gathered have a slot in common with the command's keys; true also where it has no keys or
-    /// that would take long to find out.
-    private func meets(writes: Bool, _ index: Int, _ arguments: Arguments) -> Bool {
-        let command = shared.table.commands[index]
-        guard command.firstKey > 0, batch.items.count <= Self.lookedAtMax, arguments.count <= 64 else { return true }
-        let last = command.lastKey < 0 ? arguments.count + command.lastKey : min(command.lastKey, arguments.count - 1)
-        for place in stride(from: command.firstKey, through: last, by: max(1, command.keyStep)) {
+    /// Whether the batched writes (or reads) share a slot with the command's keys.
+    ///
+    /// Also true if the command has no keys, or if the check would take too long.
+    private func meets(writes: Bool, _ entry: CommandTable.Entry, _ arguments: Arguments) -> Bool {
+        guard entry.firstKey > 0, batch.items.count <= Self.lookedAtMax, arguments.count <= 64 else { return true }
+        let last =
+            entry.lastKey < 0 ? arguments.count + Int(entry.lastKey) : min(Int(entry.lastKey), arguments.count - 1)
+        for place in stride(from: Int(entry.firstKey), through: last, by: max(1, Int(entry.keyStep))) {
             let slot = Slot(key: arguments[place])
             if batch.items.contains(where: { $0.isWrite == writes && $0.slot == slot }) { return true }
         }
         return false
     }
 
-    /// Whether a command reads one key, which a gathered write has just written: then it costs no replica a look at the disk.
-    private func follows(_ index: Int, _ arguments: Arguments) -> Bool {
-        let command = shared.table.commands[index]
-        guard command.flags.contains(.readOnly), !command.flags.contains(.alone), command.firstKey == 1,
-            command.lastKey == 1 || arguments.count == 2, command.accepts(argumentCount: arguments.count),
+    /// Whether the command reads one key that a batched write sets, so that no replica has to read the disk.
+    private func follows(_ entry: CommandTable.Entry, _ arguments: Arguments) -> Bool {
+        guard entry.flags.contains(.readOnly), !entry.flags.contains(.alone), entry.firstKey == 1,
+            entry.lastKey == 1 || arguments.count == 2, entry.accepts(argumentCount: arguments.count),
             batch.items.count <= Self.lookedAtMax,
-            // The greatest value must fit a transaction's reply, with what stands around it.
+            // The largest value must fit a transaction's reply, including the framing.
             shared.limits.valueBytesMax <= SessionLimits.transactionReplyBytesMax / 2
         else { return false }
         let key = arguments[1]
@@ -59,13 +59,13 @@ extension RESPConnection {
                 guard item.isWrite, item.slot == slot else { return false }
                 let start = Int(item.offset)
                 let request = UnsafeRawBufferPointer(rebasing: bytes[start..<(start + Int(item.length))])
-                // What this connection gathered can be decoded.
+                // This connection encoded the request, so decoding succeeds.
                 guard let written = (try? Request(request))?.key else { return false }
                 return written.elementsEqual(key)
             }
         }
     }
 
-    /// How many gathered requests a command is held against at most.
+    /// The most batched requests that a command is compared with.
     private static let lookedAtMax = 512
 }

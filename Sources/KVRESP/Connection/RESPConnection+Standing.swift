@@ -64,13 +64,6 @@ final class ClientStanding: Sendable {
 }
 
 extension RESPConnection {
-    /// Notes what a container command is asked for; returns why it cannot be, nil where it can.
-    func refusalOfPart(_ command: Command, _ arguments: Arguments) -> RESPError? {
-        let part = arguments.count > 1 ? command.placeOfSubcommand(arguments[1]) : nil
-        info.standing.part.store(UInt8(part ?? Int(UInt8.max)), ordering: .relaxed)
-        return command.refusal(of: part, arguments)
-    }
-
     /// Notes what the burst did: some plain stores, unless the connection keeps more than most do.
     func noteBurst() {
         activity.commandAt = current.startedAt
@@ -95,5 +88,19 @@ extension RESPConnection {
         )
         isLoaded = hasInput || queue != nil || load.watched + load.outputBytes + load.unreadBytes > 0
         info.standing.load.withLock { $0 = load }
+    }
+}
+
+extension ClientInfo {
+    /// The client's line of CLIENT LIST.
+    func line(now: UInt64, _ table: CommandTable) -> String {
+        let names = names.withLock { $0 }
+        let age = now > connectedAt ? (now - connectedAt) / 1_000 : 0
+        let isQueuing = standing.load.withLock { $0.queued >= 0 }
+        let flags = (isQueuing ? "x" : "") + (names.isReadOnly ? "r" : "")
+        return "id=\(id) addr=\(remoteAddress) laddr=\(localAddress) fd=-1 name=\(names.name) age=\(age)"
+            + " idle=\(standing.idleSeconds) flags=\(flags.isEmpty ? "N" : flags) db=0 sub=0 psub=0 ssub=0 \(standing.sizes) events=r"
+            + " cmd=\(standing.commandName(in: table)) user=\(names.user) redir=-1 resp=\(names.isRESP3 ? 3 : 2)"
+            + " lib-name=\(names.libraryName) lib-ver=\(names.libraryVersion)"
     }
 }

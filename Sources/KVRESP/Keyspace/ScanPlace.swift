@@ -1,12 +1,12 @@
 import KVBase
 import KVService
 
-/// Where a SCAN goes on: the first key that it has not read, and the slots that it began with.
+/// Where a SCAN resumes: the first unread key, and the slots that the scan began with.
 ///
-/// A scan keeps its slots, so that it misses no key where leadership moves meanwhile. As bytes, which any node keeps for it:
+/// A scan keeps its slots, so that it misses no key if leadership moves. There are two encodings:
 ///
-///     the key                                  ends with 0, or is empty: the place behind a key, or the start
-///     the key · ranges of slots · count · 01   a range is its first slot and its last, a slot and the count are two bytes, highest first
+///     key                              the key is empty or ends with 0
+///     key · slot ranges · count · 01   a range is its first and last slot; slots and count are 2 bytes, big-endian
 struct ScanPlace: Equatable {
     private static let slotsMark: UInt8 = 1
 
@@ -19,7 +19,7 @@ struct ScanPlace: Equatable {
         self.slots = slots
     }
 
-    /// Reads what `bytes` wrote; what is no list of ranges is a key.
+    /// Decodes `bytes`; anything without a valid list of ranges is a plain key.
     init(_ bytes: [UInt8]) {
         self.init(bytes, nil)
         guard bytes.last == Self.slotsMark, bytes.count >= 3 else { return }

@@ -179,7 +179,7 @@ final class ScriptHost: @unchecked Sendable {
         let table = call.connection.shared.table
         guard let index = queued.find(in: table) else {
             // Its reason, where it is a command of Redis.
-            let line = foreignCommandLine(queued.name) ?? "ERR Unknown Redis command called from script"
+            let line = table.unsupportedLine(queued.name) ?? "ERR Unknown Redis command called from script"
             return .table(try Self.error(line, run))
         }
         let command = table.commands[index]
@@ -209,7 +209,7 @@ final class ScriptHost: @unchecked Sendable {
         if let fault = queued.take(arguments) { throw try Self.fault(fault, run) }
         guard let index = queued.find(in: call.connection.shared.table) else {
             // Nobody may do what this server refuses to all.
-            if foreignCommandLine(queued.name) != nil { return false }
+            if call.connection.shared.table.unsupportedLine(queued.name) != nil { return false }
             throw try Self.fault("Invalid command passed to redis.acl_check_cmd()", run)
         }
         queued.index = index
@@ -239,20 +239,6 @@ extension CommandQueue.Queued {
 
     fileprivate func find(in table: CommandTable) -> Int? {
         bytes.withUnsafeBytes { table.find(UnsafeRawBufferPointer(rebasing: $0[..<ranges[0].count])) }
-    }
-}
-
-extension Command {
-    /// Why `redis.call` does not take it; nil where it does: what is about keys that it names, and what answers by itself.
-    fileprivate var reasonAgainstScripts: String? {
-        if firstKey > 0 && flags.isDisjoint(with: [.transaction, .container]) { return nil }
-        if ["ping", "echo", "time"].contains(name) { return nil }
-        if group == "scripting" { return "a script runs no other script" }
-        if group == "transactions" || name == "kv.session" { return "a script is a transaction by itself" }
-        if ["keys", "scan", "dbsize", "randomkey", "flushall", "flushdb"].contains(name) {
-            return "it is about all keys, and a script about those of one slot"
-        }
-        return "it is about the connection or the node"
     }
 }
 

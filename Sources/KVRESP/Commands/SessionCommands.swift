@@ -13,8 +13,30 @@ import NIOCore
 // A retry sends the same session and sequence and gets the first answer. `lowest` is the lowest sequence that the client still waits
 // for. An unknown or expired session is answered -UNKNOWN and nothing is done.
 
+extension CommandGroup {
+    /// KV.SESSION, which COMMAND DOCS lists as a server command.
+    static let session = CommandGroup(
+        "server",
+        reasonAgainstScripts: "a script is a transaction by itself",
+        commands: entries
+    )
+}
+
+private let entries: [Command] = [
+    Command(
+        "kv.session",
+        -2,
+        [.write, .transaction, .waitsForWatch],
+        "Opens, keeps and ends sessions, in which a retried write takes effect once."
+    ) { (client, arguments) throws(RESPError) in
+        try client.session(arguments)
+    }
+]
+
+// MARK: Handlers
+
 extension RESPConnection {
-    func session(_ arguments: Arguments) throws(RESPError) {
+    fileprivate func session(_ arguments: Arguments) throws(RESPError) {
         if arguments.matches(1, "DO"), arguments.count >= 6 { return try doInSession(arguments) }
         guard queue == nil else { throw .line("ERR only KV.SESSION DO … EXEC may stand between MULTI and EXEC") }
         if arguments.matches(1, "OPEN"), arguments.count <= 3 {
@@ -81,7 +103,7 @@ extension RESPConnection {
         guard command.accepts(argumentCount: inner.count) else { throw .wrongArity(command.name) }
         if command.name == "exec" { return try exec(in: stamp) }
         guard queue == nil else { throw .line("ERR only KV.SESSION DO … EXEC may stand between MULTI and EXEC") }
-        guard command.flags.contains(.write), command.firstKey > 0, !command.flags.contains(.transaction) else {
+        guard command.flags.contains(.write), command.keys.first > 0, !command.flags.contains(.transaction) else {
             throw .line("ERR '\(command.name)' writes no key: send it without a session")
         }
         let first = batch.items.count

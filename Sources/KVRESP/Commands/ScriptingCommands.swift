@@ -1,10 +1,81 @@
+import KVAccess
 import KVScript
+import KVService
+import NIOCore
 
-// EVAL, EVALSHA and their read-only forms; SCRIPT.
+extension CommandGroup {
+    /// Commands that run and cache Lua scripts.
+    static let scripting = CommandGroup(
+        "scripting",
+        category: .scripting,
+        reasonAgainstScripts: "a script runs no other script",
+        commands: entries,
+        refused: refusals
+    )
+}
+
+private let entries: [Command] = [
+    Command("eval", -3, writingScript, "Runs a script on keys of one slot, at once or not at all.") {
+        (client, arguments) throws(RESPError) in
+        try client.evaluate(arguments, isReadOnly: false)
+    },
+    Command("evalsha", -3, writingScript, "Runs a script that is known, by its digest.") {
+        (client, arguments) throws(RESPError) in
+        try client.evaluateKnown(arguments, isReadOnly: false)
+    },
+    Command("eval_ro", -3, readingScript, "Runs a script that writes nothing.") {
+        (client, arguments) throws(RESPError) in
+        try client.evaluate(arguments, isReadOnly: true)
+    },
+    Command("evalsha_ro", -3, readingScript, "Runs a script that is known and writes nothing.") {
+        (client, arguments) throws(RESPError) in
+        try client.evaluateKnown(arguments, isReadOnly: true)
+    },
+    Command("script", -2, [], subcommands: scriptSubcommands, "Keeps scripts, to be run by their digests.") {
+        (client, arguments) throws(RESPError) in
+        try client.script(arguments)
+    },
+]
+
+private let scriptSubcommands: [Subcommand] = [
+    Subcommand(
+        "exists",
+        -3,
+        routing: .allShards(.logicalAnd),
+        "EXISTS digest …",
+        "1 for each script that is known here, 0 for others."
+    ),
+    Subcommand(
+        "flush",
+        -2,
+        routing: .allNodes(.allSucceeded),
+        "FLUSH [ASYNC|SYNC]",
+        "Forgets all scripts of this listener."
+    ),
+    Subcommand(
+        "kill",
+        2,
+        routing: .allShards(.oneSucceeded),
+        "KILL",
+        "Nothing: a script that takes too long ends by itself."
+    ),
+    Subcommand("load", 3, routing: .allNodes(.allSucceeded), "LOAD script", "Keeps a script and answers its digest."),
+    .help,
+]
+
+private let refusals: [RefusedCommands] = [
+    RefusedCommands("fcall fcall_ro function", "functions are not kept here: send the script by EVAL"),
+    RefusedCommands(of: "script", "debug", "there is no debugger"),
+]
+
+private let writingScript: Command.Flags = [.write, .mayOnlyRead, .waitsForWrites, .alone, .script]
+private let readingScript: Command.Flags = [.readOnly, .waitsForWrites, .alone, .script]
+
+// MARK: Handlers
 
 extension RESPConnection {
     /// EVAL: script, count, keys, arguments.
-    func evaluate(_ arguments: Arguments, isReadOnly: Bool) throws(RESPError) {
+    fileprivate func evaluate(_ arguments: Arguments, isReadOnly: Bool) throws(RESPError) {
         let keyCount = try scriptKeyCount(arguments)
         let source = [UInt8](arguments[1])
         let digest = ScriptCache.digest(source)
@@ -12,7 +83,7 @@ extension RESPConnection {
     }
 
     /// EVALSHA: digest, count, keys, arguments.
-    func evaluateKnown(_ arguments: Arguments, isReadOnly: Bool) throws(RESPError) {
+    fileprivate func evaluateKnown(_ arguments: Arguments, isReadOnly: Bool) throws(RESPError) {
         let keyCount = try scriptKeyCount(arguments)
         let digest = arguments.text(1).lowercased()
         guard let script = shared.scripts.find(digest) else {
@@ -21,7 +92,7 @@ extension RESPConnection {
         try start(script, digest, arguments, keyCount, isReadOnly)
     }
 
-    /// How many of the arguments from the third on are keys.
+    /// The number of keys that follow the second argument.
     func scriptKeyCount(_ arguments: Arguments) throws(RESPError) -> Int {
         let count = try arguments.integer(2)
         guard count <= arguments.count - 3 else {
@@ -64,13 +135,13 @@ extension RESPConnection {
         )
         let call = ScriptCall(order, self, expectCustom(.write))
         isScripting = true
-        // Not inside this command: it has to be taken first.
+        // Deferred, because this command must first be consumed from the input.
         loop.eventLoop.execute { call.begin() }
     }
 
     /// SCRIPT LOAD | EXISTS | FLUSH | KILL.
-    func script(_ arguments: Arguments) throws(RESPError) {
-        if isHelp(arguments, of: "script") { return }
+    fileprivate func script(_ arguments: Arguments) throws(RESPError) {
+        if isHelp(arguments) { return }
         if arguments.matches(1, "LOAD") {
             let source = [UInt8](arguments[2])
             let digest = ScriptCache.digest(source)
@@ -85,7 +156,7 @@ extension RESPConnection {
         } else if arguments.matches(1, "FLUSH") {
             let isKnown = arguments.count == 2 || arguments.matches(2, "SYNC") || arguments.matches(2, "ASYNC")
             guard isKnown, arguments.count <= 3 else { throw .line("ERR SCRIPT FLUSH only support SYNC|ASYNC option") }
-            // They are everybody's.
+            // All users share the script cache.
             guard shared.authenticator?.control.isRequired != true || service.isAdministrator else {
                 throw .line("NOPERM only administrators may run this command")
             }

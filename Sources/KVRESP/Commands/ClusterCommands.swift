@@ -1,12 +1,77 @@
+import KVAccess
 import KVBase
 import KVService
 import NIOCore
 
-// CLUSTER: the truth about slots, for clients of Redis Cluster.
+extension CommandGroup {
+    /// Commands for Redis Cluster clients.
+    static let cluster = CommandGroup("cluster", commands: entries, refused: refusals)
+}
+
+private let entries: [Command] = [
+    Command("cluster", -2, [.loading, .alone], subcommands: clusterSubcommands, "Tells who serves which slots.") {
+        (client, arguments) throws(RESPError) in
+        try client.cluster(arguments)
+    },
+    Command(
+        "readonly",
+        1,
+        [.fast, .loading],
+        categories: [.connection],
+        "Lets reads of this connection be stale: whatever this node has applied."
+    ) { (client, _) throws(RESPError) in
+        client.setStaleReads(true)
+    },
+    Command("readwrite", 1, [.fast, .loading], categories: [.connection], "Makes reads linearizable again.") {
+        (client, _) throws(RESPError) in
+        client.setStaleReads(false)
+    },
+    Command("asking", 1, [.fast, .loading], categories: [.connection], "Does nothing: no shard is ever half moved.") {
+        (client, arguments) throws(RESPError) in
+        try client.asking(arguments)
+    },
+]
+
+private let clusterSubcommands: [Subcommand] = [
+    Subcommand("countkeysinslot", 3, "COUNTKEYSINSLOT slot", "How many keys a slot has; all keys are read for it."),
+    Subcommand("getkeysinslot", 4, "GETKEYSINSLOT slot count", "Keys of a slot; all keys are read for it."),
+    Subcommand("info", 2, "INFO", "Whether all slots have a leader."),
+    Subcommand("keyslot", 3, "KEYSLOT key", "The slot of a key."),
+    Subcommand("links", 2, "LINKS", "Always empty: there is no bus between nodes as Redis has it."),
+    Subcommand("myid", 2, "MYID", "This node's name in the other answers."),
+    Subcommand("nodes", 2, "NODES", "A line for each node; members and slots are changed by kvctl."),
+    Subcommand("shards", 2, "SHARDS", "Which nodes have which slots, by node that leads."),
+    Subcommand("slots", 2, "SLOTS", "Which nodes have which slots, by range of slots."),
+    .help,
+]
+
+private let refusals: [RefusedCommands] = [
+    RefusedCommands(of: "cluster", "meet forget", "members are changed by kvctl member"),
+    RefusedCommands(
+        of: "cluster",
+        "addslots addslotsrange delslots delslotsrange flushslots setslot migration",
+        "slots are moved by kvctl shard"
+    ),
+    RefusedCommands(of: "cluster", "failover", "leadership is handed over by kvctl member transfer-leader"),
+    RefusedCommands(of: "cluster", "replicate", "the cluster places replicas by itself"),
+    RefusedCommands(of: "cluster", "replicas slaves", "see CLUSTER NODES"),
+    RefusedCommands(
+        of: "cluster",
+        "count-failure-reports slot-stats",
+        "it is not supported: see kvctl status and the metrics"
+    ),
+    RefusedCommands(
+        of: "cluster",
+        "bumpepoch reset saveconfig set-config-epoch",
+        "the nodes keep their state by themselves"
+    ),
+]
+
+// MARK: Handlers
 
 extension RESPConnection {
-    func cluster(_ arguments: Arguments) throws(RESPError) {
-        if isHelp(arguments, of: "cluster") { return }
+    fileprivate func cluster(_ arguments: Arguments) throws(RESPError) {
+        if isHelp(arguments) { return }
         if arguments.matches(1, "KEYSLOT") {
             let slot = Slot(key: arguments[2])
             reply { output, _ in output.writeNumber(Int64(slot.rawValue)) }
@@ -32,16 +97,6 @@ extension RESPConnection {
         }
     }
 
-    /// On a listener for Cluster clients: the same failure as a direction to the node that leads.
-    func moved(_ error: ServiceError?) -> ServiceError? {
-        guard let error, error.code == .notLeader, let leader = error.leader, let slot = error.slot else { return nil }
-        guard let address = shared.address(of: leader) else {
-            shared.service.status { [shared] in shared.note($0) }
-            return ServiceError(.moving, "the address of node \(leader) is not known yet; retry")
-        }
-        return ServiceError(.moved, "\(slot) \(address)")
-    }
-
     private func slot(_ arguments: Arguments, _ index: Int) throws(RESPError) -> Slot {
         let number = try arguments.integer(index)
         guard number >= 0, number < Slot.count else { throw .line("ERR Invalid or out of range slot") }
@@ -57,73 +112,23 @@ extension RESPConnection {
         }
     }
 
-    /// Goes through the keys of the slot's shard, a page at a time: its slots are not kept apart.
+    /// Scans the slot's whole shard, because keys are not stored by slot.
     private func keysInSlot(_ slot: Slot, limit: Int?) throws(RESPError) {
         let collector = SlotCollector(connection: self, sequence: expectCustom(.read), slot: slot, limit: limit)
         collector.readPage(from: [])
     }
-}
 
-/// Reads the pages for COUNTKEYSINSLOT and GETKEYSINSLOT.
-///
-/// SENDABLE: one page is under way at a time and its completion starts the next, so no two threads are in here at once.
-private final class SlotCollector: @unchecked Sendable {
-    private let connection: RESPConnection
-    private let sequence: UInt64
-    private let slot: Slot
-    private let limit: Int?
-    private let consistency: Consistency
-    private var keys: [[UInt8]] = []
-    private var count = 0
-
-    init(connection: RESPConnection, sequence: UInt64, slot: Slot, limit: Int?) {
-        self.connection = connection
-        self.sequence = sequence
-        self.slot = slot
-        self.limit = limit.map { min($0, connection.shared.settings.keysMax) }
-        consistency = connection.consistency
+    fileprivate func setStaleReads(_ isStale: Bool) {
+        consistency = isStale ? .stale : .linearizable
+        info.names.withLock { $0.isReadOnly = isStale }
+        replyOK()
     }
 
-    func readPage(from start: [UInt8]) {
-        let request = ScanRequest(
-            start: start,
-            limit: 10_000,
-            keysOnly: true,
-            consistency: consistency,
-            slots: SlotSet(slot)
-        )
-        connection.service.scan(request) { self.take($0, start: start) }
-    }
-
-    private func take(_ result: Result<ScanPage, ServiceError>, start: [UInt8]) {
-        switch result {
-        case .failure(let error):
-            connection.finish(sequence, .failed) { output, _ in output.writeError(error.respLine) }
-        case .success(let page):
-            for row in page.rows where Slot(key: row.key) == slot {
-                count += 1
-                if keys.count < limit ?? 0 { keys.append(row.key) }
-            }
-            if page.hasMore, limit.map({ self.keys.count < $0 }) ?? true {
-                let next = page.rows.last.map { $0.key + [0] } ?? start
-                return connection.loop.eventLoop.execute {
-                    // Nobody waits for the rest.
-                    guard self.connection.channel?.isActive == true else { return }
-                    self.readPage(from: next)
-                }
-            }
-            let (count, keys, wantsKeys) = (count, keys, limit != nil)
-            connection.finish(sequence) { output, _ in
-                guard wantsKeys else { return output.writeNumber(Int64(count)) }
-                output.writeArrayHead(keys.count)
-                for key in keys { key.withUnsafeBytes { output.writeBulk($0) } }
-            }
-        }
-    }
+    fileprivate func asking(_ arguments: Arguments) throws(RESPError) { replyOK() }
 }
 
 extension ByteBuffer {
-    /// CLUSTER SLOTS: by range of slots the master, then its replicas.
+    /// CLUSTER SLOTS: for each range of slots, the master and then its replicas.
     fileprivate mutating func writeSlots(_ map: ClusterMap) {
         let rows = map.masters.flatMap { master in master.ranges.map { ($0, master) } }
             .sorted { $0.0.lowerBound < $1.0.lowerBound }
@@ -143,7 +148,7 @@ extension ByteBuffer {
         }
     }
 
-    /// CLUSTER SHARDS: by master its slots, itself and its replicas.
+    /// CLUSTER SHARDS: for each master, its slots, itself and its replicas.
     fileprivate mutating func writeShards(_ map: ClusterMap, isRESP3: Bool) {
         writeArrayHead(map.masters.count)
         for master in map.masters {

@@ -1,0 +1,41 @@
+/// One of Redis's command groups.
+///
+/// Each group has one file in Commands/, with its entries, subcommands, refusals and handlers.
+/// To add a command, add its entry and its handler to that file. To add a group, also list it in `all`.
+struct CommandGroup: Sendable {
+    static let all: [CommandGroup] = [
+        .string, .generic, .connection, .server, .transactions, .session, .cluster, .scripting,
+    ]
+
+    let commands: [Command]
+    let refused: [RefusedCommands]
+
+    /// Applies the group's name and defaults to its commands.
+    ///
+    /// Scripts get `reasonAgainstScripts` if they call a command of this group that does not work on keys.
+    init(
+        _ name: String,
+        category: ACLCategory? = nil,
+        reasonAgainstScripts: String = "it is about the connection or the node",
+        commands: [Command],
+        refused: [RefusedCommands] = []
+    ) {
+        self.commands = commands.map {
+            $0.inGroup(name, category: category, reasonAgainstScripts: reasonAgainstScripts)
+        }
+        self.refused = refused
+    }
+}
+
+/// Redis commands that this server refuses for the same reason.
+struct RefusedCommands: Sendable {
+    let names: [String]
+    let reason: String
+
+    /// Takes names separated by spaces; with a container, they name its subcommands.
+    init(of container: String? = nil, _ names: String, _ reason: String) {
+        let prefix = container.map { "\($0)|" } ?? ""
+        self.names = names.split(separator: " ").map { prefix + $0 }
+        self.reason = reason
+    }
+}

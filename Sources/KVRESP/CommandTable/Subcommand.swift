@@ -1,0 +1,44 @@
+/// An operation that the first argument of a container command selects, such as CLIENT LIST.
+///
+/// Its name and arity are checked on arrival, so that MULTI refuses a bad subcommand before EXEC.
+struct Subcommand: Sendable {
+    /// In lower case.
+    let name: String
+    /// The number of arguments including both names; a negative number is a minimum.
+    let arity: Int
+    let keys: CommandKeys
+    /// Added to the container's categories.
+    let categories: Set<ACLCategory>
+    let routing: ClusterRouting?
+    /// Whether each call goes to the audit log; applies only if the container has the flag `admin`.
+    let isAudited: Bool
+    /// The syntax after the container's name.
+    let usage: String
+    let summary: String
+
+    init(
+        _ name: String,
+        _ arity: Int,
+        keys: CommandKeys = .none,
+        categories: Set<ACLCategory> = [],
+        routing: ClusterRouting? = nil,
+        isAudited: Bool = false,
+        _ usage: String,
+        _ summary: String
+    ) {
+        self.name = name
+        self.arity = arity
+        self.keys = keys
+        self.categories = categories
+        self.routing = routing
+        self.isAudited = isAudited
+        self.usage = usage
+        self.summary = summary
+    }
+
+    func accepts(argumentCount: Int) -> Bool {
+        arity >= 0 ? argumentCount == arity : argumentCount >= -arity
+    }
+
+    static let help = Subcommand("help", 2, "HELP", "Lists these.")
+}

@@ -1,0 +1,447 @@
+import KVAccess
+import KVService
+import NIOCore
+import Synchronization
+
+/// The version reported to clients, which use it to choose features.
+let redisVersion = "7.4.0"
+
+extension CommandGroup {
+    /// Commands that inspect and administer the node.
+    static let server = CommandGroup("server", commands: entries, refused: refusals)
+}
+
+private let entries: [Command] = [
+    Command("time", 1, [.fast, .loading, .allowedInScripts], "Tells the time.") {
+        (client, arguments) throws(RESPError) in
+        try client.time(arguments)
+    },
+    Command(
+        "info",
+        -1,
+        [.loading, .alone],
+        categories: [.dangerous],
+        routing: .allShards(.special),
+        "Tells how the node stands."
+    ) { (client, arguments) throws(RESPError) in
+        try client.info(arguments)
+    },
+    Command("role", 1, [.fast, .loading], categories: [.admin, .dangerous], "Tells that this node takes writes.") {
+        (client, arguments) throws(RESPError) in
+        try client.role(arguments)
+    },
+    Command(
+        "dbsize",
+        1,
+        [.readOnly, .waitsForWrites, .alone],
+        categories: [.keyspace],
+        routing: .allShards(.sum),
+        "Counts the keys."
+    ) { (client, arguments) throws(RESPError) in
+        try client.countKeys(arguments)
+    },
+    Command(
+        "flushall",
+        -1,
+        [.write, .admin, .alone],
+        categories: [.keyspace, .dangerous],
+        routing: .allShards(.allSucceeded),
+        "Removes all keys."
+    ) { (client, arguments) throws(RESPError) in
+        try client.flush(arguments)
+    },
+    Command(
+        "flushdb",
+        -1,
+        [.write, .admin, .alone],
+        categories: [.keyspace, .dangerous],
+        routing: .allShards(.allSucceeded),
+        "Removes all keys."
+    ) { (client, arguments) throws(RESPError) in
+        try client.flush(arguments)
+    },
+    Command(
+        "memory",
+        -2,
+        [.readOnly],
+        keys: .second(.inspect),
+        subcommands: memorySubcommands,
+        "Tells about how many bytes a key takes."
+    ) { (client, arguments) throws(RESPError) in
+        try client.memory(arguments)
+    },
+    Command("slowlog", -2, [.admin, .loading], subcommands: slowlogSubcommands, "Tells the slowest commands of late.") {
+        (client, arguments) throws(RESPError) in
+        try client.slowLog(arguments)
+    },
+    Command("config", -2, [.admin, .loading], subcommands: configSubcommands, "Tells settings.") {
+        (client, arguments) throws(RESPError) in
+        try client.config(arguments)
+    },
+    Command(
+        "command",
+        -1,
+        [.loading],
+        categories: [.connection],
+        subcommands: commandSubcommands,
+        "Describes commands."
+    ) { (client, arguments) throws(RESPError) in
+        try client.command(arguments)
+    },
+]
+
+private let memorySubcommands: [Subcommand] = [
+    Subcommand(
+        "usage",
+        -3,
+        keys: .second(.inspect),
+        categories: [.read],
+        "USAGE key [SAMPLES n]",
+        "About how many bytes a key takes."
+    ),
+    .help,
+]
+
+private let slowlogSubcommands: [Subcommand] = [
+    Subcommand(
+        "get",
+        -2,
+        categories: [.admin, .dangerous],
+        routing: .allNodes(),
+        "GET [n]",
+        "The latest slow commands, 10 unless asked otherwise, -1 for all."
+    ),
+    Subcommand(
+        "len",
+        2,
+        categories: [.admin, .dangerous],
+        routing: .allNodes(.sum),
+        "LEN",
+        "How many slow commands are remembered."
+    ),
+    Subcommand(
+        "reset",
+        2,
+        categories: [.admin, .dangerous],
+        routing: .allNodes(.allSucceeded),
+        isAudited: true,
+        "RESET",
+        "Forgets them."
+    ),
+    .help,
+]
+
+private let configSubcommands: [Subcommand] = [
+    Subcommand("get", -3, categories: [.admin, .dangerous], "GET glob …", "The settings whose names match."),
+    Subcommand(
+        "resetstat",
+        2,
+        categories: [.admin, .dangerous],
+        "RESETSTAT",
+        "Changes nothing: INFO counts as the metrics do, since the start."
+    ),
+    Subcommand("rewrite", 2, categories: [.admin, .dangerous], "REWRITE", "Refused: edit the file and restart."),
+    Subcommand(
+        "set",
+        -4,
+        categories: [.admin, .dangerous],
+        routing: .allNodes(.allSucceeded),
+        isAudited: true,
+        "SET name value …",
+        "Changes settings of this node until it restarts."
+    ),
+    .help,
+]
+
+private let commandSubcommands: [Subcommand] = [
+    Subcommand("count", 2, "COUNT", "How many commands there are."),
+    Subcommand("docs", -2, "DOCS [name …]", "What commands do."),
+    Subcommand("getkeys", -4, "GETKEYS name argument …", "The keys of a command as it is written."),
+    Subcommand("getkeysandflags", -4, "GETKEYSANDFLAGS name argument …", "The keys and what happens to each."),
+    Subcommand("info", -2, "INFO [name …]", "Arity, flags and places of keys; of all without a name."),
+    Subcommand("list", -2, "LIST [FILTERBY MODULE name | ACLCAT category | PATTERN glob]", "The names."),
+    .help,
+]
+
+private let refusals: [RefusedCommands] = [
+    RefusedCommands("swapdb", "there is one database, 0"),
+    RefusedCommands(
+        "save bgsave lastsave",
+        "every write is on a majority's disks before it is answered; backups are made by kvctl snapshot save"
+    ),
+    RefusedCommands("bgrewriteaof", "the log is cut by itself"),
+    RefusedCommands("replicaof slaveof psync replconf sync", "members are changed by kvctl member"),
+    RefusedCommands("failover", "leadership is handed over by kvctl member transfer-leader"),
+    RefusedCommands("shutdown", "stop the process by a signal, or by kvctl member stop"),
+    RefusedCommands("acl", "users and what they may do are the whole cluster's: kvctl user"),
+    RefusedCommands("module", "there are no modules"),
+    RefusedCommands("lolwut", "it is not supported: INFO tells the version"),
+    RefusedCommands("latency monitor", "it is not supported: see the metrics and SLOWLOG"),
+    RefusedCommands("debug", "it is not supported"),
+    RefusedCommands(
+        of: "memory",
+        "doctor malloc-stats purge stats",
+        "it is not supported: see INFO memory and the metrics"
+    ),
+]
+
+// MARK: Handlers
+
+extension RESPConnection {
+    fileprivate func time(_ arguments: Arguments) throws(RESPError) {
+        let now = shared.settings.now()
+        reply { output, _ in
+            output.writeArrayHead(2)
+            output.writeBulk(String(now / 1_000))
+            output.writeBulk(String(now % 1_000 * 1_000))
+        }
+    }
+
+    fileprivate func info(_ arguments: Arguments) throws(RESPError) {
+        let sections = Set((1..<max(1, arguments.count)).map { arguments.text($0).lowercased() })
+        let sequence = expectCustom()
+        let shared = shared
+        shared.service.status { [self] status in
+            let map = shared.note(status)
+            let writer = InfoWriter(status: status, map: shared.settings.isRedirecting ? map : nil, shared: shared)
+            // Without the count the section is empty; the reason is in the metrics.
+            let answer: KeyCount.Answer = { [self] keys in
+                let text = writer.text(sections, keys: keys)
+                finish(sequence) { output, isRESP3 in output.writeText(text, isRESP3: isRESP3) }
+            }
+            // As DBSIZE: monitors of Redis Cluster add up what the masters say.
+            let slots = shared.settings.isRedirecting ? map.ownSlots : nil
+            if sections.contains("keyspace") {
+                service.count(.stale, in: slots) { answer(try? $0.get()) }
+            } else if InfoWriter.showsKeyspace(sections), service.mayCount {
+                let moment = KeyCounting.Moment(status.groups, slots)
+                shared.keyCount.ask(shared.service, at: moment, on: loop.eventLoop, answer)
+            } else {
+                answer(nil)
+            }
+        }
+    }
+
+    /// Every node accepts writes and so reports itself as master; on the cluster listener only leaders do.
+    fileprivate func role(_ arguments: Arguments) throws(RESPError) {
+        let map = shared.clusterMap
+        reply { output, _ in
+            if let map, map.own == nil {
+                let master = map.master(of: map.status.node)
+                output.writeArrayHead(5)
+                output.writeBulk("slave")
+                output.writeBulk(master?.address.host ?? "")
+                output.writeNumber(Int64(master?.address.port ?? 0))
+                output.writeBulk(master?.isConnected == true ? "connected" : "connect")
+                return output.writeNumber(0)
+            }
+            let replicas = map?.own?.replicas.filter(\.isConnected) ?? []
+            output.writeArrayHead(3)
+            output.writeBulk("master")
+            output.writeNumber(0)
+            output.writeArrayHead(replicas.count)
+            for replica in replicas {
+                output.writeArrayHead(3)
+                output.writeBulk(replica.address.host)
+                output.writeBulk(String(replica.address.port))
+                output.writeBulk("0")
+            }
+        }
+    }
+
+    fileprivate func countKeys(_ arguments: Arguments) throws(RESPError) {
+        let sequence = expectCustom(.read)
+        shared.findScope { [self, consistency] slots in
+            service.count(consistency, in: slots) { [self] result in
+                switch result {
+                case .failure(let error): finish(sequence, .failed) { output, _ in output.writeError(error.respLine) }
+                case .success(let count): finish(sequence) { output, _ in output.writeNumber(Int64(clamping: count)) }
+                }
+            }
+        }
+    }
+
+    fileprivate func flush(_ arguments: Arguments) throws(RESPError) {
+        if arguments.count > 1 {
+            let isKnown = arguments.matches(1, "ASYNC") || arguments.matches(1, "SYNC")
+            guard arguments.count == 2, isKnown else { throw .syntax }
+        }
+        let sequence = expectCustom(.write)
+        service.submit(.clear) { [self] result in
+            switch result {
+            case .failure(let error): finish(sequence, .failed) { output, _ in output.writeError(error.respLine) }
+            case .success: finish(sequence) { output, _ in output.writeStaticString("+OK\r\n") }
+            }
+        }
+    }
+
+    /// MEMORY USAGE key [SAMPLES n].
+    fileprivate func memory(_ arguments: Arguments) throws(RESPError) {
+        if isHelp(arguments) { return }
+        if arguments.count > 3 {
+            guard arguments.count == 5, arguments.matches(3, "SAMPLES"), try arguments.integer(4) >= 0 else {
+                throw .syntax
+            }
+        }
+        let key = try key(arguments, 2)
+        let detail = Aggregate(parts: 1, keepsValues: false)
+        detail.range = (Int64(key.count), 0)
+        batch.head(key, tag: expect(.memory, .read, detail), consistency: consistency)
+    }
+
+    /// SLOWLOG GET [n] | LEN | RESET.
+    fileprivate func slowLog(_ arguments: Arguments) throws(RESPError) {
+        let log = shared.slowLog
+        if isHelp(arguments) { return }
+        if arguments.matches(1, "LEN") {
+            let count = log.count
+            reply { output, _ in output.writeNumber(Int64(count)) }
+        } else if arguments.matches(1, "RESET") {
+            log.removeAll()
+            replyOK()
+        } else if arguments.matches(1, "GET"), arguments.count <= 3 {
+            var limit = 10
+            if arguments.count == 3 {
+                guard let asked = parseInteger(arguments[2]), asked >= -1 else {
+                    throw .line("ERR count should be greater than or equal to -1")
+                }
+                limit = asked == -1 ? .max : Int(asked)
+            }
+            let entries = log.latest(limit)
+            let names = shared.table.commands.map(\.name) + ["other"]
+            reply { output, _ in
+                output.writeArrayHead(entries.count)
+                for entry in entries { output.write(entry, names) }
+            }
+        } else {
+            throw .line(
+                "ERR unknown subcommand or wrong number of arguments for '\(arguments.text(1))'. Try SLOWLOG HELP."
+            )
+        }
+    }
+
+    fileprivate func config(_ arguments: Arguments) throws(RESPError) {
+        if isHelp(arguments) { return }
+        guard arguments.matches(1, "GET") else {
+            if arguments.matches(1, "RESETSTAT") { return replyOK() }
+            if arguments.matches(1, "SET") { return try setConfiguration(arguments) }
+            throw .line("ERR the configuration file is not written by the node; edit it and restart")
+        }
+        let values = configuration
+        let patterns = try (2..<arguments.count).map { (index) throws(RESPError) in
+            try GlobPattern(Array(arguments.text(index).lowercased().utf8))
+        }
+        let found = values.filter { row in patterns.contains { $0.matches(Array(row.0.utf8)) } }
+        reply { output, isRESP3 in
+            output.writeMapHead(found.count, isRESP3: isRESP3)
+            for (name, value) in found {
+                output.writeBulk(name)
+                output.writeBulk(value)
+            }
+        }
+    }
+
+    /// The settings that CONFIG GET reports.
+    ///
+    /// `appendfsync` is `always`, because every write is on a majority's disks before it is acknowledged.
+    private var configuration: [(String, String)] {
+        [
+            ("appendfsync", "always"), ("appendonly", "yes"), ("databases", "1"),
+            ("maxclients", String(shared.connectionsMax.load(ordering: .relaxed))), ("maxmemory", "0"),
+            ("maxmemory-policy", "noeviction"),
+            ("proto-max-bulk-len", String(shared.limits.valueBytesMax)), ("save", ""),
+            ("slowlog-log-slower-than", String(shared.slowLog.thresholdMicroseconds)),
+            ("slowlog-max-len", String(shared.slowLog.lengthMax)),
+            ("timeout", String(shared.settings.idleTimeout.components.seconds)),
+        ]
+    }
+
+    /// CONFIG SET: changes settings of this node until it restarts; a fixed setting accepts only its current value.
+    private func setConfiguration(_ arguments: Arguments) throws(RESPError) {
+        guard arguments.count % 2 == 0 else { throw .syntax }
+        var changes: [() -> Void] = []
+        var named: Set<String> = []
+        let present = Dictionary(configuration) { first, _ in first }
+        for index in stride(from: 2, to: arguments.count, by: 2) {
+            let (name, value) = (arguments.text(index).lowercased(), arguments.text(index + 1))
+            guard named.insert(name).inserted else {
+                let word = arguments.text(index)
+                throw .line("ERR CONFIG SET failed (possibly related to argument '\(word)') - duplicate parameter")
+            }
+            let (slowLog, connectionsMax) = (shared.slowLog, shared.connectionsMaxChange)
+            switch name {
+            case "slowlog-log-slower-than":
+                changes.append({ [number = try number(value, -1...Int64.max, name)] in
+                    slowLog.thresholdMicroseconds = number
+                })
+            case "slowlog-max-len":
+                changes.append({ [number = try number(value, 0...Int64(SlowLog.lengthLimit), name)] in
+                    slowLog.lengthMax = Int(number)
+                })
+            case "maxclients":
+                changes.append({ [number = try number(value, 1...Int64(shared.settings.connectionsMax), name)] in
+                    connectionsMax(Int(number))
+                })
+            default:
+                guard let fixed = present[name] else {
+                    throw .line("ERR Unknown option or number of arguments for CONFIG SET - '\(name)'")
+                }
+                guard fixed == value else {
+                    throw .line("ERR CONFIG SET '\(name)' - it is '\(fixed)' and cannot change while the node runs")
+                }
+            }
+        }
+        for change in changes { change() }
+        replyOK()
+    }
+
+    private func number(_ text: String, _ bounds: ClosedRange<Int64>, _ name: String) throws(RESPError) -> Int64 {
+        guard let number = Int64(text), bounds.contains(number) else {
+            throw .line("ERR CONFIG SET '\(name)' - it takes \(bounds.lowerBound) to \(bounds.upperBound)")
+        }
+        return number
+    }
+
+    fileprivate func command(_ arguments: Arguments) throws(RESPError) {
+        if isHelp(arguments) { return }
+        let table = shared.table
+        if arguments.count == 1 {
+            describe(table.commands.map { .whole($0) })
+        } else if arguments.matches(1, "LIST") {
+            try listCommands(arguments)
+        } else if arguments.matches(1, "GETKEYS") {
+            try commandKeys(arguments.dropping(2), withFlags: false)
+        } else if arguments.matches(1, "GETKEYSANDFLAGS") {
+            try commandKeys(arguments.dropping(2), withFlags: true)
+        } else if arguments.matches(1, "COUNT") {
+            reply { output, _ in output.writeNumber(Int64(table.commands.count)) }
+        } else if arguments.matches(1, "INFO") {
+            describe(arguments.count == 2 ? table.commands.map { .whole($0) } : namedCommands(arguments))
+        } else {
+            // DOCS.
+            let named =
+                arguments.count == 2 ? table.commands.map { .whole($0) } : namedCommands(arguments).compactMap { $0 }
+            reply { output, isRESP3 in
+                output.writeMapHead(named.count, isRESP3: isRESP3)
+                for one in named { one.writeDocumentation(to: &output, isRESP3: isRESP3) }
+            }
+        }
+    }
+}
+
+extension ByteBuffer {
+    /// An entry as Redis gives it.
+    ///
+    /// Arguments are not kept: keys and values never get into logs.
+    fileprivate mutating func write(_ entry: SlowLog.Entry, _ names: [String]) {
+        writeArrayHead(6)
+        writeNumber(Int64(clamping: entry.id))
+        writeNumber(Int64(clamping: entry.at / 1_000))
+        writeNumber(Int64(clamping: entry.microseconds))
+        writeArrayHead(entry.count > 1 ? 2 : 1)
+        writeBulk(names[Int(entry.command)])
+        if entry.count > 1 { writeBulk("(\(entry.count) of them in one burst)") }
+        writeBulk("")
+        writeBulk("")
+    }
+}

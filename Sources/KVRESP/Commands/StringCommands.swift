@@ -1,0 +1,296 @@
+import KVBase
+import KVService
+
+extension CommandGroup {
+    /// Commands that read and write string values.
+    static let string = CommandGroup("string", category: .string, commands: entries, refused: refusals)
+}
+
+private let entries: [Command] = [
+    Command("get", 2, [.readOnly, .fast], keys: .first(.read), "Reads a value.") {
+        (client, arguments) throws(RESPError) in
+        try client.get(arguments)
+    },
+    Command("set", -3, [.write], keys: .first(.overwrite, readsWith: "GET"), "Writes a value.") {
+        (client, arguments) throws(RESPError) in
+        try client.set(arguments)
+    },
+    Command("setnx", 3, [.write, .fast], keys: .first(.create), "Writes a value where there is none.") {
+        (client, arguments) throws(RESPError) in
+        try client.setIfAbsent(arguments)
+    },
+    Command("setex", 4, [.write], keys: .first(.overwrite), "Writes a value that expires in seconds.") {
+        (client, arguments) throws(RESPError) in
+        try client.setExpiring(arguments, "setex", millisecondsPerUnit: 1_000)
+    },
+    Command("psetex", 4, [.write], keys: .first(.overwrite), "Writes a value that expires in milliseconds.") {
+        (client, arguments) throws(RESPError) in
+        try client.setExpiring(arguments, "psetex", millisecondsPerUnit: 1)
+    },
+    Command("getset", 3, [.write, .fast], keys: .first(.readAndUpdate), "Writes a value and answers the one before.") {
+        (client, arguments) throws(RESPError) in
+        try client.getAndSet(arguments)
+    },
+    Command("getdel", 2, [.write, .fast], keys: .first(.readAndDelete), "Removes a key and answers its value.") {
+        (client, arguments) throws(RESPError) in
+        try client.getAndDelete(arguments)
+    },
+    Command(
+        "getex",
+        -2,
+        [.write, .fast, .mayOnlyRead],
+        keys: .first(.readAndUpdate),
+        "Reads a value and changes its expiry."
+    ) { (client, arguments) throws(RESPError) in
+        try client.getAndExpire(arguments)
+    },
+    Command("mget", -2, [.readOnly, .fast], keys: .all(.read), routing: .multiShard(), "Reads several values.") {
+        (client, arguments) throws(RESPError) in
+        try client.getMany(arguments)
+    },
+    Command(
+        "mset",
+        -3,
+        [.write],
+        keys: .all(.overwrite, step: 2),
+        routing: .multiShard(.allSucceeded),
+        "Writes several values at once."
+    ) { (client, arguments) throws(RESPError) in
+        try client.setMany(arguments)
+    },
+    Command(
+        "msetnx",
+        -3,
+        [.write, .alone],
+        keys: .all(.create, step: 2),
+        routing: .multiShard(.min),
+        "Writes several values of one slot where none of the keys exists."
+    ) { (client, arguments) throws(RESPError) in
+        try client.setManyIfAbsent(arguments)
+    },
+    Command("append", 3, [.write, .fast], keys: .first(.insert), "Adds bytes at the end of a value.") {
+        (client, arguments) throws(RESPError) in
+        try client.append(arguments)
+    },
+    Command("strlen", 2, [.readOnly, .fast], keys: .first(.inspect), "Tells the length of a value.") {
+        (client, arguments) throws(RESPError) in
+        try client.length(arguments)
+    },
+    Command("getrange", 4, [.readOnly], keys: .first(.read), "Reads a part of a value.") {
+        (client, arguments) throws(RESPError) in
+        try client.getRange(arguments)
+    },
+    Command("substr", 4, [.readOnly], keys: .first(.read), "Reads a part of a value.") {
+        (client, arguments) throws(RESPError) in
+        try client.getRange(arguments)
+    },
+    Command("setrange", 4, [.write], keys: .first(.update), "Writes over a part of a value.") {
+        (client, arguments) throws(RESPError) in
+        try client.setRange(arguments)
+    },
+    Command("incr", 2, [.write, .fast], keys: .first(.readAndUpdate), "Adds 1 to a number.") {
+        (client, arguments) throws(RESPError) in
+        try client.increment(arguments, by: 1)
+    },
+    Command("decr", 2, [.write, .fast], keys: .first(.readAndUpdate), "Takes 1 from a number.") {
+        (client, arguments) throws(RESPError) in
+        try client.increment(arguments, by: -1)
+    },
+    Command("incrby", 3, [.write, .fast], keys: .first(.readAndUpdate), "Adds to a number.") {
+        (client, arguments) throws(RESPError) in
+        try client.incrementBy(arguments, isNegated: false)
+    },
+    Command("decrby", 3, [.write, .fast], keys: .first(.readAndUpdate), "Takes from a number.") {
+        (client, arguments) throws(RESPError) in
+        try client.incrementBy(arguments, isNegated: true)
+    },
+    Command(
+        "incrbyfloat",
+        3,
+        [.write, .fast],
+        keys: .first(.readAndUpdate),
+        "Adds to a number with a fraction, exactly."
+    ) { (client, arguments) throws(RESPError) in
+        try client.incrementByDecimal(arguments)
+    },
+]
+
+private let refusals: [RefusedCommands] = [
+    RefusedCommands("lcs", "it is not supported: read both values and compare them"),
+    RefusedCommands("delex", "it is not supported: use WATCH, or HTTP's If-Match"),
+    RefusedCommands("digest", "it is not supported: use GET, or the version that HTTP answers as ETag"),
+    RefusedCommands("msetex", "it is not supported: use MULTI with SET … EX"),
+]
+
+// MARK: Handlers
+
+extension RESPConnection {
+    fileprivate func get(_ arguments: Arguments) throws(RESPError) {
+        let key = try key(arguments, 1)
+        batch.get(key, tag: expect(.value, .read), consistency: consistency)
+    }
+
+    fileprivate func set(_ arguments: Arguments) throws(RESPError) {
+        let key = try key(arguments, 1)
+        guard arguments.count > 3 else {
+            return batch.put(key, arguments[2], tag: expect(.ok, .write))
+        }
+        let options = try WriteOptions(arguments, from: 3, isSet: true)
+        let expiry = try options.expiry(arguments, "set", now: shared.settings.now())
+        let shape: ReplyShape = options.returnsPrevious ? .value : .ok
+        batch.put(
+            key,
+            arguments[2],
+            tag: expect(shape, .write),
+            condition: options.condition,
+            expiry: expiry,
+            flags: options.returnsPrevious ? .returnPrevious : []
+        )
+    }
+
+    fileprivate func setIfAbsent(_ arguments: Arguments) throws(RESPError) {
+        let key = try key(arguments, 1)
+        batch.put(key, arguments[2], tag: expect(.flag, .write), condition: .absent)
+    }
+
+    fileprivate func setExpiring(_ arguments: Arguments, _ name: String, millisecondsPerUnit: Int64) throws(RESPError) {
+        let key = try key(arguments, 1)
+        let time = try arguments.integer(2)
+        let (milliseconds, overflowed) = time.multipliedReportingOverflow(by: millisecondsPerUnit)
+        let (_, isTooLate) = milliseconds.addingReportingOverflow(Int64(clamping: shared.settings.now()))
+        guard time > 0, !overflowed, !isTooLate else { throw .invalidExpire(name) }
+        batch.put(
+            key,
+            arguments[3],
+            tag: expect(.ok, .write),
+            expiry: .after(milliseconds: UInt64(milliseconds))
+        )
+    }
+
+    fileprivate func getAndSet(_ arguments: Arguments) throws(RESPError) {
+        let key = try key(arguments, 1)
+        batch.put(key, arguments[2], tag: expect(.value, .write), flags: .returnPrevious)
+    }
+
+    fileprivate func getAndDelete(_ arguments: Arguments) throws(RESPError) {
+        let key = try key(arguments, 1)
+        batch.delete(key, tag: expect(.value, .write), flags: .returnPrevious)
+    }
+
+    /// GETEX key [EX s | PX ms | EXAT s | PXAT ms | PERSIST].
+    fileprivate func getAndExpire(_ arguments: Arguments) throws(RESPError) {
+        let key = try key(arguments, 1)
+        guard arguments.count > 2 else {
+            return batch.get(key, tag: expect(.value, .read), consistency: consistency)
+        }
+        let options = try WriteOptions(arguments, from: 2, isSet: false)
+        let expiry: Expiry
+        do throws(RESPError) {
+            expiry = try options.expiry(arguments, "getex", now: shared.settings.now())
+        } catch {
+            // Redis validates the time only if the key exists.
+            let detail = Aggregate(parts: 1, keepsValues: false)
+            detail.errorLine = error.text
+            return batch.head(key, tag: expect(.errorWherePresent, .read, detail), consistency: consistency)
+        }
+        batch.expire(key, expiry, flags: .returnPrevious, tag: expect(.value, .write))
+    }
+
+    fileprivate func getMany(_ arguments: Arguments) throws(RESPError) {
+        let parts = arguments.count - 1
+        for index in 1...parts { _ = try key(arguments, index) }
+        try requireOneSlotIfRedirecting(arguments)
+        let tag = expect(parts: parts, .values, .read)
+        for part in 0..<parts { batch.get(arguments[part + 1], tag: tag + UInt64(part), consistency: consistency) }
+    }
+
+    func setMany(_ arguments: Arguments) throws(RESPError) {
+        guard arguments.count % 2 == 1 else { throw .wrongArity("mset") }
+        let parts = (arguments.count - 1) / 2
+        for part in 0..<parts { _ = try key(arguments, 2 * part + 1) }
+        try requireOneSlotIfRedirecting(arguments, step: 2)
+        let tag = expect(parts: parts, .allOK, .write)
+        for part in 0..<parts {
+            batch.put(
+                arguments[2 * part + 1],
+                arguments[2 * part + 2],
+                tag: tag + UInt64(part),
+                joinsPrevious: part > 0
+            )
+        }
+    }
+
+    /// MSETNX: one transaction, so one slot.
+    fileprivate func setManyIfAbsent(_ arguments: Arguments) throws(RESPError) {
+        guard arguments.count % 2 == 1 else { throw .wrongArity("msetnx") }
+        let parts = (arguments.count - 1) / 2
+        for part in 0..<parts { _ = try key(arguments, 2 * part + 1) }
+        try requireOneSlot(arguments, step: 2)
+        let first = batch.items.count
+        for part in 0..<parts { batch.check(arguments[2 * part + 1], .absent, tag: 0) }
+        for part in 0..<parts { batch.put(arguments[2 * part + 1], arguments[2 * part + 2], tag: 0) }
+        // All slots are equal, so they can be joined.
+        _ = batch.joinAsTransaction(from: first, tag: expect(.flag, .write))
+    }
+
+    fileprivate func append(_ arguments: Arguments) throws(RESPError) {
+        let key = try key(arguments, 1)
+        batch.append(key, arguments[2], tag: expect(.number, .write))
+    }
+
+    fileprivate func length(_ arguments: Arguments) throws(RESPError) {
+        let key = try key(arguments, 1)
+        batch.head(key, tag: expect(.length, .read), consistency: consistency)
+    }
+
+    fileprivate func getRange(_ arguments: Arguments) throws(RESPError) {
+        let key = try key(arguments, 1)
+        let detail = Aggregate(parts: 1, keepsValues: false)
+        detail.range = (try arguments.integer(2), try arguments.integer(3))
+        batch.get(key, tag: expect(.range, .read, detail), consistency: consistency)
+    }
+
+    fileprivate func setRange(_ arguments: Arguments) throws(RESPError) {
+        let key = try key(arguments, 1)
+        let offset = try arguments.integer(2)
+        guard offset >= 0 else { throw .line("ERR offset is out of range") }
+        let bytes = arguments[3]
+        // An empty value writes nothing, whatever the offset; the reply is the current length.
+        if bytes.isEmpty { return batch.setRange(key, at: 0, bytes, tag: expect(.number, .write)) }
+        let bytesMax = shared.limits.valueBytesMax
+        guard offset <= bytesMax, Int(offset) + bytes.count <= bytesMax else {
+            throw .line("ERR string exceeds maximum allowed size (proto-max-bulk-len)")
+        }
+        batch.setRange(key, at: UInt64(offset), bytes, tag: expect(.number, .write))
+    }
+
+    fileprivate func increment(_ arguments: Arguments, by amount: Int64) throws(RESPError) {
+        let key = try key(arguments, 1)
+        batch.increment(key, by: amount, tag: expect(.number, .write))
+    }
+
+    fileprivate func incrementBy(_ arguments: Arguments, isNegated: Bool) throws(RESPError) {
+        let amount = try arguments.integer(2)
+        guard isNegated else { return try increment(arguments, by: amount) }
+        guard amount != .min else { throw .line("ERR decrement would overflow") }
+        try increment(arguments, by: -amount)
+    }
+
+    fileprivate func incrementByDecimal(_ arguments: Arguments) throws(RESPError) {
+        let key = try key(arguments, 1)
+        guard DecimalNumber(arguments[2]) != nil else { throw Self.noDecimal(arguments.text(2)) }
+        batch.addDecimal(key, arguments[2], tag: expect(.value, .write))
+    }
+
+    /// The error for an invalid increment, chosen as Redis does.
+    ///
+    /// Numbers that Redis accepts but that cannot be added exactly get an explanation.
+    private static func noDecimal(_ text: String) -> RESPError {
+        guard let first = text.first, !first.isWhitespace, let number = Double(text), !number.isNaN else {
+            return .line("ERR value is not a valid float")
+        }
+        let isInfinite = text.lowercased().contains("inf")
+        if isInfinite { return .line("ERR increment would produce NaN or Infinity") }
+        return .line("ERR value is not a valid float: decimal numbers below 10^21 can be added here")
+    }
+}

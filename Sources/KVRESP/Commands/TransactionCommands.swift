@@ -1,0 +1,143 @@
+import KVBase
+import KVService
+import NIOCore
+
+// Commands between MULTI and EXEC are queued. EXEC runs them into a `Capture` and submits one request, which becomes
+// one log entry. The entry applies atomically, or not at all if a watched key has changed. Without WATCH the keys
+// may be in several slots, as for MSET. A transaction that only reads one slot needs no log entry, unless earlier
+// writes of the connection are in flight.
+
+extension CommandGroup {
+    /// Commands that make several commands atomic.
+    static let transactions = CommandGroup(
+        "transactions",
+        category: .transaction,
+        reasonAgainstScripts: "a script is a transaction by itself",
+        commands: entries
+    )
+}
+
+private let entries: [Command] = [
+    Command("multi", 1, [.fast, .transaction], "Begins a transaction: what follows is kept until EXEC.") {
+        (client, arguments) throws(RESPError) in
+        try client.multi(arguments)
+    },
+    Command(
+        "exec",
+        1,
+        [.write, .transaction, .waitsForWatch],
+        "Does what was kept since MULTI at once, unless a watched key changed."
+    ) { (client, arguments) throws(RESPError) in
+        try client.exec(arguments)
+    },
+    Command("discard", 1, [.fast, .transaction, .waitsForWatch], "Forgets what was kept since MULTI.") {
+        (client, arguments) throws(RESPError) in
+        try client.discard(arguments)
+    },
+    Command(
+        "watch",
+        -2,
+        [.readOnly, .transaction, .waitsForWatch, .waitsForWrites],
+        keys: .all(.inspect),
+        "Makes the next EXEC depend on these keys being as they are now."
+    ) { (client, arguments) throws(RESPError) in
+        try client.watch(arguments)
+    },
+    Command("unwatch", 1, [.fast, .waitsForWatch], "Forgets the watched keys.") {
+        (client, arguments) throws(RESPError) in
+        try client.unwatch(arguments)
+    },
+]
+
+// MARK: Handlers
+
+extension RESPConnection {
+    fileprivate func multi(_ arguments: Arguments) throws(RESPError) {
+        guard queue == nil else { throw .line("ERR MULTI calls can not be nested") }
+        queue = CommandQueue()
+        replyOK()
+    }
+
+    fileprivate func discard(_ arguments: Arguments) throws(RESPError) {
+        guard queue != nil else { throw .line("ERR DISCARD without MULTI") }
+        queue = nil
+        watch.removeAll()
+        replyOK()
+    }
+
+    fileprivate func unwatch(_ arguments: Arguments) throws(RESPError) {
+        watch.removeAll()
+        replyOK()
+    }
+
+    fileprivate func watch(_ arguments: Arguments) throws(RESPError) {
+        guard queue == nil else { throw .line("ERR WATCH inside MULTI is not allowed") }
+        let parts = arguments.count - 1
+        guard watch.count + parts <= shared.settings.watchedKeysMax else {
+            throw .line("ERR at most \(shared.settings.watchedKeysMax) keys can be watched")
+        }
+        var keys: [[UInt8]] = []
+        for index in 1...parts { keys.append(Array(try key(arguments, index))) }
+        let slots = Set((watch.keys.map(\.key) + keys).map { Slot(key: $0) })
+        guard slots.count == 1 else { throw .crossSlot }
+        let tag = expect(parts: parts, .watched, .read)
+        pending[tag >> 20].aggregate?.versions = Array(repeating: 0, count: parts)
+        watch.ask(keys)
+        for part in 0..<parts { batch.head(arguments[part + 1], tag: tag + UInt64(part)) }
+    }
+
+    func exec(_ arguments: Arguments) throws(RESPError) { try exec(in: nil) }
+
+    /// Submits the queued commands as one request, in a session if there is a stamp.
+    func exec(in stamp: SessionStamp?) throws(RESPError) {
+        guard let queue else { throw .line("ERR EXEC without MULTI") }
+        let watched = watch
+        self.queue = nil
+        watch.removeAll()
+        guard !queue.isRefused else {
+            throw .line("EXECABORT Transaction discarded because of previous errors.")
+        }
+        guard !watched.isBroken else { throw .line("EXECABORT a watched key could not be read; nothing was done") }
+        let first = batch.items.count
+        let capture = Capture()
+        for (key, version) in watched.keys {
+            key.withUnsafeBytes { batch.check($0, .version(version), tag: 0) }
+        }
+        capture.checks = watched.keys.count
+        for command in queue.commands { run(command, capture) }
+        let mayBeView = queue.onlyReads && stamp == nil && submitted.writes + batched.writes == 0
+        try submit(capture, from: first, in: stamp, mayBeView: mayBeView)
+    }
+
+    /// Answers a command with too few arguments or too many; an EXEC ends its transaction, as in Redis.
+    func refuseArity(of name: String) {
+        let line = RESPError.wrongArity(name).text
+        guard name == "exec" else {
+            queue?.isRefused = true
+            return replyError(line)
+        }
+        queue = nil
+        watch.removeAll()
+        replyError("EXECABORT Transaction discarded because of: \(line.dropFirst("ERR ".count))")
+    }
+
+    /// Keeps a command for EXEC.
+    func enqueue(_ index: Int, _ entry: CommandTable.Entry, _ arguments: Arguments) {
+        let command = shared.table.commands[index]
+        current.command = UInt8(index)
+        guard command.accepts(argumentCount: arguments.count) else { return refuseArity(of: command.name) }
+        guard !entry.flags.contains(.alone) else {
+            queue?.isRefused = true
+            return replyError("ERR '\(command.name)' is not supported in a transaction")
+        }
+        let bytes = (queue?.byteCount ?? 0) + CommandQueue.size(arguments)
+        guard bytes <= shared.settings.queuedBytesMax,
+            (queue?.commands.count ?? 0) < shared.settings.queuedCommandsMax
+        else {
+            queue?.isRefused = true
+            return replyError("ERR the transaction is too long: send less between MULTI and EXEC")
+        }
+        queue?.append(index, arguments, mayWrite: entry.flags.contains(.write))
+        reply { output, _ in output.writeSimple("QUEUED") }
+    }
+}

@@ -1,0 +1,31 @@
+/// The commands of a client between MULTI and EXEC.
+struct CommandQueue {
+    struct Queued {
+        var index: Int
+        var bytes: [UInt8]
+        var ranges: [ArgumentRange]
+    }
+
+    private(set) var commands: [Queued] = []
+    private(set) var byteCount = 0
+    /// Whether a command was refused on arrival, which makes EXEC fail.
+    var isRefused = false
+    /// Whether no queued command can write.
+    private(set) var onlyReads = true
+
+    mutating func append(_ index: Int, _ arguments: Arguments, mayWrite: Bool) {
+        if mayWrite { onlyReads = false }
+        var queued = Queued(index: index, bytes: [], ranges: [])
+        for place in 0..<arguments.count {
+            queued.ranges.append(ArgumentRange(offset: queued.bytes.count, count: arguments[place].count))
+            queued.bytes.append(contentsOf: arguments[place])
+        }
+        byteCount += Self.size(arguments)
+        commands.append(queued)
+    }
+
+    /// The approximate memory that a queued command takes, including overhead.
+    static func size(_ arguments: Arguments) -> Int {
+        arguments.ranges.reduce(128) { $0 + $1.count + MemoryLayout<ArgumentRange>.size }
+    }
+}

@@ -1,0 +1,74 @@
+import KVBase
+import KVService
+import NIOCore
+
+// Runs commands into a `Capture`, so that their requests can be submitted as one.
+
+extension RESPConnection {
+    /// Runs a read as a transaction, so that the log orders it after the connection's earlier writes.
+    func readBehindWrite(_ index: Int, _ arguments: Arguments) throws(RESPError) {
+        let first = batch.items.count
+        let capture = Capture()
+        capture.isSingle = true
+        run(index, arguments, capture)
+        try submit(capture, from: first, in: nil, mayBeView: false)
+    }
+
+    /// Runs a command into a capture; an error becomes the command's reply.
+    func run(_ command: CommandQueue.Queued, _ capture: Capture) {
+        command.bytes.withUnsafeBytes { bytes in
+            command.ranges.withUnsafeBufferPointer { ranges in
+                guard let base = bytes.baseAddress ?? UnsafeRawPointer(bitPattern: 1) else { return }
+                run(command.index, Arguments(base: base, ranges: ranges), capture)
+            }
+        }
+    }
+
+    func run(_ index: Int, _ arguments: Arguments, _ capture: Capture) {
+        self.capture = capture
+        defer { self.capture = nil }
+        do throws(RESPError) {
+            try shared.table.handlers[index](self, arguments)
+        } catch {
+            let line = error.text
+            capture.reply({ output, _ in output.writeError(line) }, isRESP3: isRESP3)
+        }
+    }
+
+    /// Joins the batch's items from `first` on into one request; with `mayBeView`, pure reads bypass the log.
+    func submit(
+        _ capture: Capture,
+        from first: Int,
+        in stamp: SessionStamp?,
+        mayBeView: Bool
+    ) throws(RESPError) {
+        let count = batch.items.count - first
+        guard count > 0 else {
+            return reply { output, isRESP3 in
+                let empty = Reply(.done)
+                output.write(empty, capture, isRESP3: isRESP3, now: shared.settings.now)
+            }
+        }
+        guard count <= SessionLimits.transactionRequestsMax else {
+            batch.removeItems(from: first)
+            throw .line("EXECABORT the transaction has over \(SessionLimits.transactionRequestsMax) requests")
+        }
+        let slot = batch.items[first].slot
+        guard batch.items[first...].allSatisfy({ $0.slot == slot }) else {
+            guard capture.checks == 0, stamp == nil, !shared.settings.isRedirecting else {
+                batch.removeItems(from: first)
+                throw .crossSlot
+            }
+            let tag = expect(parts: batch.chainLength(from: first), .chain, .write)
+            pending[tag >> 20].aggregate?.capture = capture
+            return batch.joinAsChain(from: first, tag: tag)
+        }
+        let detail = Aggregate(parts: 1, keepsValues: false)
+        detail.capture = capture
+        let isView = mayBeView && batch.onlyReads(from: first)
+        let tag = expect(.transaction, isView ? .read : .write, detail)
+        // All slots are equal, so they can be joined.
+        _ = batch.joinAsTransaction(from: first, flags: isView ? .allOrNothing : [], tag: tag)
+        if let stamp { batch.putLastInSession(stamp) }
+    }
+}

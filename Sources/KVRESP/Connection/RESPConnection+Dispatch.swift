@@ -1,0 +1,110 @@
+import KVBase
+import Synchronization
+
+// From a parsed command to its handler, and the checks of keys that handlers share.
+
+extension RESPConnection {
+    /// Runs the command that the parser found.
+    /// - Returns: false if the command must wait for earlier ones; nothing was done in that case.
+    func execute(_ bytes: UnsafeRawBufferPointer) -> Bool {
+        parser.ranges.withUnsafeBufferPointer { ranges in
+            guard let base = bytes.baseAddress ?? UnsafeRawPointer(bitPattern: 1) else { return true }
+            let arguments = Arguments(base: base, ranges: ranges)
+            let table = shared.table
+            guard let index = table.find(arguments[0]) else {
+                current.command = UInt8(table.commands.count)
+                if isWord(arguments[0], "POST") || isWord(arguments[0], "HOST:") {
+                    cutForeignProtocol(arguments)
+                } else {
+                    queue?.isRefused = true
+                    replyError(unknownCommandLine(arguments))
+                }
+                return true
+            }
+            let entry = table.entries[index]
+            if isAuthenticating || isScripting { return false }
+            if let refusal = refusal(of: entry) {
+                current.command = UInt8(index)
+                queue?.isRefused = true
+                replyError(refusal)
+                return true
+            }
+            if entry.flags.contains(.container), let refusal = refusalOfPart(table.commands[index], arguments) {
+                current.command = UInt8(index)
+                queue?.isRefused = true
+                replyError(refusal.text)
+                return true
+            }
+            if entry.flags.contains(.admin) { audit(table.commands[index], arguments) }
+            if queue != nil, !entry.flags.contains(.transaction) {
+                enqueue(index, entry, arguments)
+                return true
+            }
+            let turn = turn(of: entry, arguments)
+            if turn == .later { return false }
+            current.command = UInt8(index)
+            guard entry.accepts(argumentCount: arguments.count) else {
+                refuseArity(of: table.commands[index].name)
+                return true
+            }
+            do throws(RESPError) {
+                if turn == .behindWrite {
+                    try readBehindWrite(index, arguments)
+                } else {
+                    try table.handlers[index](self, arguments)
+                }
+            } catch {
+                replyError(error.text)
+            }
+            return true
+        }
+    }
+
+    /// Records the subcommand for CLIENT LIST, and returns an error if it is unknown or has the wrong arity.
+    private func refusalOfPart(_ command: Command, _ arguments: Arguments) -> RESPError? {
+        let part = arguments.count > 1 ? command.placeOfSubcommand(arguments[1]) : nil
+        info.standing.part.store(UInt8(part ?? Int(UInt8.max)), ordering: .relaxed)
+        guard arguments.count > 1 else { return nil }
+        guard let found = part.map({ command.subcommands[$0] }) else {
+            let word = String(decoding: arguments[1].prefix(32), as: UTF8.self).lowercased()
+            if let line = shared.table.refusalLine("\(command.name)|\(word)") { return .line(line) }
+            let asked = String(decoding: arguments[1].prefix(128), as: UTF8.self)
+            return .line("ERR unknown subcommand '\(asked)'. Try \(command.name.uppercased()) HELP.")
+        }
+        return found.accepts(argumentCount: arguments.count) ? nil : .wrongArity("\(command.name)|\(found.name)")
+    }
+
+    private func unknownCommandLine(_ arguments: Arguments) -> String {
+        let name = arguments.shown(0, bytesMax: 128)
+        if let line = shared.table.unsupportedLine(name.lowercased()) { return line }
+        var shown = ""
+        for index in 1..<max(1, arguments.count) where shown.utf8.count < 128 {
+            shown += "'\(arguments.shown(index, bytesMax: 128 - shown.utf8.count))' "
+        }
+        return "ERR unknown command '\(name)', with args beginning with: \(shown)"
+    }
+
+    // MARK: Keys
+
+    /// Returns an argument as a key, or throws if it is too long.
+    func key(_ arguments: Arguments, _ index: Int) throws(RESPError) -> UnsafeRawBufferPointer {
+        let key = arguments[index]
+        guard key.count <= shared.limits.keyBytesMax else {
+            throw .line("ERR key of \(key.count) bytes is over the limit of \(shared.limits.keyBytesMax)")
+        }
+        return key
+    }
+
+    /// Throws unless all keys are in one slot; keys start at the first argument and are `step` apart.
+    func requireOneSlot(_ arguments: Arguments, step: Int) throws(RESPError) {
+        let slot = Slot(key: arguments[1])
+        for index in stride(from: 1 + step, to: arguments.count, by: step) where Slot(key: arguments[index]) != slot {
+            throw .crossSlot
+        }
+    }
+
+    /// Requires one slot on the cluster listener, as Redis Cluster does.
+    func requireOneSlotIfRedirecting(_ arguments: Arguments, step: Int = 1) throws(RESPError) {
+        if shared.settings.isRedirecting { try requireOneSlot(arguments, step: step) }
+    }
+}

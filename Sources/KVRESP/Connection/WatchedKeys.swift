@@ -1,0 +1,39 @@
+/// The keys of a client's WATCH and the versions that they had.
+struct WatchedKeys {
+    private(set) var keys: [(key: [UInt8], version: UInt64)] = []
+    private var asked: [[UInt8]] = []
+    /// Whether a version could not be read: EXEC must not go ahead.
+    private(set) var isBroken = false
+    /// The approximate memory that the keys take.
+    private(set) var byteCount = 0
+
+    /// Whether versions are on their way.
+    var isAsking: Bool { !asked.isEmpty }
+    var count: Int { keys.count + asked.count }
+    var isEmpty: Bool { keys.isEmpty && !isBroken }
+
+    mutating func ask(_ keys: [[UInt8]]) {
+        asked = keys
+        byteCount += keys.reduce(0) { $0 + $1.count + 64 }
+    }
+
+    /// Records the versions that were read.
+    ///
+    /// A key that is already watched keeps the older version. A permission error does not break the next EXEC,
+    /// as in Redis, because a pool may pass the connection to another caller.
+    mutating func take(_ aggregate: Aggregate) {
+        if let line = aggregate.errorLine {
+            guard !line.hasPrefix("NOPERM") else {
+                asked = []
+                return
+            }
+            isBroken = true
+        }
+        for (key, version) in zip(asked, aggregate.versions) where !keys.contains(where: { $0.key == key }) {
+            keys.append((key, version))
+        }
+        asked = []
+    }
+
+    mutating func removeAll() { self = WatchedKeys() }
+}

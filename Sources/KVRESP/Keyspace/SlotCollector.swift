@@ -1,0 +1,62 @@
+import KVAccess
+import KVBase
+import KVService
+import NIOCore
+
+/// Reads the pages for COUNTKEYSINSLOT and GETKEYSINSLOT.
+///
+/// SENDABLE: one page is under way at a time and its completion starts the next, so no two threads are in here at once.
+final class SlotCollector: @unchecked Sendable {
+    private let connection: RESPConnection
+    private let sequence: UInt64
+    private let slot: Slot
+    private let limit: Int?
+    private let consistency: Consistency
+    private var keys: [[UInt8]] = []
+    private var count = 0
+
+    init(connection: RESPConnection, sequence: UInt64, slot: Slot, limit: Int?) {
+        self.connection = connection
+        self.sequence = sequence
+        self.slot = slot
+        self.limit = limit.map { min($0, connection.shared.settings.keysMax) }
+        consistency = connection.consistency
+    }
+
+    func readPage(from start: [UInt8]) {
+        let request = ScanRequest(
+            start: start,
+            limit: 10_000,
+            keysOnly: true,
+            consistency: consistency,
+            slots: SlotSet(slot)
+        )
+        connection.service.scan(request) { self.take($0, start: start) }
+    }
+
+    private func take(_ result: Result<ScanPage, ServiceError>, start: [UInt8]) {
+        switch result {
+        case .failure(let error):
+            connection.finish(sequence, .failed) { output, _ in output.writeError(error.respLine) }
+        case .success(let page):
+            for row in page.rows where Slot(key: row.key) == slot {
+                count += 1
+                if keys.count < limit ?? 0 { keys.append(row.key) }
+            }
+            if page.hasMore, limit.map({ self.keys.count < $0 }) ?? true {
+                let next = page.rows.last.map { $0.key + [0] } ?? start
+                return connection.loop.eventLoop.execute {
+                    // Stop if the client has disconnected.
+                    guard self.connection.channel?.isActive == true else { return }
+                    self.readPage(from: next)
+                }
+            }
+            let (count, keys, wantsKeys) = (count, keys, limit != nil)
+            connection.finish(sequence) { output, _ in
+                guard wantsKeys else { return output.writeNumber(Int64(count)) }
+                output.writeArrayHead(keys.count)
+                for key in keys { key.withUnsafeBytes { output.writeBulk($0) } }
+            }
+        }
+    }
+}
