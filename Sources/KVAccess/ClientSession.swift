@@ -159,8 +159,8 @@ package final class ClientSession: KeyValueService {
                 var end = start + 1
                 while end < items.count, items[end].joinsPrevious { end += 1 }
                 let isAllowed = allowed[start..<end].allSatisfy { $0 }
-                for place in start..<end {
-                    let item = items[place]
+                for index in start..<end {
+                    let item = items[index]
                     guard isAllowed else {
                         denied.append(item.tag)
                         continue

@@ -63,7 +63,7 @@ final class RESPShared: Sendable {
     /// How many clients may be connected at once: CONFIG SET maxclients changes it.
     let connectionsMax: Atomic<Int>
     let startedAt: UInt64
-    /// By the command's place in the table; the last is for what is no command.
+    /// By the command's index in the table; the last is for what is no command.
     let operations: [OperationMetrics]
     /// Whether operations are counted.
     let isCounting: Bool

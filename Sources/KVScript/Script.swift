@@ -1,6 +1,6 @@
 /// A script that was read: Lua 5.1 as scripts of Redis use it, without metatables and coroutines.
 ///
-/// Expressions, statements and functions stand in arrays and name each other by place, so that no script, however it nests, takes
+/// Expressions, statements and functions stand in arrays and name each other by index, so that no script, however it nests, takes
 /// stack to be thrown away. It may be run by several threads at once, each with a `ScriptRun` of its own.
 package struct Script: Sendable {
     /// The operations on two values.
@@ -20,7 +20,7 @@ package struct Script: Sendable {
         case greaterOrEqual
     }
 
-    /// Numbers are places: of expressions, of words in `strings`, of variables in a function's frame.
+    /// Numbers are indices: of expressions, of words in `strings`, of variables in a function's frame.
     enum Expression {
         case null
         case boolean(Bool)

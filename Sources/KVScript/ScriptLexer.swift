@@ -42,7 +42,7 @@ enum ScriptToken: Equatable {
 /// Cuts a script into tokens.
 struct ScriptLexer {
     private let source: [UInt8]
-    private var place = 0
+    private var position = 0
     /// Where the newest token began.
     private var start = 0
     /// The line of what comes next, counted from 1.
@@ -56,31 +56,33 @@ struct ScriptLexer {
 
     /// The newest token as it was written, for errors.
     var shown: String {
-        start >= source.count ? "<eof>" : String(decoding: source[start..<place].prefix(80), as: UTF8.self)
+        start >= source.count ? "<eof>" : String(decoding: source[start..<position].prefix(80), as: UTF8.self)
     }
 
     mutating func next() throws(ScriptSyntaxError) -> ScriptToken {
         try skip()
-        start = place
+        start = position
         guard let byte = byte() else { return .end }
         if isLetter(byte) {
-            while let next = self.byte(), isLetter(next) || isDigit(next) { place += 1 }
-            let word = Array(source[start..<place])
+            while let next = self.byte(), isLetter(next) || isDigit(next) { position += 1 }
+            let word = Array(source[start..<position])
             return Self.words[word].map { .word($0) } ?? .name(word)
         }
         if isDigit(byte) || (byte == UInt8(ascii: ".") && self.byte(1).map(isDigit) == true) { return try readNumber() }
         if byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "'") { return .string(try readString(until: byte)) }
         if let text = try readLongText() { return .string(text) }
-        for count in [3, 2, 1] where place + count <= source.count {
-            guard let word = Self.words[Array(source[place..<(place + count)])] else { continue }
-            place += count
+        for count in [3, 2, 1] where position + count <= source.count {
+            guard let word = Self.words[Array(source[position..<(position + count)])] else { continue }
+            position += count
             return .word(word)
         }
-        place += 1
+        position += 1
         throw ScriptSyntaxError(line, "unexpected symbol near '\(shown)'")
     }
 
-    private func byte(_ offset: Int = 0) -> UInt8? { place + offset < source.count ? source[place + offset] : nil }
+    private func byte(_ offset: Int = 0) -> UInt8? {
+        position + offset < source.count ? source[position + offset] : nil
+    }
 
     private func isDigit(_ byte: UInt8) -> Bool { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(byte) }
 
@@ -93,12 +95,12 @@ struct ScriptLexer {
         while let byte = byte() {
             if isSpace(byte) {
                 if byte == 0x0a { line += 1 }
-                place += 1
+                position += 1
             } else if byte == UInt8(ascii: "-"), self.byte(1) == byte {
-                place += 2
-                start = place
+                position += 2
+                start = position
                 if try readLongText() != nil { continue }
-                while let byte = self.byte(), byte != 0x0a { place += 1 }
+                while let byte = self.byte(), byte != 0x0a { position += 1 }
             } else {
                 return
             }
@@ -107,13 +109,13 @@ struct ScriptLexer {
 
     private mutating func readNumber() throws(ScriptSyntaxError) -> ScriptToken {
         // As Lua 5.1 does: `1e2..x` joins, `1..x` is malformed.
-        while let byte = byte(), isDigit(byte) || byte == UInt8(ascii: ".") { place += 1 }
+        while let byte = byte(), isDigit(byte) || byte == UInt8(ascii: ".") { position += 1 }
         if let byte = byte(), byte | 0x20 == UInt8(ascii: "e") {
-            place += 1
-            if let sign = self.byte(), sign == UInt8(ascii: "+") || sign == UInt8(ascii: "-") { place += 1 }
+            position += 1
+            if let sign = self.byte(), sign == UInt8(ascii: "+") || sign == UInt8(ascii: "-") { position += 1 }
         }
-        while let byte = byte(), isDigit(byte) || isLetter(byte) { place += 1 }
-        guard let number = NumberText.read(Array(source[start..<place])) else {
+        while let byte = byte(), isDigit(byte) || isLetter(byte) { position += 1 }
+        guard let number = NumberText.read(Array(source[start..<position])) else {
             throw ScriptSyntaxError(line, "malformed number near '\(shown)'")
         }
         return .number(number)
@@ -121,9 +123,9 @@ struct ScriptLexer {
 
     private mutating func readString(until quote: UInt8) throws(ScriptSyntaxError) -> [UInt8] {
         var text: [UInt8] = []
-        place += 1
+        position += 1
         while let byte = byte() {
-            place += 1
+            position += 1
             switch byte {
             case quote: return text
             case 0x0a: throw ScriptSyntaxError(line, "unfinished string near '\(shown.dropLast())'")
@@ -136,7 +138,7 @@ struct ScriptLexer {
 
     private mutating func readEscape(into text: inout [UInt8]) throws(ScriptSyntaxError) {
         guard let byte = byte() else { throw ScriptSyntaxError(line, "unfinished string near '<eof>'") }
-        place += 1
+        position += 1
         switch byte {
         case UInt8(ascii: "a"): text.append(0x07)
         case UInt8(ascii: "b"): text.append(0x08)
@@ -153,7 +155,7 @@ struct ScriptLexer {
             for _ in 0..<2 {
                 guard let next = self.byte(), isDigit(next) else { break }
                 number = number * 10 + Int(next - UInt8(ascii: "0"))
-                place += 1
+                position += 1
             }
             guard let byte = UInt8(exactly: number) else {
                 throw ScriptSyntaxError(line, "escape sequence too large near '\(shown)'")
@@ -169,21 +171,21 @@ struct ScriptLexer {
         var level = 0
         while byte(1 + level) == UInt8(ascii: "=") { level += 1 }
         guard byte(1 + level) == UInt8(ascii: "[") else { return nil }
-        place += 2 + level
+        position += 2 + level
         if byte() == 0x0a {
             line += 1
-            place += 1
+            position += 1
         }
         let end = [UInt8(ascii: "]")] + Array(repeating: UInt8(ascii: "="), count: level) + [UInt8(ascii: "]")]
         var text: [UInt8] = []
         while let byte = byte() {
-            if byte == end[0], source[place...].starts(with: end) {
-                place += end.count
+            if byte == end[0], source[position...].starts(with: end) {
+                position += end.count
                 return text
             }
             if byte == 0x0a { line += 1 }
             text.append(byte)
-            place += 1
+            position += 1
         }
         throw ScriptSyntaxError(line, "unfinished long string near '<eof>'")
     }

@@ -8,9 +8,9 @@ extension ScriptLibrary {
         },
         "char": { run, arguments throws(ScriptError) in
             var text: [UInt8] = []
-            for place in 0..<arguments.count {
-                guard let byte = UInt8(exactly: try arguments.whole(place, run)) else {
-                    throw arguments.fault(place, "invalid value", run)
+            for position in 0..<arguments.count {
+                guard let byte = UInt8(exactly: try arguments.whole(position, run)) else {
+                    throw arguments.fault(position, "invalid value", run)
                 }
                 text.append(byte)
             }
@@ -23,13 +23,13 @@ extension ScriptLibrary {
             let start = min(begin(try arguments.whole(2, run, default: 1), text.count), text.count)
             let signs = Array("^$*+?.([%-".utf8)
             if arguments[3].isTrue || !pattern.contains(where: signs.contains) {
-                guard let place = try place(of: pattern, in: text, from: start, run) else { return [.null] }
-                return [.number(Double(place + 1)), .number(Double(place + pattern.count))]
+                guard let position = try firstOffset(of: pattern, in: text, from: start, run) else { return [.null] }
+                return [.number(Double(position + 1)), .number(Double(position + pattern.count))]
             }
             var search = ScriptPattern(pattern, in: text, run)
             guard let match = try search.search(from: start) else { return [.null] }
-            let places: [ScriptValue] = [.number(Double(match.lowerBound + 1)), .number(Double(match.upperBound))]
-            return places + (search.captures.isEmpty ? [] : try search.values(match))
+            let positions: [ScriptValue] = [.number(Double(match.lowerBound + 1)), .number(Double(match.upperBound))]
+            return positions + (search.captures.isEmpty ? [] : try search.values(match))
         },
         "format": { run, arguments throws(ScriptError) in
             let text = try ScriptFormat.write(try arguments.bytes(0, run), arguments, run)
@@ -77,35 +77,35 @@ extension ScriptLibrary {
                 position.value = .null
                 return [.null]
             }
-            // What is empty is found once at each place.
+            // What is empty is found once at each position.
             position.value = .number(Double(match.upperBound + (match.isEmpty ? 1 : 0)))
             return try search.values(match)
         }
         return [.function(step)]
     }
 
-    /// Where a search begins, counted from 0, by a place counted from 1 or, where negative, from the end.
-    private static func begin(_ place: Int, _ count: Int) -> Int {
-        max(0, place > 0 ? place - 1 : place == 0 ? 0 : count + place)
+    /// Where a search begins, counted from 0, by a position counted from 1 or, where negative, from the end.
+    private static func begin(_ position: Int, _ count: Int) -> Int {
+        max(0, position > 0 ? position - 1 : position == 0 ? 0 : count + position)
     }
 
-    /// The bytes from one place to another, both counted from 1 or, where negative, from the end.
+    /// The bytes from one position to another, both counted from 1 or, where negative, from the end.
     private static func part(of text: [UInt8], _ first: Int, _ last: Int) -> ArraySlice<UInt8> {
         let start = begin(first, text.count)
         let end = min(text.count, last < 0 ? text.count + last + 1 : last)
         return start < end ? text[start..<end] : []
     }
 
-    private static func place(
+    private static func firstOffset(
         of part: [UInt8],
         in text: [UInt8],
         from start: Int,
         _ run: ScriptRun
     ) throws(ScriptError) -> Int? {
         guard text.count - start >= part.count else { return nil }
-        for place in start...(text.count - part.count) {
+        for position in start...(text.count - part.count) {
             try run.spend()
-            if text[place...].starts(with: part) { return place }
+            if text[position...].starts(with: part) { return position }
         }
         return nil
     }
@@ -118,22 +118,22 @@ extension ScriptLibrary {
         let countMax = try arguments.whole(3, run, default: Int(Int32.max))
         var search = ScriptPattern(pattern, in: text, run)
         var result: [UInt8] = []
-        var (place, count) = (0, 0)
-        while count < countMax, let match = try search.search(from: place) {
+        var (position, count) = (0, 0)
+        while count < countMax, let match = try search.search(from: position) {
             count += 1
-            result += text[place..<match.lowerBound]
+            result += text[position..<match.lowerBound]
             let new = try replacement(arguments, search, match, run)
             try run.spend(bytes: new.count)
             result += new
-            place = match.upperBound
+            position = match.upperBound
             if match.isEmpty {
                 // Nothing was found here: the byte stays, and the search goes on behind it.
-                if place < text.count { result.append(text[place]) }
-                place += 1
+                if position < text.count { result.append(text[position]) }
+                position += 1
             }
-            if place > text.count || search.isAnchored { break }
+            if position > text.count || search.isAnchored { break }
         }
-        if place < text.count { result += text[place...] }
+        if position < text.count { result += text[position...] }
         return [try run.made(result), .number(Double(count))]
     }
 
@@ -170,18 +170,18 @@ extension ScriptLibrary {
         _ run: ScriptRun
     ) throws(ScriptError) -> [UInt8] {
         var text: [UInt8] = []
-        var place = 0
-        while place < template.count {
-            defer { place += 1 }
-            guard template[place] == UInt8(ascii: "%"), place + 1 < template.count else {
-                text.append(template[place])
+        var position = 0
+        while position < template.count {
+            defer { position += 1 }
+            guard template[position] == UInt8(ascii: "%"), position + 1 < template.count else {
+                text.append(template[position])
                 continue
             }
-            place += 1
-            switch template[place] {
+            position += 1
+            switch template[position] {
             case UInt8(ascii: "0"): text += search.whole(match)
             case UInt8(ascii: "1")...UInt8(ascii: "9"):
-                text += try search.value(of: Int(template[place] - UInt8(ascii: "1")), match).bytes ?? []
+                text += try search.value(of: Int(template[position] - UInt8(ascii: "1")), match).bytes ?? []
             case let byte: text.append(byte)
             }
             try run.spend(bytes: text.count >> 4)
@@ -199,61 +199,61 @@ enum ScriptFormat {
         _ run: ScriptRun
     ) throws(ScriptError) -> [UInt8] {
         var text: [UInt8] = []
-        var place = 0
+        var position = 0
         var argument = 0
-        while place < template.count {
-            guard template[place] == UInt8(ascii: "%") else {
-                text.append(template[place])
-                place += 1
+        while position < template.count {
+            guard template[position] == UInt8(ascii: "%") else {
+                text.append(template[position])
+                position += 1
                 continue
             }
-            place += 1
-            if place < template.count, template[place] == UInt8(ascii: "%") {
-                text.append(template[place])
-                place += 1
+            position += 1
+            if position < template.count, template[position] == UInt8(ascii: "%") {
+                text.append(template[position])
+                position += 1
                 continue
             }
-            let start = place
-            while place < template.count, Array("-+ #0".utf8).contains(template[place]) { place += 1 }
-            guard place - start <= 5 else { throw run.failure("invalid format (repeated flags)") }
-            skipDigits(template, &place)
-            if place < template.count, template[place] == UInt8(ascii: ".") {
-                place += 1
-                skipDigits(template, &place)
+            let start = position
+            while position < template.count, Array("-+ #0".utf8).contains(template[position]) { position += 1 }
+            guard position - start <= 5 else { throw run.failure("invalid format (repeated flags)") }
+            skipDigits(template, &position)
+            if position < template.count, template[position] == UInt8(ascii: ".") {
+                position += 1
+                skipDigits(template, &position)
             }
-            guard place < template.count else { throw run.failure("invalid option '%' to 'format'") }
+            guard position < template.count else { throw run.failure("invalid option '%' to 'format'") }
             argument += 1
-            let options = String(decoding: template[start..<place], as: UTF8.self)
-            text += try one(options, template[place], argument, arguments, run)
-            place += 1
+            let options = String(decoding: template[start..<position], as: UTF8.self)
+            text += try one(options, template[position], argument, arguments, run)
+            position += 1
             try run.spend(bytes: 32)
         }
         return text
     }
 
     /// At most two digits: a longer width is none.
-    private static func skipDigits(_ template: [UInt8], _ place: inout Int) {
-        for _ in 0..<2 where place < template.count && (0x30...0x39).contains(template[place]) { place += 1 }
+    private static func skipDigits(_ template: [UInt8], _ position: inout Int) {
+        for _ in 0..<2 where position < template.count && (0x30...0x39).contains(template[position]) { position += 1 }
     }
 
     private static func one(
         _ options: String,
         _ letter: UInt8,
-        _ place: Int,
+        _ position: Int,
         _ arguments: ScriptArguments,
         _ run: ScriptRun
     ) throws(ScriptError) -> [UInt8] {
         let sign = String(UnicodeScalar(letter))
         switch letter {
-        case UInt8(ascii: "c"): return [UInt8(truncatingIfNeeded: try arguments.whole(place, run))]
+        case UInt8(ascii: "c"): return [UInt8(truncatingIfNeeded: try arguments.whole(position, run))]
         case UInt8(ascii: "d"), UInt8(ascii: "i"), UInt8(ascii: "u"), UInt8(ascii: "x"), UInt8(ascii: "X"),
             UInt8(ascii: "o"):
-            let number = try arguments.number(place, run).rounded(.towardZero)
+            let number = try arguments.number(position, run).rounded(.towardZero)
             return Array(NumberText.format("%\(options)ll\(sign)", Int64(exactly: number) ?? .min).utf8)
         case UInt8(ascii: "e"), UInt8(ascii: "E"), UInt8(ascii: "f"), UInt8(ascii: "g"), UInt8(ascii: "G"):
-            return Array(NumberText.format("%\(options)\(sign)", try arguments.number(place, run)).utf8)
-        case UInt8(ascii: "q"): return quoted(try arguments.bytes(place, run))
-        case UInt8(ascii: "s"): return padded(try arguments.bytes(place, run), options)
+            return Array(NumberText.format("%\(options)\(sign)", try arguments.number(position, run)).utf8)
+        case UInt8(ascii: "q"): return quoted(try arguments.bytes(position, run))
+        case UInt8(ascii: "s"): return padded(try arguments.bytes(position, run), options)
         default: throw run.failure("invalid option '%\(options)\(sign)' to 'format'")
         }
     }

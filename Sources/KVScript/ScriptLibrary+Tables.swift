@@ -10,16 +10,16 @@ extension ScriptLibrary {
             let last = try arguments.whole(3, run, default: table.list.count)
             var text: [UInt8] = []
             guard first <= last else { return [.string(text)] }
-            for place in first...last {
-                let value = table[.number(Double(place))]
+            for index in first...last {
+                let value = table[.number(Double(index))]
                 guard let part = value.bytes else {
                     throw run.failure(
-                        "invalid value (\(value.typeName)) at index \(place) in table for 'concat'"
+                        "invalid value (\(value.typeName)) at index \(index) in table for 'concat'"
                     )
                 }
                 try run.spend(bytes: part.count + separator.count)
                 text += part
-                if place < last { text += separator }
+                if index < last { text += separator }
             }
             try run.spend(goingThrough: text.count)
             return [.string(text)]
@@ -39,13 +39,13 @@ extension ScriptLibrary {
             switch arguments.count {
             case 2: try set(table, .number(Double(end)), arguments[1], run)
             case 3:
-                let place = try arguments.whole(1, run)
-                try run.spend(steps: max(0, end - place) >> 4)
-                if (1..<end).contains(place) {
+                let index = try arguments.whole(1, run)
+                try run.spend(steps: max(0, end - index) >> 4)
+                if (1..<end).contains(index) {
                     try run.spend(bytes: 64)
-                    table.insert(arguments[2], at: place - 1)
+                    table.insert(arguments[2], at: index - 1)
                 } else {
-                    try set(table, .number(Double(place)), arguments[2], run)
+                    try set(table, .number(Double(index)), arguments[2], run)
                 }
             default: throw run.failure("wrong number of arguments to 'insert'")
             }
@@ -58,10 +58,10 @@ extension ScriptLibrary {
         },
         "remove": { run, arguments throws(ScriptError) in
             let table = try arguments.table(0, run)
-            let place = try arguments.whole(1, run, default: table.list.count)
-            guard (1...max(1, table.list.count)).contains(place), !table.list.isEmpty else { return [] }
-            try run.spend(steps: (table.list.count - place) >> 4)
-            return [table.remove(at: place - 1)]
+            let index = try arguments.whole(1, run, default: table.list.count)
+            guard (1...max(1, table.list.count)).contains(index), !table.list.isEmpty else { return [] }
+            try run.spend(steps: (table.list.count - index) >> 4)
+            return [table.remove(at: index - 1)]
         },
         "setn": { run, _ throws(ScriptError) in throw run.failure("'setn' is obsolete") },
         "sort": { run, arguments throws(ScriptError) in
@@ -131,8 +131,8 @@ extension ScriptLibrary {
     private static func best(_ isBetter: @escaping @Sendable (Double, Double) -> Bool) -> ScriptFunction.Body {
         { run, arguments throws(ScriptError) in
             var found = try arguments.number(0, run)
-            for place in 1..<max(1, arguments.count) {
-                let number = try arguments.number(place, run)
+            for index in 1..<max(1, arguments.count) {
+                let number = try arguments.number(index, run)
                 if isBetter(number, found) { found = number }
             }
             return [.number(found)]

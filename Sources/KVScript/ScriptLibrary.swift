@@ -49,14 +49,14 @@ enum ScriptLibrary {
             guard let text = arguments[0].bytes, let line = run.line(ofLevel: level) else {
                 throw ScriptError(arguments[0], line: run.line)
             }
-            throw ScriptError(.string(Array("\(run.place(line)) ".utf8) + text), line: line)
+            throw ScriptError(.string(Array("\(run.location(line)) ".utf8) + text), line: line)
         },
         "gcinfo": { run, _ throws(ScriptError) in [.number(Double(run.byteCount / 1_024))] },
         "ipairs": { run, arguments throws(ScriptError) in
             let step = ScriptFunction("ipairs") { run, arguments throws(ScriptError) in
-                let place = try arguments.number(1, run) + 1
-                let value = try arguments.table(0, run)[.number(place)]
-                return value.isNull ? [.null] : [.number(place), value]
+                let index = try arguments.number(1, run) + 1
+                let value = try arguments.table(0, run)[.number(index)]
+                return value.isNull ? [.null] : [.number(index), value]
             }
             return [.function(step), .table(try arguments.table(0, run)), .number(0)]
         },
@@ -99,9 +99,9 @@ enum ScriptLibrary {
         },
         "select": { run, arguments throws(ScriptError) in
             if arguments[0] == .text("#") { return [.number(Double(arguments.count - 1))] }
-            let place = try arguments.whole(0, run)
-            guard place != 0, place >= 1 - arguments.count else { throw arguments.fault(0, "index out of range", run) }
-            return Array(place > 0 ? arguments.values.dropFirst(place) : arguments.values.suffix(-place))
+            let index = try arguments.whole(0, run)
+            guard index != 0, index >= 1 - arguments.count else { throw arguments.fault(0, "index out of range", run) }
+            return Array(index > 0 ? arguments.values.dropFirst(index) : arguments.values.suffix(-index))
         },
         "tonumber": { run, arguments throws(ScriptError) in
             let value = try arguments.any(0, run)

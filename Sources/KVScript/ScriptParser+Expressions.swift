@@ -14,9 +14,9 @@ extension ScriptParser {
         return script.expressions.count - 1
     }
 
-    mutating func addList(_ places: [Int]) -> Range<Int> {
+    mutating func addList(_ indices: [Int]) -> Range<Int> {
         let first = script.lists.count
-        script.lists += places
+        script.lists += indices
         return first..<script.lists.count
     }
 
@@ -76,7 +76,7 @@ extension ScriptParser {
         let expression: Script.Expression
         switch token {
         case .number(let number): expression = .number(number)
-        case .string(let text): expression = .string(place(of: text))
+        case .string(let text): expression = .string(stringIndex(of: text))
         case .word(.nil): expression = .null
         case .word(.true): expression = .boolean(true)
         case .word(.false): expression = .boolean(false)
@@ -95,9 +95,9 @@ extension ScriptParser {
     /// What a name stands for.
     mutating func variable(_ name: [UInt8], _ line: Int) -> Int {
         switch find(name, in: scopes.count - 1) {
-        case .local(let slot): add(.local(slot, name: place(of: name)), line)
-        case .captured(let place): add(.captured(place, name: self.place(of: name)), line)
-        case nil: add(.global(place(of: name)), line)
+        case .local(let slot): add(.local(slot, name: stringIndex(of: name)), line)
+        case .captured(let index): add(.captured(index, name: stringIndex(of: name)), line)
+        case nil: add(.global(stringIndex(of: name)), line)
         }
     }
 
@@ -119,7 +119,7 @@ extension ScriptParser {
             switch token {
             case .word(.dot):
                 try advance()
-                let key = add(.string(place(of: try readName())), line)
+                let key = add(.string(stringIndex(of: try readName())), line)
                 found = add(.element(found, key: key), line)
             case .word(.openBracket):
                 try advance()
@@ -128,7 +128,7 @@ extension ScriptParser {
                 found = add(.element(found, key: key), line)
             case .word(.colon):
                 try advance()
-                let name = place(of: try readName())
+                let name = stringIndex(of: try readName())
                 found = add(.method(found, name: name, try readArguments()), line)
             case .word(.openParenthesis), .word(.openBrace), .string:
                 found = add(.call(found, try readArguments()), line)
@@ -142,7 +142,7 @@ extension ScriptParser {
         case .string(let text):
             let line = line
             try advance()
-            return addList([add(.string(place(of: text)), line)])
+            return addList([add(.string(stringIndex(of: text)), line)])
         case .word(.openBrace): return addList([try readTable()])
         default:
             guard try take(.openParenthesis) else {
@@ -164,7 +164,7 @@ extension ScriptParser {
         try expect(.openBrace)
         while token != .word(.closeBrace) {
             if case .name(let name) = token, try peek() == .word(.assign) {
-                let key = add(.string(place(of: name)), self.line)
+                let key = add(.string(stringIndex(of: name)), self.line)
                 try advance()
                 try advance()
                 fields.append((key, try readExpression()))

@@ -2,7 +2,7 @@
 struct ScriptParser {
     /// What is known of a function while it is read.
     struct Scope {
-        /// The names of the variables that are known now; a variable's place is its slot.
+        /// The names of the variables that are known now; a variable's index is its slot.
         var locals: [[UInt8]] = []
         var captured: [[UInt8]] = []
         var loops = 0
@@ -24,7 +24,7 @@ struct ScriptParser {
     private var depth = 0
     var script = Script()
     var scopes = [Scope()]
-    private var places: [[UInt8]: Int] = [:]
+    private var stringIndices: [[UInt8]: Int] = [:]
 
     init(_ source: [UInt8]) throws(ScriptSyntaxError) {
         lexer = ScriptLexer(source)
@@ -91,10 +91,10 @@ struct ScriptParser {
 
     mutating func shallower() { depth -= 1 }
 
-    /// The place of a word among the script's.
-    mutating func place(of word: [UInt8]) -> Int {
-        if let known = places[word] { return known }
-        places[word] = script.strings.count
+    /// The index of a word among the script's.
+    mutating func stringIndex(of word: [UInt8]) -> Int {
+        if let known = stringIndices[word] { return known }
+        stringIndices[word] = script.strings.count
         script.strings.append(word)
         return script.strings.count - 1
     }
@@ -115,7 +115,7 @@ struct ScriptParser {
     /// Where a function that is being read finds a variable; nil where it is none of a function.
     mutating func find(_ name: [UInt8], in level: Int) -> Script.Capture? {
         if let slot = scopes[level].locals.lastIndex(of: name) { return .local(slot) }
-        if let place = scopes[level].captured.firstIndex(of: name) { return .captured(place) }
+        if let index = scopes[level].captured.firstIndex(of: name) { return .captured(index) }
         guard level > 0, let outer = find(name, in: level - 1) else { return nil }
         scopes[level].captured.append(name)
         scopes[level].function.captures.append(outer)
@@ -306,7 +306,7 @@ struct ScriptParser {
         while !takesSelf, token == .word(.dot) || token == .word(.colon) {
             takesSelf = token == .word(.colon)
             try advance()
-            let key = add(.string(place(of: try readName())), began)
+            let key = add(.string(stringIndex(of: try readName())), began)
             target = add(.element(target, key: key), began)
         }
         let function = try readFunction(takesSelf: takesSelf)

@@ -44,12 +44,12 @@ struct ScriptPattern {
     func whole(_ match: Range<Int>) -> [UInt8] { Array(text[match]) }
 
     /// What was found by a capture, the whole match where there is none.
-    func value(of place: Int, _ match: Range<Int>) throws(ScriptError) -> ScriptValue {
-        guard place < captures.count else {
-            guard place == 0 else { throw run.failure("invalid capture index") }
+    func value(of position: Int, _ match: Range<Int>) throws(ScriptError) -> ScriptValue {
+        guard position < captures.count else {
+            guard position == 0 else { throw run.failure("invalid capture index") }
             return .string(whole(match))
         }
-        let capture = captures[place]
+        let capture = captures[position]
         if capture.isOpen { throw run.failure("unfinished capture") }
         guard let end = capture.end else { return .number(Double(capture.start + 1)) }
         return .string(Array(text[capture.start..<end]))
@@ -58,68 +58,70 @@ struct ScriptPattern {
     /// All that was found, as `match` gives it.
     func values(_ match: Range<Int>) throws(ScriptError) -> [ScriptValue] {
         var values: [ScriptValue] = []
-        for place in 0..<max(1, captures.count) { values.append(try value(of: place, match)) }
+        for position in 0..<max(1, captures.count) { values.append(try value(of: position, match)) }
         try run.spend(bytes: match.count)
         return values
     }
 
     // MARK: Matching
 
-    /// Matches the pattern from `place` on at `start`; returns where the match ends.
-    private mutating func match(_ start: Int, _ place: Int) throws(ScriptError) -> Int? {
+    /// Matches the pattern from `position` on at `start`; returns where the match ends.
+    private mutating func match(_ start: Int, _ position: Int) throws(ScriptError) -> Int? {
         depth += 1
         defer { depth -= 1 }
         guard depth <= Self.depthMax else { throw run.failure("pattern too complex") }
-        var (start, place) = (start, place)
-        while place < pattern.count {
+        var (start, position) = (start, position)
+        while position < pattern.count {
             try run.spend()
-            switch pattern[place] {
+            switch pattern[position] {
             case UInt8(ascii: "("):
-                let isPlace = place + 1 < pattern.count && pattern[place + 1] == UInt8(ascii: ")")
-                return try open(start, place + (isPlace ? 2 : 1), isPlace: isPlace)
-            case UInt8(ascii: ")"): return try close(start, place + 1)
-            case UInt8(ascii: "$") where place + 1 == pattern.count: return start == text.count ? start : nil
-            case UInt8(ascii: "%") where place + 1 < pattern.count:
-                switch pattern[place + 1] {
+                let isPosition = position + 1 < pattern.count && pattern[position + 1] == UInt8(ascii: ")")
+                return try open(start, position + (isPosition ? 2 : 1), isPosition: isPosition)
+            case UInt8(ascii: ")"): return try close(start, position + 1)
+            case UInt8(ascii: "$") where position + 1 == pattern.count: return start == text.count ? start : nil
+            case UInt8(ascii: "%") where position + 1 < pattern.count:
+                switch pattern[position + 1] {
                 case UInt8(ascii: "b"):
-                    guard let end = try balanced(start, place + 2) else { return nil }
-                    (start, place) = (end, place + 4)
+                    guard let end = try balanced(start, position + 2) else { return nil }
+                    (start, position) = (end, position + 4)
                     continue
                 case UInt8(ascii: "f"):
-                    let end = try endOfClass(place + 2)
+                    let end = try endOfClass(position + 2)
                     let before = start == 0 ? 0 : text[start - 1]
                     let next = start < text.count ? text[start] : 0
-                    guard place + 2 < end, !isIn(before, place + 2, end), isIn(next, place + 2, end) else { return nil }
-                    place = end
+                    guard position + 2 < end, !isIn(before, position + 2, end), isIn(next, position + 2, end) else {
+                        return nil
+                    }
+                    position = end
                     continue
                 case UInt8(ascii: "0")...UInt8(ascii: "9"):
-                    guard let end = try again(start, pattern[place + 1]) else { return nil }
-                    (start, place) = (end, place + 2)
+                    guard let end = try again(start, pattern[position + 1]) else { return nil }
+                    (start, position) = (end, position + 2)
                     continue
                 default: break
                 }
             default: break
             }
-            let end = try endOfClass(place)
-            let isHere = start < text.count && isIn(text[start], place, end)
+            let end = try endOfClass(position)
+            let isHere = start < text.count && isIn(text[start], position, end)
             switch end < pattern.count ? pattern[end] : 0 {
             case UInt8(ascii: "?"):
                 if isHere, let found = try match(start + 1, end + 1) { return found }
-                place = end + 1
-            case UInt8(ascii: "*"): return try longest(start, place, end, least: 0)
-            case UInt8(ascii: "+"): return isHere ? try longest(start, place, end, least: 1) : nil
-            case UInt8(ascii: "-"): return try shortest(start, place, end)
+                position = end + 1
+            case UInt8(ascii: "*"): return try longest(start, position, end, least: 0)
+            case UInt8(ascii: "+"): return isHere ? try longest(start, position, end, least: 1) : nil
+            case UInt8(ascii: "-"): return try shortest(start, position, end)
             default:
                 guard isHere else { return nil }
-                (start, place) = (start + 1, end)
+                (start, position) = (start + 1, end)
             }
         }
         return start
     }
 
-    private mutating func longest(_ start: Int, _ place: Int, _ end: Int, least: Int) throws(ScriptError) -> Int? {
+    private mutating func longest(_ start: Int, _ position: Int, _ end: Int, least: Int) throws(ScriptError) -> Int? {
         var count = 0
-        while start + count < text.count, isIn(text[start + count], place, end) { count += 1 }
+        while start + count < text.count, isIn(text[start + count], position, end) { count += 1 }
         try run.spend(goingThrough: count)
         while count >= least {
             if let found = try match(start + count, end + 1) { return found }
@@ -128,43 +130,43 @@ struct ScriptPattern {
         return nil
     }
 
-    private mutating func shortest(_ start: Int, _ place: Int, _ end: Int) throws(ScriptError) -> Int? {
+    private mutating func shortest(_ start: Int, _ position: Int, _ end: Int) throws(ScriptError) -> Int? {
         var start = start
         while true {
             if let found = try match(start, end + 1) { return found }
-            guard start < text.count, isIn(text[start], place, end) else { return nil }
+            guard start < text.count, isIn(text[start], position, end) else { return nil }
             start += 1
         }
     }
 
-    private mutating func open(_ start: Int, _ place: Int, isPlace: Bool) throws(ScriptError) -> Int? {
+    private mutating func open(_ start: Int, _ position: Int, isPosition: Bool) throws(ScriptError) -> Int? {
         guard captures.count < Self.capturesMax else { throw run.failure("too many captures") }
-        captures.append(Capture(start: start, end: nil, isOpen: !isPlace))
-        if let found = try match(start, place) { return found }
+        captures.append(Capture(start: start, end: nil, isOpen: !isPosition))
+        if let found = try match(start, position) { return found }
         captures.removeLast()
         return nil
     }
 
-    private mutating func close(_ start: Int, _ place: Int) throws(ScriptError) -> Int? {
+    private mutating func close(_ start: Int, _ position: Int) throws(ScriptError) -> Int? {
         guard let last = captures.lastIndex(where: \.isOpen) else { throw run.failure("invalid pattern capture") }
         captures[last].end = start
         captures[last].isOpen = false
-        if let found = try match(start, place) { return found }
+        if let found = try match(start, position) { return found }
         captures[last].end = nil
         captures[last].isOpen = true
         return nil
     }
 
     /// `%bxy`: from an x to its y.
-    private func balanced(_ start: Int, _ place: Int) throws(ScriptError) -> Int? {
-        guard place + 1 < pattern.count else { throw run.failure("unbalanced pattern") }
-        guard start < text.count, text[start] == pattern[place] else { return nil }
+    private func balanced(_ start: Int, _ position: Int) throws(ScriptError) -> Int? {
+        guard position + 1 < pattern.count else { throw run.failure("unbalanced pattern") }
+        guard start < text.count, text[start] == pattern[position] else { return nil }
         var open = 1
         for index in (start + 1)..<max(start + 1, text.count) {
-            if text[index] == pattern[place + 1] {
+            if text[index] == pattern[position + 1] {
                 open -= 1
                 if open == 0 { return index + 1 }
-            } else if text[index] == pattern[place] {
+            } else if text[index] == pattern[position] {
                 open += 1
             }
         }
@@ -174,26 +176,26 @@ struct ScriptPattern {
 
     /// `%1`: the same as a capture before.
     private func again(_ start: Int, _ digit: UInt8) throws(ScriptError) -> Int? {
-        let place = Int(digit) - Int(UInt8(ascii: "1"))
-        guard captures.indices.contains(place), !captures[place].isOpen, let end = captures[place].end else {
+        let position = Int(digit) - Int(UInt8(ascii: "1"))
+        guard captures.indices.contains(position), !captures[position].isOpen, let end = captures[position].end else {
             throw run.failure("invalid capture index")
         }
-        let found = text[captures[place].start..<end]
+        let found = text[captures[position].start..<end]
         try run.spend(goingThrough: found.count)
         return text[start...].starts(with: found) ? start + found.count : nil
     }
 
     // MARK: Classes
 
-    /// Where the class at `place` ends.
-    private func endOfClass(_ place: Int) throws(ScriptError) -> Int {
-        guard place < pattern.count else { return place }
-        if pattern[place] == UInt8(ascii: "%") {
-            guard place + 1 < pattern.count else { throw run.failure("malformed pattern (ends with '%')") }
-            return place + 2
+    /// Where the class at `position` ends.
+    private func endOfClass(_ position: Int) throws(ScriptError) -> Int {
+        guard position < pattern.count else { return position }
+        if pattern[position] == UInt8(ascii: "%") {
+            guard position + 1 < pattern.count else { throw run.failure("malformed pattern (ends with '%')") }
+            return position + 2
         }
-        guard pattern[place] == UInt8(ascii: "[") else { return place + 1 }
-        var end = place + 1
+        guard pattern[position] == UInt8(ascii: "[") else { return position + 1 }
+        var end = position + 1
         if end < pattern.count, pattern[end] == UInt8(ascii: "^") { end += 1 }
         // A bracket that comes first is one of the class.
         repeat {
@@ -203,14 +205,14 @@ struct ScriptPattern {
         return end + 1
     }
 
-    private func isIn(_ byte: UInt8, _ place: Int, _ end: Int) -> Bool {
-        switch pattern[place] {
+    private func isIn(_ byte: UInt8, _ position: Int, _ end: Int) -> Bool {
+        switch pattern[position] {
         case UInt8(ascii: "."): return true
-        case UInt8(ascii: "%"): return Self.isIn(byte, class: pattern[place + 1])
+        case UInt8(ascii: "%"): return Self.isIn(byte, class: pattern[position + 1])
         case UInt8(ascii: "["): break
-        default: return pattern[place] == byte
+        default: return pattern[position] == byte
         }
-        var index = place + 1
+        var index = position + 1
         let isNegated = pattern[index] == UInt8(ascii: "^")
         if isNegated { index += 1 }
         var isFound = false

@@ -3,9 +3,9 @@ extension ScriptRun {
     func run(_ block: Range<Int>, _ frame: Frame) throws(ScriptError) -> Flow {
         try deeper()
         defer { shallower() }
-        for place in block {
+        for index in block {
             try spend()
-            switch try run(script.statements[place], frame) {
+            switch try run(script.statements[index], frame) {
             case .onward: continue
             case let ended: return ended
             }
@@ -38,22 +38,22 @@ extension ScriptRun {
     }
 
     /// Leaves the call of a function of the script to whoever runs this one: however many follow each other, they take no stack.
-    private func callLast(_ place: Int, _ frame: Frame) throws(ScriptError) -> Flow {
-        let (called, arguments) = try callee(of: place, frame)
+    private func callLast(_ index: Int, _ frame: Frame) throws(ScriptError) -> Flow {
+        let (called, arguments) = try callee(of: index, frame)
         guard case .function(let function) = called, case .closure(let body, let captured) = function.kind,
             function.chunk == number
-        else { return .gaveBack(try call(called, arguments, at: place) { nameOfCallee(at: place, called) }) }
-        next = LastCall(function: body, captured: captured, arguments: arguments, line: Int(script.lines[place]))
+        else { return .gaveBack(try call(called, arguments, at: index) { nameOfCallee(at: index, called) }) }
+        next = LastCall(function: body, captured: captured, arguments: arguments, line: Int(script.lines[index]))
         return .callsLast
     }
 
     private func declare(_ slot: Int, _ count: Int, _ values: [ScriptValue], _ frame: Frame) throws(ScriptError) {
         try spend(bytes: 32 * count)
-        for place in 0..<count { frame.cells[slot + place] = Cell(place < values.count ? values[place] : .null) }
+        for index in 0..<count { frame.cells[slot + index] = Cell(index < values.count ? values[index] : .null) }
     }
 
     /// Where a value goes to, once what names the place was worked out.
-    private enum Place {
+    private enum Destination {
         case cell(Cell)
         case element(ScriptTable, ScriptValue, at: Int)
     }
@@ -61,21 +61,21 @@ extension ScriptRun {
     /// What names the places is worked out first, then the values; they are assigned from the last to the first, as Lua 5.1 does.
     private func assign(_ targets: Range<Int>, _ list: Range<Int>, _ frame: Frame) throws(ScriptError) {
         if targets.count == 1, list.count == 1 {
-            let place = try place(script.lists[targets.lowerBound], frame)
-            return try assign(place, try value(script.lists[list.lowerBound], frame))
+            let destination = try destination(script.lists[targets.lowerBound], frame)
+            return try assign(destination, try value(script.lists[list.lowerBound], frame))
         }
-        var places: [Place] = []
-        for target in script.lists[targets] { places.append(try place(target, frame)) }
+        var destinations: [Destination] = []
+        for target in script.lists[targets] { destinations.append(try destination(target, frame)) }
         let values = try values(list, frame)
-        for (number, place) in places.enumerated().reversed() {
-            try assign(place, number < values.count ? values[number] : .null)
+        for (number, destination) in destinations.enumerated().reversed() {
+            try assign(destination, number < values.count ? values[number] : .null)
         }
     }
 
-    private func place(_ target: Int, _ frame: Frame) throws(ScriptError) -> Place {
+    private func destination(_ target: Int, _ frame: Frame) throws(ScriptError) -> Destination {
         switch script.expressions[target] {
         case .local(let slot, _): return .cell(frame.cells[slot])
-        case .captured(let place, _): return .cell(frame.captured[place])
+        case .captured(let index, _): return .cell(frame.captured[index])
         case .element(let owner, let key):
             let holder = try self.value(owner, frame)
             guard case .table(let table) = holder else {
@@ -86,18 +86,18 @@ extension ScriptRun {
         }
     }
 
-    private func assign(_ place: Place, _ value: ScriptValue) throws(ScriptError) {
-        switch place {
+    private func assign(_ destination: Destination, _ value: ScriptValue) throws(ScriptError) {
+        switch destination {
         case .cell(let cell): cell.value = value
         case .element(let table, let key, let target): try set(table, key, value, at: target)
         }
     }
 
     /// Sets a key of a table, unless it can be none.
-    func set(_ table: ScriptTable, _ key: ScriptValue, _ value: ScriptValue, at place: Int) throws(ScriptError) {
-        guard table.use == .free else { throw fault("Attempt to modify a readonly table", at: place) }
-        if key.isNull { throw fault("table index is nil", at: place) }
-        if case .number(let number) = key, number.isNaN { throw fault("table index is NaN", at: place) }
+    func set(_ table: ScriptTable, _ key: ScriptValue, _ value: ScriptValue, at index: Int) throws(ScriptError) {
+        guard table.use == .free else { throw fault("Attempt to modify a readonly table", at: index) }
+        if key.isNull { throw fault("table index is nil", at: index) }
+        if case .number(let number) = key, number.isNaN { throw fault("table index is NaN", at: index) }
         try spend(lookingFor: key)
         try spend(bytes: 64)
         table.set(key, value)
@@ -130,8 +130,8 @@ extension ScriptRun {
     }
 
     private func choose(_ branches: Range<Int>, _ otherwise: Range<Int>, _ frame: Frame) throws(ScriptError) -> Flow {
-        for place in branches where try value(script.branches[place].condition, frame).isTrue {
-            return try run(script.branches[place].body, frame)
+        for index in branches where try value(script.branches[index].condition, frame).isTrue {
+            return try run(script.branches[index].body, frame)
         }
         return try run(otherwise, frame)
     }
@@ -141,11 +141,11 @@ extension ScriptRun {
         _ bounds: (from: ScriptValue, to: ScriptValue, step: ScriptValue),
         _ body: Range<Int>,
         _ frame: Frame,
-        _ place: Int
+        _ index: Int
     ) throws(ScriptError) -> Flow {
-        guard var number = bounds.from.number else { throw fault("'for' initial value must be a number", at: place) }
-        guard let last = bounds.to.number else { throw fault("'for' limit must be a number", at: place) }
-        guard let step = bounds.step.number else { throw fault("'for' step must be a number", at: place) }
+        guard var number = bounds.from.number else { throw fault("'for' initial value must be a number", at: index) }
+        guard let last = bounds.to.number else { throw fault("'for' limit must be a number", at: index) }
+        guard let step = bounds.step.number else { throw fault("'for' step must be a number", at: index) }
         while step > 0 ? number <= last : number >= last {
             try spend(bytes: 32)
             frame.cells[slot] = Cell(.number(number))
@@ -164,12 +164,12 @@ extension ScriptRun {
         _ iterator: [ScriptValue],
         _ body: Range<Int>,
         _ frame: Frame,
-        _ place: Int
+        _ index: Int
     ) throws(ScriptError) -> Flow {
         let (step, state) = (iterator.first ?? .null, iterator.count > 1 ? iterator[1] : .null)
         var control = iterator.count > 2 ? iterator[2] : .null
         while true {
-            let values = try call(step, [state, control], at: place) { "a \(step.typeName) value" }
+            let values = try call(step, [state, control], at: index) { "a \(step.typeName) value" }
             control = values.first ?? .null
             if control.isNull { return .onward }
             try spend()

@@ -136,7 +136,7 @@ package final class ScriptRun {
     var byteCount: Int { meter.bytes }
 
     /// Where an error says that it is.
-    func place(_ line: Int) -> String { "\(script.name):\(line):" }
+    func location(_ line: Int) -> String { "\(script.name):\(line):" }
 
     /// The next number for `math.random`: from 0 up to 1, which is left out.
     func draw() -> Double { meter.random.next() }
@@ -211,10 +211,10 @@ package final class ScriptRun {
         return one == other
     }
 
-    func deeper(at place: Int? = nil) throws(ScriptError) {
+    func deeper(at index: Int? = nil) throws(ScriptError) {
         meter.depth += 1
         guard meter.depth <= limits.depth else {
-            throw place.map { fault("stack overflow", at: $0) } ?? failure("stack overflow")
+            throw index.map { fault("stack overflow", at: $0) } ?? failure("stack overflow")
         }
     }
 
@@ -222,7 +222,7 @@ package final class ScriptRun {
 
     /// An error at the newest call, as the library's functions find them.
     package func failure(_ what: String) -> ScriptError {
-        ScriptError(.text(meter.isByScript ? "\(place(line)) \(what)" : what), line: line)
+        ScriptError(.text(meter.isByScript ? "\(location(line)) \(what)" : what), line: line)
     }
 
     /// The line at which `error` says that it was called, by its level.
@@ -247,9 +247,9 @@ package final class ScriptRun {
         return table
     }
 
-    func makeFunction(_ place: Int, _ captured: [Cell]) throws(ScriptError) -> ScriptFunction {
+    func makeFunction(_ index: Int, _ captured: [Cell]) throws(ScriptError) -> ScriptFunction {
         try spend(bytes: 64 + 8 * captured.count)
-        let function = ScriptFunction("?", .closure(place, captured), chunk: number)
+        let function = ScriptFunction("?", .closure(index, captured), chunk: number)
         functions.append(function)
         return function
     }
@@ -284,9 +284,9 @@ package final class ScriptRun {
         defer { shallower() }
         switch function.kind {
         case .host(let body): return try body(self, ScriptArguments(arguments, of: function.name))
-        case .closure(let place, let captured):
+        case .closure(let index, let captured):
             guard function.chunk == number else { return try call(inOtherText: function, arguments) }
-            return try call(place, captured, arguments)
+            return try call(index, captured, arguments)
         }
     }
 
@@ -304,7 +304,7 @@ package final class ScriptRun {
 
     /// Runs a function of this text, and those whose calls take the place of its own.
     private func call(
-        _ place: Int,
+        _ index: Int,
         _ captured: [Cell],
         _ arguments: [ScriptValue]
     ) throws(ScriptError) -> [ScriptValue] {
@@ -314,7 +314,7 @@ package final class ScriptRun {
             meter.callers.removeLast(meter.callers.count - depth)
             meter.line = caller
         }
-        var call = LastCall(function: place, captured: captured, arguments: arguments, line: caller)
+        var call = LastCall(function: index, captured: captured, arguments: arguments, line: caller)
         while true {
             switch try run(script.functions[call.function].body, frame(for: call)) {
             case .gaveBack(let values): return values
@@ -344,19 +344,19 @@ package final class ScriptRun {
     func call(
         _ function: ScriptValue,
         _ arguments: [ScriptValue],
-        at place: Int,
+        at index: Int,
         _ what: () -> String
     ) throws(ScriptError) -> [ScriptValue] {
-        guard case .function = function else { throw fault("attempt to call \(what())", at: place) }
+        guard case .function = function else { throw fault("attempt to call \(what())", at: index) }
         let before = line
-        meter.line = Int(script.lines[place])
+        meter.line = Int(script.lines[index])
         defer { meter.line = before }
         return try enter(function, arguments, byScript: true)
     }
 
     /// An error at an expression.
-    func fault(_ what: String, at place: Int) -> ScriptError {
-        let line = Int(script.lines[place])
-        return ScriptError(.text("\(self.place(line)) \(what)"), line: line)
+    func fault(_ what: String, at index: Int) -> ScriptError {
+        let line = Int(script.lines[index])
+        return ScriptError(.text("\(self.location(line)) \(what)"), line: line)
     }
 }

@@ -32,7 +32,7 @@ package final class ScriptTable: Hashable, @unchecked Sendable {
     /// What scripts may do with it; the host may change it at any time.
     package var use = Use.free
     private var fields: [Field] = []
-    private var places: [ScriptValue: Int] = [:]
+    private var fieldIndices: [ScriptValue: Int] = [:]
     private var vacant = 0
 
     /// A table with these values at 1, 2, 3 and so on.
@@ -43,8 +43,8 @@ package final class ScriptTable: Hashable, @unchecked Sendable {
 
     /// The value of a key; `nil` where it is absent.
     package subscript(_ key: ScriptValue) -> ScriptValue {
-        if let place = Self.place(key), place < list.count { return list[place] }
-        return places[key].map { fields[$0].value } ?? .null
+        if let index = Self.listIndex(key), index < list.count { return list[index] }
+        return fieldIndices[key].map { fields[$0].value } ?? .null
     }
 
     /// The value of a key that is a word.
@@ -54,38 +54,38 @@ package final class ScriptTable: Hashable, @unchecked Sendable {
     ///
     /// - Precondition: the key is neither `nil` nor NaN.
     package func set(_ key: ScriptValue, _ value: ScriptValue) {
-        if let place = Self.place(key), place < list.count {
-            list[place] = value
+        if let index = Self.listIndex(key), index < list.count {
+            list[index] = value
             if value.isNull { trim() }
-        } else if Self.place(key) == list.count, !value.isNull {
+        } else if Self.listIndex(key) == list.count, !value.isNull {
             // It may have been there and have gone.
-            if let place = places[key] { replace(place, .null) }
+            if let index = fieldIndices[key] { replace(index, .null) }
             list.append(value)
             absorb()
-        } else if let place = places[key] {
-            replace(place, value)
+        } else if let index = fieldIndices[key] {
+            replace(index, value)
         } else if !value.isNull {
             if vacant > 16, vacant > fields.count / 2 { makeRoom() }
-            places[key] = fields.count
+            fieldIndices[key] = fields.count
             fields.append(Field(key: key, value: value))
         }
     }
 
-    /// Puts a value before what stands at `place`, counted from 0.
+    /// Puts a value before what stands at `index`, counted from 0.
     ///
-    /// - Precondition: the place is in the list or its end.
-    func insert(_ value: ScriptValue, at place: Int) {
-        list.insert(value, at: place)
+    /// - Precondition: the index is in the list or its end.
+    func insert(_ value: ScriptValue, at index: Int) {
+        list.insert(value, at: index)
         absorb()
         trim()
     }
 
-    /// Takes out what stands at `place`, counted from 0.
+    /// Takes out what stands at `index`, counted from 0.
     ///
-    /// - Precondition: the place is in the list.
-    func remove(at place: Int) -> ScriptValue {
+    /// - Precondition: the index is in the list.
+    func remove(at index: Int) -> ScriptValue {
         defer { trim() }
-        return list.remove(at: place)
+        return list.remove(at: index)
     }
 
     /// Puts other values in the place of the list.
@@ -103,21 +103,21 @@ package final class ScriptTable: Hashable, @unchecked Sendable {
         return found
     }
 
-    /// The entry behind a key, the first behind `nil`; `passed` grows by the places of removed ones between them.
+    /// The entry behind a key, the first behind `nil`; `passed` grows by the indices of removed ones between them.
     func next(after key: ScriptValue, passing passed: inout Int) -> Next {
-        var place = 0
+        var index = 0
         var field = 0
-        if let found = Self.place(key), found < list.count || places[key] == nil {
+        if let found = Self.listIndex(key), found < list.count || fieldIndices[key] == nil {
             // What stood behind the list's end has just been removed: the fields are next.
-            place = min(found + 1, list.count)
+            index = min(found + 1, list.count)
         } else if !key.isNull {
-            guard let found = places[key] else { return .unknownKey }
-            place = list.count
+            guard let found = fieldIndices[key] else { return .unknownKey }
+            index = list.count
             field = found + 1
         }
-        while place < list.count {
-            if !list[place].isNull { return .entry(.number(Double(place + 1)), list[place]) }
-            place += 1
+        while index < list.count {
+            if !list[index].isNull { return .entry(.number(Double(index + 1)), list[index]) }
+            index += 1
             passed += 1
         }
         while field < fields.count {
@@ -128,7 +128,7 @@ package final class ScriptTable: Hashable, @unchecked Sendable {
         return .end
     }
 
-    /// How many places the fields take, those of removed ones included.
+    /// How many indices the fields take, those of removed ones included.
     var fieldCount: Int { fields.count }
 
     /// The greatest number among the keys; 0 where there is none.
@@ -142,20 +142,20 @@ package final class ScriptTable: Hashable, @unchecked Sendable {
     func removeAll() {
         list = []
         fields = []
-        places = [:]
+        fieldIndices = [:]
         vacant = 0
     }
 
-    /// The place in a list, counted from 0, that a key stands for.
-    private static func place(_ key: ScriptValue) -> Int? {
+    /// The index in a list, counted from 0, that a key stands for.
+    private static func listIndex(_ key: ScriptValue) -> Int? {
         guard case .number(let number) = key, number >= 1, number <= 1e9 else { return nil }
         let whole = Int(number)
         return Double(whole) == number ? whole - 1 : nil
     }
 
-    private func replace(_ place: Int, _ value: ScriptValue) {
-        vacant += (value.isNull ? 1 : 0) - (fields[place].value.isNull ? 1 : 0)
-        fields[place].value = value
+    private func replace(_ index: Int, _ value: ScriptValue) {
+        vacant += (value.isNull ? 1 : 0) - (fields[index].value.isNull ? 1 : 0)
+        fields[index].value = value
     }
 
     private func trim() {
@@ -164,16 +164,18 @@ package final class ScriptTable: Hashable, @unchecked Sendable {
 
     /// Takes fields into the list that follow it now.
     private func absorb() {
-        while vacant < fields.count, let place = places[.number(Double(list.count + 1))], !fields[place].value.isNull {
-            list.append(fields[place].value)
-            replace(place, .null)
+        while vacant < fields.count, let index = fieldIndices[.number(Double(list.count + 1))],
+            !fields[index].value.isNull
+        {
+            list.append(fields[index].value)
+            replace(index, .null)
         }
     }
 
     private func makeRoom() {
         fields.removeAll { $0.value.isNull }
-        places = [:]
-        for (place, field) in fields.enumerated() { places[field.key] = place }
+        fieldIndices = [:]
+        for (index, field) in fields.enumerated() { fieldIndices[field.key] = index }
         vacant = 0
     }
 

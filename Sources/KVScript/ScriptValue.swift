@@ -94,7 +94,7 @@ package final class ScriptFunction: Hashable, @unchecked Sendable {
     package convenience init(_ name: String, _ body: @escaping Body) { self.init(name, .host(body)) }
 
     /// Forgets the variables, so that functions and variables that know each other go.
-    func forget() { if case .closure(let place, _) = kind { kind = .closure(place, []) } }
+    func forget() { if case .closure(let index, _) = kind { kind = .closure(index, []) } }
 
     /// Whether they are the same one.
     package static func == (one: ScriptFunction, other: ScriptFunction) -> Bool { one === other }

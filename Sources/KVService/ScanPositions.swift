@@ -8,9 +8,9 @@ import Synchronization
 /// are kept: one more than it needs, since a reply may be lost. The table is bounded; the oldest cursor is forgotten first.
 package final class ScanPositions: Sendable {
     private struct State {
-        var places: [UInt64: (key: [UInt8], previous: UInt64?)] = [:]
+        var positions: [UInt64: (key: [UInt8], previous: UInt64?)] = [:]
         var last: UInt64
-        /// No place has a lower number.
+        /// No position has a lower number.
         var first: UInt64
     }
 
@@ -21,7 +21,7 @@ package final class ScanPositions: Sendable {
     private let capacity: Int
     private let state: Mutex<State>
 
-    /// An empty table of at most `capacity` places; `random` is where its numbers start.
+    /// An empty table of at most `capacity` positions; `random` is where its numbers start.
     package init(node: NodeID, capacity: Int, random: UInt64) {
         self.node = Self.bits(node)
         self.capacity = max(1, capacity)
@@ -34,11 +34,11 @@ package final class ScanPositions: Sendable {
     package func keep(_ key: [UInt8], after previous: UInt64) -> UInt64 {
         state.withLock { state in
             let previous = previous >> Self.numberBits == node ? previous & Self.numberMask : nil
-            if let previous, let older = state.places[previous]?.previous { state.places[older] = nil }
+            if let previous, let older = state.positions[previous]?.previous { state.positions[older] = nil }
             state.last += 1
-            state.places[state.last] = (key, previous)
-            while state.places.count > capacity {
-                state.places[state.first] = nil
+            state.positions[state.last] = (key, previous)
+            while state.positions.count > capacity {
+                state.positions[state.first] = nil
                 state.first += 1
             }
             return Self.shifted(node) | state.last
@@ -50,18 +50,18 @@ package final class ScanPositions: Sendable {
     /// It stays valid, so that a lost reply can be asked for again.
     package func find(_ cursor: UInt64) -> [UInt8]? {
         guard cursor >> Self.numberBits == node else { return nil }
-        return state.withLock { $0.places[cursor & Self.numberMask]?.key }
+        return state.withLock { $0.positions[cursor & Self.numberMask]?.key }
     }
 
     /// Whether a cursor may be of that node.
     package static func isOf(_ cursor: UInt64, _ node: NodeID) -> Bool { cursor >> numberBits == bits(node) }
 
-    /// The cursor in the eight bytes that ask another node for its place.
+    /// The cursor in the eight bytes that ask another node for its position.
     package static func cursor(in bytes: some Collection<UInt8>) -> UInt64? {
         bytes.count == 8 ? bytes.reduce(0) { $0 << 8 | UInt64($1) } : nil
     }
 
-    /// The bytes that ask for a cursor's place.
+    /// The bytes that ask for a cursor's position.
     package static func bytes(of cursor: UInt64) -> [UInt8] {
         (0..<8).map { UInt8(truncatingIfNeeded: cursor >> (56 - 8 * UInt64($0))) }
     }

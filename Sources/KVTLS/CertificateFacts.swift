@@ -43,8 +43,8 @@ struct CertificateFacts: Equatable {
 
     /// Which of the two a certificate in DER leaves out; without the extension it is good for all.
     static func missingUsages(_ bytes: [UInt8]) -> [String] {
-        guard let place = bytes.firstRange(of: extensionID)?.upperBound else { return [] }
-        var rest = bytes[place...]
+        guard let offset = bytes.firstRange(of: extensionID)?.upperBound else { return [] }
+        var rest = bytes[offset...]
         // Whether it is critical.
         if rest.starts(with: [0x01, 0x01]) { rest = rest.dropFirst(3) }
         // An octet string with the list, of less than 128 bytes as any of a few purposes.
@@ -61,8 +61,8 @@ extension CertificateFacts {
         if let fault = own.fault(of: "this node's certificate", at: now) { return "TLS: \(fault)" }
         if let fault = other?.fault(of: "the other node's certificate", at: now) { return "TLS: \(fault)" }
         let text = "\(error)"
-        guard let place = text.firstRange(of: "OPENSSL_internal:") else { return "TLS: \(text)" }
-        let name = String(text[place.upperBound...].prefix { $0.isLetter || $0.isNumber || $0 == "_" })
+        guard let marker = text.firstRange(of: "OPENSSL_internal:") else { return "TLS: \(text)" }
+        let name = String(text[marker.upperBound...].prefix { $0.isLetter || $0.isNumber || $0 == "_" })
         let advice =
             switch name {
             case "WRONG_VERSION_NUMBER": "the other node speaks no TLS: peer.tls has to be the same on all nodes"

@@ -205,8 +205,8 @@ package final class TLSContexts: Sendable {
             do throws(TLSError) {
                 contents.append(try readFile(path))
             } catch {
-                let place = path.hasPrefix("/") ? "" : " (from the folder in which kvnode was started)"
-                throw TLSError("tls.\(name): \(error)\(place); scripts/certificates makes certificates to begin with")
+                let hint = path.hasPrefix("/") ? "" : " (from the folder in which kvnode was started)"
+                throw TLSError("tls.\(name): \(error)\(hint); scripts/certificates makes certificates to begin with")
             }
         }
         return contents

@@ -101,8 +101,8 @@ private final class CodeSink: ReplySink {
         ]
 
     @Test(arguments: kinds.indices)
-    func `a request needs its permissions for its key, plain or within a transaction`(place: Int) throws {
-        let (name, needed, fill) = Self.kinds[place]
+    func `a request needs its permissions for its key, plain or within a transaction`(index: Int) throws {
+        let (name, needed, fill) = Self.kinds[index]
         for permissions in [Permissions.read, .write, .all] {
             let session = try session(AccessGrant(permissions, prefix: Array("a".utf8)))
             let expected: ServiceError.Code? = needed.isSubset(of: permissions) ? nil : .permissionDenied

@@ -15,17 +15,17 @@ import Testing
         // Answers to the server's own pings, and frames of a wrong length, are for the library.
         let others = frame(6, 1, 0, Array(1...8)) + frame(3, 0, 7, [0]) + frame(6, 0, 0, [1])
         let bytes = preface + data + frame(3, 0, 9, [0, 0, 0, 8]) + frame(6, 0, 0, Array(1...8)) + others
-        for place in 0...bytes.count {
+        for offset in 0...bytes.count {
             var reader = FrameReader()
             var (rest, taken): ([UInt8], [FrameReader.Part]) = ([], [])
-            for piece in [bytes[..<place], bytes[place...]] {
+            for piece in [bytes[..<offset], bytes[offset...]] {
                 var buffer = ByteBuffer(bytes: piece)
                 while let part = reader.next(&buffer) {
                     if case .other(let other) = part { rest += Array(buffer: other) } else { taken.append(part) }
                 }
             }
-            #expect(rest == preface + data + others, "cut at \(place)")
-            #expect(taken == [.reset(9), .ping(0x0102_0304_0506_0708)], "cut at \(place)")
+            #expect(rest == preface + data + others, "cut at \(offset)")
+            #expect(taken == [.reset(9), .ping(0x0102_0304_0506_0708)], "cut at \(offset)")
         }
     }
 

@@ -22,14 +22,15 @@ import Testing
     }
 
     /// The targets of the requests in `text`, which comes in two pieces.
-    private func targets(_ text: String, cutAt place: Int) throws -> [String] {
+    private func targets(_ text: String, cutAt offset: Int) throws -> [String] {
         let channel = EmbeddedChannel()
         let decoder = RequestDecoder(IdleConnection(HTTPSettings()))
         let next = Next(decoder)
         try channel.pipeline.syncOperations.addHandlers([ByteToMessageHandler(decoder), next])
         let bytes = ByteBuffer(string: text)
-        for piece in [bytes.getSlice(at: 0, length: place), bytes.getSlice(at: place, length: text.utf8.count - place)]
-        {
+        for piece in [
+            bytes.getSlice(at: 0, length: offset), bytes.getSlice(at: offset, length: text.utf8.count - offset),
+        ] {
             if let piece { try channel.writeInbound(piece) }
         }
         _ = try channel.finish(acceptAlreadyClosed: true)
@@ -43,7 +44,9 @@ import Testing
         let text =
             "PUT /1 HTTP/1.1\r\nUpgrade: h2c\r\nConnection: \(words)\r\nContent-Length: 2\r\n\r\nab"
             + "GET /2 HTTP/1.1\r\nConnection: \(words)\r\nUpgrade: h2c\r\n\r\nGET /3 HTTP/1.1\r\nHost: x\r\n\r\n"
-        for place in 0...text.utf8.count { #expect(try targets(text, cutAt: place) == ["/1", "/2", "/3"], "\(place)") }
+        for offset in 0...text.utf8.count {
+            #expect(try targets(text, cutAt: offset) == ["/1", "/2", "/3"], "\(offset)")
+        }
     }
 
     /// Where the library's decoder stops and ours does not know, nothing more is read; the other way round requests would begin in the midst of one.
@@ -57,9 +60,9 @@ import Testing
             let text =
                 "GET /1 HTTP/1.1\r\nHost: x\r\n\(upgrade)Connection: \(words)\r\n\r\n"
                 + "PUT /2 HTTP/1.1\r\nHost: x\r\nContent-Length: 27\r\n\r\nGET /body HTTP/1.1\r\na: b\r\n\r\nGET /3 HTTP/1.1\r\n\r\n"
-            for place in 0...text.utf8.count {
-                let found = try targets(text, cutAt: place)
-                #expect(found == ["/1", "/2", "/3"] || found == ["/1"], "\(upgrade) \(place) \(found)")
+            for offset in 0...text.utf8.count {
+                let found = try targets(text, cutAt: offset)
+                #expect(found == ["/1", "/2", "/3"] || found == ["/1"], "\(upgrade) \(offset) \(found)")
             }
         }
     }

@@ -125,16 +125,16 @@ import Testing
         #expect(try harness.call("SET", "foo", "1") == "-MOVED 12182 fd00::2:6400\r\n")
     }
 
-    @Test func `a scan's place is read as it was written`() {
+    @Test func `a scan's position is read as it was written`() {
         for key in [[], [0], Array("key".utf8) + [0]] as [[UInt8]] {
-            #expect(ScanPlace(key, nil).bytes == key)
+            #expect(ScanPosition(key, nil).bytes == key)
             for slots in [nil, SlotSet([]), SlotSet([0...5, 300...16_383])] {
-                let place = ScanPlace(key, slots)
-                #expect(ScanPlace(place.bytes) == place)
+                let position = ScanPosition(key, slots)
+                #expect(ScanPosition(position.bytes) == position)
             }
         }
         for odd in [[1], [9, 9, 1], [5, 5, 0, 1, 1], [0xff, 0xff, 0xff, 0xff, 0, 1, 1]] as [[UInt8]] {
-            #expect(ScanPlace(odd) == ScanPlace(odd, nil))
+            #expect(ScanPosition(odd) == ScanPosition(odd, nil))
         }
     }
 }

@@ -309,13 +309,13 @@ import Testing
             let harness = try RESPHarness { $0.requestsInFlightMax = 4 }
             var stream = (0..<4).flatMap { _ in encode(line: lines[Int(random.next() % UInt64(lines.count))]) }
             for _ in 0...Int(random.next() % 4) {
-                let place = Int(random.next() % UInt64(stream.count))
+                let offset = Int(random.next() % UInt64(stream.count))
                 switch random.next() % 4 {
-                case 0: stream[place] = UInt8(truncatingIfNeeded: random.next())
-                case 1: stream.remove(at: place)
+                case 0: stream[offset] = UInt8(truncatingIfNeeded: random.next())
+                case 1: stream.remove(at: offset)
                 case 2:
-                    stream.insert(contentsOf: Array("\r\n*$-1\"'".utf8).shuffled(using: &random).prefix(2), at: place)
-                default: stream[place] ^= 1 << UInt8(random.next() % 8)
+                    stream.insert(contentsOf: Array("\r\n*$-1\"'".utf8).shuffled(using: &random).prefix(2), at: offset)
+                default: stream[offset] ^= 1 << UInt8(random.next() % 8)
                 }
             }
             let cut = Int(random.next() % UInt64(stream.count + 1))

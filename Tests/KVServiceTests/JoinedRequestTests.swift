@@ -11,9 +11,9 @@ struct JoinedRequestTests {
         var batch = RequestBatch()
         var tag: UInt64 = 0
         for chain in chains {
-            for (place, length) in chain.enumerated() {
+            for (index, length) in chain.enumerated() {
                 "key\(tag)".utf8.map { $0 }.withUnsafeBytes { key in
-                    Self.half[..<length].withUnsafeBytes { batch.put(key, $0, tag: tag, joinsPrevious: place > 0) }
+                    Self.half[..<length].withUnsafeBytes { batch.put(key, $0, tag: tag, joinsPrevious: index > 0) }
                 }
                 tag += 1
             }

@@ -74,8 +74,8 @@ private func digest(_ bytes: [UInt8], _ origin: Request.Origin = .submitted) thr
 @Test func `a batch's items are what was added`() throws {
     let batch = sampleBatch()
     var end: UInt32 = 0
-    for (place, item) in batch.items.enumerated() {
-        #expect(item.tag == UInt64(place + 1))
+    for (index, item) in batch.items.enumerated() {
+        #expect(item.tag == UInt64(index + 1))
         #expect(item.offset == end)
         end = item.offset + item.length
         try bytes(of: item, in: batch).withUnsafeBytes { buffer in

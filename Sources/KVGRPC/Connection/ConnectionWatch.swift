@@ -28,8 +28,8 @@ final class ConnectionWatch: ChannelInboundHandler, RemovableChannelHandler {
     func add(_ call: StreamWatch) { calls.append(call) }
 
     func remove(_ call: StreamWatch) {
-        guard let place = calls.firstIndex(where: { $0 === call }) else { return }
-        calls.swapAt(place, calls.count - 1)
+        guard let index = calls.firstIndex(where: { $0 === call }) else { return }
+        calls.swapAt(index, calls.count - 1)
         calls.removeLast()
     }
 

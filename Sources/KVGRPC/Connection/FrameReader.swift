@@ -13,11 +13,11 @@ struct FrameHead {
     let flags: UInt8
     let stream: UInt32
 
-    /// Reads what stands at `place`; nil where that is less than a head.
-    init?(_ bytes: ByteBuffer, at place: Int) {
-        guard let first = bytes.getInteger(at: place, as: UInt32.self),
-            let flags = bytes.getInteger(at: place + 4, as: UInt8.self),
-            let stream = bytes.getInteger(at: place + 5, as: UInt32.self)
+    /// Reads what stands at `offset`; nil where that is less than a head.
+    init?(_ bytes: ByteBuffer, at offset: Int) {
+        guard let first = bytes.getInteger(at: offset, as: UInt32.self),
+            let flags = bytes.getInteger(at: offset + 4, as: UInt8.self),
+            let stream = bytes.getInteger(at: offset + 5, as: UInt32.self)
         else { return nil }
         length = Int(first >> 8)
         kind = UInt8(truncatingIfNeeded: first)
@@ -52,25 +52,25 @@ struct FrameReader {
             beginning = ByteBuffer()
         }
         let (start, end) = (bytes.readerIndex, bytes.writerIndex)
-        var place = start
+        var offset = start
         while true {
-            let taken = min(left, end - place)
-            place += taken
+            let taken = min(left, end - offset)
+            offset += taken
             left -= taken
-            guard place < end else { break }
-            guard let head = FrameHead(bytes, at: place), let isOurs = isOurs(head, end - place) else {
-                let other = bytes.readSlice(length: place - start)
+            guard offset < end else { break }
+            guard let head = FrameHead(bytes, at: offset), let isOurs = isOurs(head, end - offset) else {
+                let other = bytes.readSlice(length: offset - start)
                 beginning = bytes
                 bytes = ByteBuffer()
                 return other.flatMap { $0.readableBytes > 0 ? .other($0) : nil }
             }
             if isOurs {
-                if place > start { break }
+                if offset > start { break }
                 return take(head, &bytes)
             }
             left = FrameHead.bytes + head.length
         }
-        return bytes.readSlice(length: place - start).flatMap { $0.readableBytes > 0 ? .other($0) : nil }
+        return bytes.readSlice(length: offset - start).flatMap { $0.readableBytes > 0 ? .other($0) : nil }
     }
 
     /// Whether a frame is one that is taken out; nil where less than all of it is there.

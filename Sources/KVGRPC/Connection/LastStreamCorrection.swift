@@ -19,9 +19,9 @@ struct LastStreamCorrection {
         // The library writes the head of each frame, with all of it but the bytes of a message, by itself.
         guard let head = FrameHead(bytes, at: bytes.readerIndex) else { return nil }
         left = head.length - (bytes.readableBytes - FrameHead.bytes)
-        let place = bytes.readerIndex + FrameHead.bytes
-        if head.kind == FrameHead.goAway, bytes.getInteger(at: place, as: UInt32.self) == 0 {
-            bytes.setInteger(Self.highest, at: place)
+        let offset = bytes.readerIndex + FrameHead.bytes
+        if head.kind == FrameHead.goAway, bytes.getInteger(at: offset, as: UInt32.self) == 0 {
+            bytes.setInteger(Self.highest, at: offset)
         }
         return head.kind
     }

@@ -80,9 +80,9 @@ struct BatchPlan: Sendable {
         if let bytes = reply.value {
             // What the service encoded can be read; a result that is missing would show in the count.
             try? ReplyFormat.decode(bytes) { tag, reply in
-                let place = Int(clamping: tag) - conditionCount
-                guard operations.indices.contains(place) else { return }
-                if let result = try? Self.result(of: operations[place], reply) { response.results.append(result) }
+                let index = Int(clamping: tag) - conditionCount
+                guard operations.indices.contains(index) else { return }
+                if let result = try? Self.result(of: operations[index], reply) { response.results.append(result) }
             }
         }
         guard response.results.count == operations.count else {
@@ -109,10 +109,10 @@ struct BatchPlan: Sendable {
     }
 
     private func failure(_ reply: borrowing Reply) -> GRPCFailure {
-        let place = Int(clamping: reply.integer)
-        let isCondition = place < conditionCount
+        let index = Int(clamping: reply.integer)
+        let isCondition = index < conditionCount
         let (name, number) =
-            isCondition ? ("condition", place) : ("operation", place - conditionCount)
+            isCondition ? ("condition", index) : ("operation", index - conditionCount)
         var failure = GRPCFailure(conditionFailed: reply.version, "\(name) \(number) does not hold, ")
         failure.metadata[name] = String(number)
         return failure

@@ -72,10 +72,10 @@ extension GRPCEdge {
     func addressed(_ answers: [Kv_V1_PipelineResponse.Answer]) async -> [Kv_V1_PipelineResponse.Answer] {
         var answers = answers
         var addresses: [UInt64: String] = [:]
-        for place in answers.indices where answers[place].lacksAddress {
-            let node = answers[place].error.leader.node
+        for index in answers.indices where answers[index].lacksAddress {
+            let node = answers[index].error.leader.node
             if addresses[node] == nil { addresses[node] = await address(of: NodeID(node)) ?? "" }
-            answers[place].error.leader.address = addresses[node] ?? ""
+            answers[index].error.leader.address = addresses[node] ?? ""
         }
         return answers
     }

@@ -20,28 +20,28 @@ enum JSONValue: Equatable {
 
 private struct JSONReader {
     let bytes: [UInt8]
-    private var place = 0
+    private var offset = 0
 
     init(bytes: [UInt8]) { self.bytes = bytes }
 
     mutating func readDocument() throws(HTTPFailure) -> JSONValue {
         let value = try readValue(depth: 0)
         skipSpace()
-        guard place == bytes.count else { throw bad("something follows the JSON") }
+        guard offset == bytes.count else { throw bad("something follows the JSON") }
         return value
     }
 
-    private func bad(_ what: String) -> HTTPFailure { .badRequest("the body is no JSON at byte \(place): \(what)") }
+    private func bad(_ what: String) -> HTTPFailure { .badRequest("the body is no JSON at byte \(offset): \(what)") }
 
     private mutating func skipSpace() {
-        while place < bytes.count, [0x20, 0x09, 0x0a, 0x0d].contains(bytes[place]) { place += 1 }
+        while offset < bytes.count, [0x20, 0x09, 0x0a, 0x0d].contains(bytes[offset]) { offset += 1 }
     }
 
-    private var next: UInt8? { place < bytes.count ? bytes[place] : nil }
+    private var next: UInt8? { offset < bytes.count ? bytes[offset] : nil }
 
     private mutating func take(_ byte: UInt8) -> Bool {
         guard next == byte else { return false }
-        place += 1
+        offset += 1
         return true
     }
 
@@ -61,13 +61,13 @@ private struct JSONReader {
     }
 
     private mutating func readWord(_ word: String, _ value: JSONValue) throws(HTTPFailure) -> JSONValue {
-        guard bytes[place...].starts(with: word.utf8) else { throw bad("a value was expected") }
-        place += word.utf8.count
+        guard bytes[offset...].starts(with: word.utf8) else { throw bad("a value was expected") }
+        offset += word.utf8.count
         return value
     }
 
     private mutating func readObject(depth: Int) throws(HTTPFailure) -> JSONValue {
-        place += 1
+        offset += 1
         var members: [String: JSONValue] = [:]
         skipSpace()
         if take(UInt8(ascii: "}")) { return .object(members) }
@@ -86,7 +86,7 @@ private struct JSONReader {
     }
 
     private mutating func readArray(depth: Int) throws(HTTPFailure) -> JSONValue {
-        place += 1
+        offset += 1
         var elements: [JSONValue] = []
         skipSpace()
         if take(UInt8(ascii: "]")) { return .array(elements) }
@@ -101,13 +101,13 @@ private struct JSONReader {
     private func isDigit(_ byte: UInt8) -> Bool { byte >= UInt8(ascii: "0") && byte <= UInt8(ascii: "9") }
 
     private mutating func skipDigits() -> Int {
-        let start = place
-        while let byte = next, isDigit(byte) { place += 1 }
-        return place - start
+        let start = offset
+        while let byte = next, isDigit(byte) { offset += 1 }
+        return offset - start
     }
 
     private mutating func readNumber() throws(HTTPFailure) -> JSONValue {
-        let start = place
+        let start = offset
         _ = take(UInt8(ascii: "-"))
         if !take(UInt8(ascii: "0")), skipDigits() == 0 { throw bad("a digit was expected") }
         if take(UInt8(ascii: ".")), skipDigits() == 0 { throw bad("a digit was expected") }
@@ -115,25 +115,25 @@ private struct JSONReader {
             if !take(UInt8(ascii: "+")) { _ = take(UInt8(ascii: "-")) }
             if skipDigits() == 0 { throw bad("a digit was expected") }
         }
-        return .number(String(decoding: bytes[start..<place], as: UTF8.self))
+        return .number(String(decoding: bytes[start..<offset], as: UTF8.self))
     }
 
     private mutating func readString() throws(HTTPFailure) -> String {
-        place += 1
+        offset += 1
         var text: [UInt8] = []
         while let byte = next {
             switch byte {
             case UInt8(ascii: "\""):
-                place += 1
+                offset += 1
                 guard let string = String(validating: text, as: UTF8.self) else { throw bad("text that is not UTF-8") }
                 return string
             case UInt8(ascii: "\\"):
-                place += 1
+                offset += 1
                 text.append(contentsOf: try readEscape())
             case 0..<0x20: throw bad("a control character in a string")
             default:
                 text.append(byte)
-                place += 1
+                offset += 1
             }
         }
         throw bad("a string does not end")
@@ -141,7 +141,7 @@ private struct JSONReader {
 
     private mutating func readEscape() throws(HTTPFailure) -> [UInt8] {
         guard let byte = next else { throw bad("a string does not end") }
-        place += 1
+        offset += 1
         switch byte {
         case UInt8(ascii: "\""), UInt8(ascii: "\\"), UInt8(ascii: "/"): return [byte]
         case UInt8(ascii: "b"): return [0x08]
@@ -162,11 +162,11 @@ private struct JSONReader {
     }
 
     private mutating func readUnit() throws(HTTPFailure) -> UInt16 {
-        guard place + 4 <= bytes.count,
-            let unit = UInt16(String(decoding: bytes[place..<(place + 4)], as: UTF8.self), radix: 16),
-            bytes[place] != UInt8(ascii: "+"), bytes[place] != UInt8(ascii: "-")
+        guard offset + 4 <= bytes.count,
+            let unit = UInt16(String(decoding: bytes[offset..<(offset + 4)], as: UTF8.self), radix: 16),
+            bytes[offset] != UInt8(ascii: "+"), bytes[offset] != UInt8(ascii: "-")
         else { throw bad("four hexadecimal digits were expected") }
-        place += 4
+        offset += 4
         return unit
     }
 }

@@ -74,12 +74,12 @@ private struct BatchPlan {
         for name in members.keys.sorted() where name != "conditions" && name != "operations" {
             throw .badRequest("unknown member '\(name)'; known are: conditions, operations")
         }
-        for (place, condition) in try Self.list(members["conditions"], "conditions").enumerated() {
-            try add(condition: BatchMember(condition, "condition \(place)", limits))
+        for (index, condition) in try Self.list(members["conditions"], "conditions").enumerated() {
+            try add(condition: BatchMember(condition, "condition \(index)", limits))
             conditionCount += 1
         }
-        for (place, operation) in try Self.list(members["operations"], "operations").enumerated() {
-            try add(operation: BatchMember(operation, "operation \(place)", limits))
+        for (index, operation) in try Self.list(members["operations"], "operations").enumerated() {
+            try add(operation: BatchMember(operation, "operation \(index)", limits))
         }
         let count = requests.items.count
         guard (1...SessionLimits.transactionRequestsMax).contains(count) else {
@@ -101,12 +101,12 @@ private struct BatchPlan {
 
     /// 409 for what did not hold.
     func failure(_ reply: OwnedReply) -> HTTPFailure {
-        let place = Int(reply.integer)
-        let isCondition = place < conditionCount
-        let what = isCondition ? "condition \(place)" : "operation \(place - conditionCount)"
+        let index = Int(reply.integer)
+        let isCondition = index < conditionCount
+        let what = isCondition ? "condition \(index)" : "operation \(index - conditionCount)"
         let now = reply.version == 0 ? "the key is absent" : "the key has version \(reply.version)"
         var failure = HTTPFailure(.conflict, "condition_failed", "nothing was changed: \(what) does not hold, \(now)")
-        failure.details = [(isCondition ? "condition" : "operation", isCondition ? place : place - conditionCount)]
+        failure.details = [(isCondition ? "condition" : "operation", isCondition ? index : index - conditionCount)]
         return failure
     }
 
@@ -122,7 +122,7 @@ private struct BatchPlan {
         try member.check(["key", "keyUtf8", "ifVersion", "ifAbsent", "ifPresent"])
         let condition = try member.condition()
         guard condition != .none else {
-            throw .badRequest("\(member.place) has one of ifVersion, ifAbsent and ifPresent")
+            throw .badRequest("\(member.location) has one of ifVersion, ifAbsent and ifPresent")
         }
         try member.key().withUnsafeBytes { requests.check($0, condition, tag: 0) }
     }
@@ -165,7 +165,9 @@ private struct BatchPlan {
             let expiry = try member.expiry() ?? .none
             key.withUnsafeBytes { requests.expire($0, expiry, tag: 0) }
         default:
-            throw .badRequest("\(member.place) has 'op' '\(name)'; it is get, put, delete, increment, append or expire")
+            throw .badRequest(
+                "\(member.location) has 'op' '\(name)'; it is get, put, delete, increment, append or expire"
+            )
         }
         names.append(name)
     }
@@ -173,21 +175,21 @@ private struct BatchPlan {
 
 /// One condition or operation of a batch.
 private struct BatchMember {
-    let place: String
+    let location: String
     private let members: [String: JSONValue]
     private let limits: RequestLimits
 
-    init(_ json: JSONValue, _ place: String, _ limits: RequestLimits) throws(HTTPFailure) {
-        guard case .object(let members) = json else { throw .badRequest("\(place) is a JSON object") }
+    init(_ json: JSONValue, _ location: String, _ limits: RequestLimits) throws(HTTPFailure) {
+        guard case .object(let members) = json else { throw .badRequest("\(location) is a JSON object") }
         self.members = members
-        self.place = place
+        self.location = location
         self.limits = limits
     }
 
     func check(_ known: Set<String>) throws(HTTPFailure) {
         for name in members.keys.sorted() where !known.contains(name) {
             throw .badRequest(
-                "\(place): unknown member '\(name)'; known are: \(known.sorted().joined(separator: ", "))"
+                "\(location): unknown member '\(name)'; known are: \(known.sorted().joined(separator: ", "))"
             )
         }
     }
@@ -196,7 +198,7 @@ private struct BatchMember {
         switch members[name] {
         case nil: return nil
         case .string(let text): return text
-        default: throw .badRequest("\(place): '\(name)' is a string")
+        default: throw .badRequest("\(location): '\(name)' is a string")
         }
     }
 
@@ -204,21 +206,23 @@ private struct BatchMember {
     private func bytes(_ name: String) throws(HTTPFailure) -> [UInt8]? {
         let (encoded, plain) = (try text(name), try text(name + "Utf8"))
         guard let encoded else { return plain.map { Array($0.utf8) } }
-        guard plain == nil else { throw .badRequest("\(place) has one of \(name) and \(name)Utf8") }
-        guard let bytes = Base64.decode(encoded) else { throw .badRequest("\(place): '\(name)' is not base64") }
+        guard plain == nil else { throw .badRequest("\(location) has one of \(name) and \(name)Utf8") }
+        guard let bytes = Base64.decode(encoded) else { throw .badRequest("\(location): '\(name)' is not base64") }
         return bytes
     }
 
     func key() throws(HTTPFailure) -> [UInt8] {
-        guard let key = try bytes("key"), !key.isEmpty else { throw .badRequest("\(place) has a key (key or keyUtf8)") }
+        guard let key = try bytes("key"), !key.isEmpty else {
+            throw .badRequest("\(location) has a key (key or keyUtf8)")
+        }
         guard key.count <= limits.keyBytesMax else {
-            throw .badRequest("\(place): the key has \(key.count) bytes; the limit is \(limits.keyBytesMax)")
+            throw .badRequest("\(location): the key has \(key.count) bytes; the limit is \(limits.keyBytesMax)")
         }
         return key
     }
 
     func value() throws(HTTPFailure) -> [UInt8] {
-        guard let value = try bytes("value") else { throw .badRequest("\(place) has a value (value or valueUtf8)") }
+        guard let value = try bytes("value") else { throw .badRequest("\(location) has a value (value or valueUtf8)") }
         return value
     }
 
@@ -226,31 +230,31 @@ private struct BatchMember {
         switch members[name] {
         case nil, .bool(false): return false
         case .bool(true): return true
-        default: throw .badRequest("\(place): '\(name)' is true or false")
+        default: throw .badRequest("\(location): '\(name)' is true or false")
         }
     }
 
     func condition() throws(HTTPFailure) -> Condition {
         var found: [Condition] = []
         if let text = try text("ifVersion") {
-            guard let version = UInt64(text) else { throw .badRequest("\(place): 'ifVersion' is a version as text") }
+            guard let version = UInt64(text) else { throw .badRequest("\(location): 'ifVersion' is a version as text") }
             found.append(.version(version))
         }
         if try flag("ifAbsent") { found.append(.absent) }
         if try flag("ifPresent") { found.append(.present) }
-        guard found.count <= 1 else { throw .badRequest("\(place) has one of ifVersion, ifAbsent and ifPresent") }
+        guard found.count <= 1 else { throw .badRequest("\(location) has one of ifVersion, ifAbsent and ifPresent") }
         return found.first ?? .none
     }
 
     func expiry() throws(HTTPFailure) -> Expiry? {
-        try text("ttl").map { (text) throws(HTTPFailure) in try duration(text, named: "\(place): 'ttl'") }
+        try text("ttl").map { (text) throws(HTTPFailure) in try duration(text, named: "\(location): 'ttl'") }
     }
 
     func returnsPrevious() throws(HTTPFailure) -> Bool {
         switch try text("return") {
         case nil: return false
         case "previous": return true
-        case let other?: throw .badRequest("\(place): 'return' is '\(other)'; it is previous")
+        case let other?: throw .badRequest("\(location): 'return' is '\(other)'; it is previous")
         }
     }
 
@@ -262,6 +266,6 @@ private struct BatchMember {
             return number
         default: break
         }
-        throw .badRequest("\(place): 'by' is a whole number of 64 bits")
+        throw .badRequest("\(location): 'by' is a whole number of 64 bits")
     }
 }

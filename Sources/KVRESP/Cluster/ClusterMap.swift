@@ -38,12 +38,12 @@ struct ClusterMap: Sendable {
             guard let leader = status.groups.first(where: { $0.id == range.group })?.leader,
                 let node = nodes.first(where: { $0.id == leader })
             else { continue }
-            let place = masters.firstIndex { $0.node.id == leader } ?? masters.endIndex
-            if place == masters.endIndex { masters.append(Master(node: node)) }
-            if let last = masters[place].ranges.last, last.upperBound + 1 == range.first {
-                masters[place].ranges[masters[place].ranges.count - 1] = last.lowerBound...range.last
+            let index = masters.firstIndex { $0.node.id == leader } ?? masters.endIndex
+            if index == masters.endIndex { masters.append(Master(node: node)) }
+            if let last = masters[index].ranges.last, last.upperBound + 1 == range.first {
+                masters[index].ranges[masters[index].ranges.count - 1] = last.lowerBound...range.last
             } else {
-                masters[place].ranges.append(range.first...range.last)
+                masters[index].ranges.append(range.first...range.last)
             }
         }
         self.masters = Self.spread(nodes, over: masters)

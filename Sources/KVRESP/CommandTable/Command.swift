@@ -91,11 +91,11 @@ struct Command: Sendable {
 
     /// The subcommand with this name, ignoring case.
     func subcommand(_ word: UnsafeRawBufferPointer) -> Subcommand? {
-        placeOfSubcommand(word).map { subcommands[$0] }
+        indexOfSubcommand(word).map { subcommands[$0] }
     }
 
     /// The index in `subcommands` of the subcommand with this name, ignoring case.
-    func placeOfSubcommand(_ word: UnsafeRawBufferPointer) -> Int? {
+    func indexOfSubcommand(_ word: UnsafeRawBufferPointer) -> Int? {
         let asked = String(decoding: word.prefix(32), as: UTF8.self).lowercased()
         return subcommands.firstIndex { $0.name == asked }
     }

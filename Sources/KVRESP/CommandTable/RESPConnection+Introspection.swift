@@ -14,8 +14,8 @@ extension RESPConnection {
 
     /// Looks up the names after the subcommand, such as `get` or `config|get`.
     func namedCommands(_ arguments: Arguments) -> [DescribedCommand?] {
-        (2..<arguments.count).map { place in
-            let bytes = arguments[place]
+        (2..<arguments.count).map { argument in
+            let bytes = arguments[argument]
             guard let bar = bytes.firstIndex(of: UInt8(ascii: "|")) else {
                 return shared.table.find(bytes).map { .whole(shared.table.commands[$0]) }
             }
@@ -57,23 +57,23 @@ extension RESPConnection {
     func commandKeys(_ arguments: Arguments, withFlags: Bool) throws(RESPError) {
         guard let index = shared.table.find(arguments[0]) else { throw .line("ERR Invalid command specified") }
         let command = shared.table.commands[index]
-        let places = try keyPlaces(command, arguments)
+        let indices = try keyIndices(command, arguments)
         let uses = command.keys.uses(in: arguments)
         reply { output, isRESP3 in
-            output.writeArrayHead(places.count)
-            for (number, place) in places.enumerated() {
+            output.writeArrayHead(indices.count)
+            for (number, argument) in indices.enumerated() {
                 guard withFlags else {
-                    output.writeBulk(arguments[place])
+                    output.writeBulk(arguments[argument])
                     continue
                 }
                 output.writeArrayHead(2)
-                output.writeBulk(arguments[place])
+                output.writeBulk(arguments[argument])
                 output.writeWords(uses.isEmpty ? [] : uses[min(number, uses.count - 1)].flags, isRESP3: isRESP3)
             }
         }
     }
 
-    private func keyPlaces(_ command: Command, _ arguments: Arguments) throws(RESPError) -> [Int] {
+    private func keyIndices(_ command: Command, _ arguments: Arguments) throws(RESPError) -> [Int] {
         if command.flags.contains(.script) {
             guard command.accepts(argumentCount: arguments.count) else { throw .badCount }
             let count = try scriptKeyCount(arguments)

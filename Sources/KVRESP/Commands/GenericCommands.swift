@@ -330,22 +330,22 @@ extension RESPConnection {
         guard let cursor = Self.cursor(arguments[1]) else { throw .line("ERR invalid cursor") }
         let options = try ScanOptions(arguments)
         let sequence = expectCustom(.read)
-        let scan = { @Sendable [self, consistency] (place: ScanPlace) in
+        let scan = { @Sendable [self, consistency] (position: ScanPosition) in
             let request = ScanRequest(
-                start: place.key,
+                start: position.key,
                 prefix: options.pattern?.prefix ?? [],
                 limit: options.limit,
                 keysOnly: true,
                 consistency: consistency,
-                slots: place.slots
+                slots: position.slots
             )
             scanPage(request, options, sequence, after: cursor)
         }
-        guard cursor != 0 else { return shared.findScope { scan(ScanPlace([], $0)) } }
+        guard cursor != 0 else { return shared.findScope { scan(ScanPosition([], $0)) } }
         service.scanPosition(cursor) { [self] found in
             switch found {
             case .failure(let error): finish(sequence, .failed) { output, _ in output.writeError(error.respLine) }
-            case .success(let place): scan(ScanPlace(place))
+            case .success(let position): scan(ScanPosition(position))
             }
         }
     }
@@ -367,8 +367,8 @@ extension RESPConnection {
             case .failure(let error): finish(sequence, .failed) { output, _ in output.writeError(error.respLine) }
             case .success(let page):
                 // A page can be empty although more keys follow; the scan then resumes at the same key.
-                let place = ScanPlace(page.rows.last.map { $0.key + [0] } ?? request.start, request.slots)
-                let next = page.hasMore ? service.keepScanPosition(place.bytes, after: cursor) : 0
+                let position = ScanPosition(page.rows.last.map { $0.key + [0] } ?? request.start, request.slots)
+                let next = page.hasMore ? service.keepScanPosition(position.bytes, after: cursor) : 0
                 let rows = page.rows.filter { options.accepts($0.key) }
                 finish(sequence) { output, _ in
                     output.writeArrayHead(2)

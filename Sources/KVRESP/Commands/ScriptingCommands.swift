@@ -125,7 +125,7 @@ extension RESPConnection {
             throw .line("ERR Can not run script on cluster, 'no-cluster' flag is set.")
         }
         var keys: [[UInt8]] = []
-        for place in 3..<(3 + keyCount) { keys.append([UInt8](try key(arguments, place))) }
+        for index in 3..<(3 + keyCount) { keys.append([UInt8](try key(arguments, index))) }
         let order = ScriptCall.Order(
             script: script,
             digest: digest,

@@ -16,9 +16,9 @@ struct CommandQueue {
     mutating func append(_ index: Int, _ arguments: Arguments, mayWrite: Bool) {
         if mayWrite { onlyReads = false }
         var queued = Queued(index: index, bytes: [], ranges: [])
-        for place in 0..<arguments.count {
-            queued.ranges.append(ArgumentRange(offset: queued.bytes.count, count: arguments[place].count))
-            queued.bytes.append(contentsOf: arguments[place])
+        for argument in 0..<arguments.count {
+            queued.ranges.append(ArgumentRange(offset: queued.bytes.count, count: arguments[argument].count))
+            queued.bytes.append(contentsOf: arguments[argument])
         }
         byteCount += Self.size(arguments)
         commands.append(queued)

@@ -62,7 +62,7 @@ extension RESPConnection {
 
     /// Records the subcommand for CLIENT LIST, and returns an error if it is unknown or has the wrong arity.
     private func refusalOfPart(_ command: Command, _ arguments: Arguments) -> RESPError? {
-        let part = arguments.count > 1 ? command.placeOfSubcommand(arguments[1]) : nil
+        let part = arguments.count > 1 ? command.indexOfSubcommand(arguments[1]) : nil
         info.standing.part.store(UInt8(part ?? Int(UInt8.max)), ordering: .relaxed)
         guard arguments.count > 1 else { return nil }
         guard let found = part.map({ command.subcommands[$0] }) else {

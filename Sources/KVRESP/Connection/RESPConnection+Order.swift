@@ -37,8 +37,8 @@ extension RESPConnection {
         guard entry.firstKey > 0, batch.items.count <= Self.lookedAtMax, arguments.count <= 64 else { return true }
         let last =
             entry.lastKey < 0 ? arguments.count + Int(entry.lastKey) : min(Int(entry.lastKey), arguments.count - 1)
-        for place in stride(from: Int(entry.firstKey), through: last, by: max(1, Int(entry.keyStep))) {
-            let slot = Slot(key: arguments[place])
+        for index in stride(from: Int(entry.firstKey), through: last, by: max(1, Int(entry.keyStep))) {
+            let slot = Slot(key: arguments[index])
             if batch.items.contains(where: { $0.isWrite == writes && $0.slot == slot }) { return true }
         }
         return false

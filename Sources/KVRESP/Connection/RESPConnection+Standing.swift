@@ -8,7 +8,7 @@ final class ClientStanding: Sendable {
     /// What a connection keeps beside its buffers, about.
     private static let ownBytes = 2_048
 
-    /// The last command's place in the table; behind the last for what was no command, or before the first.
+    /// The last command's index in the table; behind the last for what was no command, or before the first.
     let command: Atomic<UInt8>
     /// What the last container command was asked for: its place among the subcommands.
     let part = Atomic<UInt8>(0)
@@ -38,9 +38,9 @@ final class ClientStanding: Sendable {
 
     /// The last command as Redis names it: `get`, `client|list`.
     func commandName(in table: CommandTable) -> String {
-        let place = Int(command.load(ordering: .relaxed))
-        guard place < table.commands.count else { return "NULL" }
-        let command = table.commands[place]
+        let index = Int(command.load(ordering: .relaxed))
+        guard index < table.commands.count else { return "NULL" }
+        let command = table.commands[index]
         let parts = command.subcommands
         let part = Int(part.load(ordering: .relaxed))
         return part < parts.count ? "\(command.name)|\(parts[part].name)" : command.name

@@ -32,58 +32,59 @@ struct GlobPattern: Sendable {
     /// Whether it matches all of `text`.
     /// - Complexity: O(pattern × text): a star is tried again only from the last one, never all of them.
     func matches(_ text: [UInt8]) -> Bool {
-        var place = 0
+        var position = 0
         var index = 0
         var star: (pattern: Int, text: Int)?
         while index < text.count {
-            if place < pattern.count, pattern[place] == UInt8(ascii: "*") {
-                place += 1
-                star = (place, index)
-            } else if let next = matchOne(text[index], at: place) {
-                place = next
+            if position < pattern.count, pattern[position] == UInt8(ascii: "*") {
+                position += 1
+                star = (position, index)
+            } else if let next = matchOne(text[index], at: position) {
+                position = next
                 index += 1
             } else if let last = star {
                 star = (last.pattern, last.text + 1)
-                place = last.pattern
+                position = last.pattern
                 index = last.text + 1
             } else {
                 return false
             }
         }
-        while place < pattern.count, pattern[place] == UInt8(ascii: "*") { place += 1 }
-        return place == pattern.count
+        while position < pattern.count, pattern[position] == UInt8(ascii: "*") { position += 1 }
+        return position == pattern.count
     }
 
-    /// Matches one byte against the element at `place`.
-    /// - Returns: the place of the next element, or nil.
-    private func matchOne(_ byte: UInt8, at place: Int) -> Int? {
-        guard place < pattern.count else { return nil }
-        switch pattern[place] {
-        case UInt8(ascii: "?"): return place + 1
-        case UInt8(ascii: "["): return matchClass(byte, from: place + 1)
-        case UInt8(ascii: "\\") where place + 1 < pattern.count: return pattern[place + 1] == byte ? place + 2 : nil
-        default: return pattern[place] == byte ? place + 1 : nil
+    /// Matches one byte against the element at `position`.
+    /// - Returns: the position of the next element, or nil.
+    private func matchOne(_ byte: UInt8, at position: Int) -> Int? {
+        guard position < pattern.count else { return nil }
+        switch pattern[position] {
+        case UInt8(ascii: "?"): return position + 1
+        case UInt8(ascii: "["): return matchClass(byte, from: position + 1)
+        case UInt8(ascii: "\\") where position + 1 < pattern.count:
+            return pattern[position + 1] == byte ? position + 2 : nil
+        default: return pattern[position] == byte ? position + 1 : nil
         }
     }
 
     private func matchClass(_ byte: UInt8, from start: Int) -> Int? {
-        var place = start
-        let isNegated = place < pattern.count && pattern[place] == UInt8(ascii: "^")
-        if isNegated { place += 1 }
+        var position = start
+        let isNegated = position < pattern.count && pattern[position] == UInt8(ascii: "^")
+        if isNegated { position += 1 }
         var isIn = false
-        while place < pattern.count, pattern[place] != UInt8(ascii: "]") {
-            if pattern[place] == UInt8(ascii: "\\"), place + 1 < pattern.count { place += 1 }
-            var low = pattern[place]
+        while position < pattern.count, pattern[position] != UInt8(ascii: "]") {
+            if pattern[position] == UInt8(ascii: "\\"), position + 1 < pattern.count { position += 1 }
+            var low = pattern[position]
             var high = low
-            if place + 2 < pattern.count, pattern[place + 1] == UInt8(ascii: "-") {
-                high = pattern[place + 2]
+            if position + 2 < pattern.count, pattern[position + 1] == UInt8(ascii: "-") {
+                high = pattern[position + 2]
                 if low > high { swap(&low, &high) }
-                place += 2
+                position += 2
             }
             if byte >= low && byte <= high { isIn = true }
-            place += 1
+            position += 1
         }
         // A class that is not closed ends with the pattern, as in Redis.
-        return isIn != isNegated ? min(place + 1, pattern.count) : nil
+        return isIn != isNegated ? min(position + 1, pattern.count) : nil
     }
 }

@@ -24,7 +24,7 @@ final class Capture {
     /// Whether the reply is the only command's and no array.
     var isSingle = false
     /// Where errors stand among the replies, once they are written: for INFO errorstats.
-    fileprivate(set) var errorPlaces: [Int] = []
+    fileprivate(set) var errorOffsets: [Int] = []
 
     /// Takes down a command that makes requests.
     /// - Returns: a tag for them, which does not matter.
@@ -64,7 +64,7 @@ extension ByteBuffer {
         var writer = PartWriter(capture, isRESP3: isRESP3)
         do throws(DecodingFailure) {
             try writer.write(reply.value, to: &self, now: now)
-            if !capture.isSingle { capture.errorPlaces = writer.errorPlaces }
+            if !capture.isSingle { capture.errorOffsets = writer.errorOffsets }
         } catch {
             moveWriterIndex(to: start)
             writeError("ERR internal: the transaction's replies cannot be read")
@@ -80,11 +80,11 @@ private struct PartWriter {
     private let parts: [Capture.Part]
     private let checks: Int
     private let isRESP3: Bool
-    private var place = 0
+    private var index = 0
     private var taken = 0
     private var aggregate: Aggregate?
     /// Where errors were written.
-    private(set) var errorPlaces: [Int] = []
+    private(set) var errorOffsets: [Int] = []
 
     init(_ capture: Capture, isRESP3: Bool) {
         parts = capture.parts
@@ -102,7 +102,7 @@ private struct PartWriter {
             try ReplyFormat.decode(bytes ?? UnsafeRawBufferPointer(start: nil, count: 0)) { tag, reply in
                 if tag < UInt64(checks) { return }
                 writeAnswers(to: &output)
-                guard place < parts.count else {
+                guard index < parts.count else {
                     isWhole = false
                     return
                 }
@@ -112,30 +112,30 @@ private struct PartWriter {
             throw DecodingFailure()
         }
         writeAnswers(to: &output)
-        guard isWhole, place == parts.count else { throw DecodingFailure() }
+        guard isWhole, index == parts.count else { throw DecodingFailure() }
     }
 
     /// Writes the answers that were there before.
     private mutating func writeAnswers(to output: inout ByteBuffer) {
-        while place < parts.count, let answer = parts[place].answer {
+        while index < parts.count, let answer = parts[index].answer {
             let start = output.writerIndex
             output.writeImmutableBuffer(answer)
             noteError(in: output, from: start)
-            place += 1
+            index += 1
         }
     }
 
     private mutating func noteError(in output: ByteBuffer, from start: Int) {
-        if output.getInteger(at: start, as: UInt8.self) == UInt8(ascii: "-") { errorPlaces.append(start) }
+        if output.getInteger(at: start, as: UInt8.self) == UInt8(ascii: "-") { errorOffsets.append(start) }
     }
 
     private mutating func take(_ reply: borrowing Reply, to output: inout ByteBuffer, _ now: @Sendable () -> UInt64) {
-        let part = parts[place]
+        let part = parts[index]
         let start = output.writerIndex
         defer { if output.writerIndex > start { noteError(in: output, from: start) } }
         if let detail = part.detail {
             output.write(reply, as: part.shape, detail, isRESP3: isRESP3, now: now)
-            place += 1
+            index += 1
         } else if part.shape == .sum || part.shape == .values || part.shape == .allOK {
             let aggregate =
                 aggregate ?? Aggregate(parts: part.requests, keepsValues: part.shape == .values)
@@ -146,10 +146,10 @@ private struct PartWriter {
             output.write(aggregate, as: part.shape, isRESP3: isRESP3, now: now)
             self.aggregate = nil
             taken = 0
-            place += 1
+            index += 1
         } else {
             output.write(reply, as: part.shape, isRESP3: isRESP3, now: now)
-            place += 1
+            index += 1
         }
     }
 }

@@ -92,7 +92,7 @@ struct PendingReply {
     var access: Access
     var isRESP3: Bool
     var isDone = false
-    /// The command's place in the table.
+    /// The command's index in the table.
     var command: UInt8
     /// When its bytes were read, in the loop's nanoseconds.
     var startedAt: UInt64
@@ -152,9 +152,9 @@ struct PendingReplies {
     mutating func advance(_ output: inout ByteBuffer) {
         head += 1
         while head < tail {
-            let place = Int(head) & (slots.count - 1)
-            guard slots[place].isDone else { return }
-            if let bytes = stash.getSlice(at: slots[place].stashOffset, length: slots[place].stashCount) {
+            let index = Int(head) & (slots.count - 1)
+            guard slots[index].isDone else { return }
+            if let bytes = stash.getSlice(at: slots[index].stashOffset, length: slots[index].stashCount) {
                 output.writeImmutableBuffer(bytes)
             }
             head += 1

@@ -99,7 +99,7 @@ final class ScriptCall: @unchecked Sendable {
         guard unique.allSatisfy({ Slot(key: $0) == slot }) else { return fail(RESPError.crossSlot.text) }
         var batch = RequestBatch()
         batch.redirects = connection.shared.settings.isRedirecting
-        for (place, key) in unique.enumerated() { key.withUnsafeBytes { batch.get($0, tag: UInt64(place)) } }
+        for (index, key) in unique.enumerated() { key.withUnsafeBytes { batch.get($0, tag: UInt64(index)) } }
         submit(batch) { [self, unique] replies in
             for (key, reply) in zip(unique, replies) { view.learn(key, reply) }
             runInTurn()

@@ -256,10 +256,10 @@ extension RESPConnection {
         var replies: [UInt8] = []
         do {
             try asked.bytes.withUnsafeBytes { bytes in
-                for (place, item) in asked.items.enumerated() {
+                for (index, item) in asked.items.enumerated() {
                     let range = Int(item.offset)..<(Int(item.offset) + Int(item.length))
                     let request = try Request(UnsafeRawBufferPointer(rebasing: bytes[range]), from: .logged)
-                    try view.serve(request, tag: UInt64(place), &replies)
+                    try view.serve(request, tag: UInt64(index), &replies)
                     guard replies.count <= ByteBuffer.scriptReplyBytesMax else { throw LongReply() }
                 }
             }

@@ -18,7 +18,7 @@ final class ErrorCounts: Sendable {
     /// Likewise, and the errors among the replies to a transaction.
     func count(_ buffer: ByteBuffer, from start: Int, _ slot: PendingReply) {
         count(buffer, from: start)
-        for place in slot.aggregate?.capture?.errorPlaces ?? [] { count(buffer, from: place) }
+        for offset in slot.aggregate?.capture?.errorOffsets ?? [] { count(buffer, from: offset) }
     }
 
     /// Counts an error by its first word.

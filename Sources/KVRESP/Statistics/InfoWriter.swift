@@ -89,7 +89,7 @@ struct InfoWriter: Sendable {
                 let perCall = total.microseconds / Double(total.count)
                 return (
                     "cmdstat_\(total.name)",
-                    "calls=\(total.count),usec=\(Int(total.microseconds)),usec_per_call=\(twoPlaces(perCall)),"
+                    "calls=\(total.count),usec=\(Int(total.microseconds)),usec_per_call=\(twoDecimals(perCall)),"
                         + "rejected_calls=0,failed_calls=\(total.failed)"
                 )
             }
@@ -131,7 +131,7 @@ private func seconds(_ microseconds: UInt64) -> String {
 }
 
 /// A number with two places behind the point.
-private func twoPlaces(_ number: Double) -> String {
+private func twoDecimals(_ number: Double) -> String {
     let hundredths = Int((number * 100).rounded())
     let rest = hundredths % 100
     return "\(hundredths / 100).\(rest < 10 ? "0" : "")\(rest)"

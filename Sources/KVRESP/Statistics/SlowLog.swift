@@ -10,7 +10,7 @@ final class SlowLog: Sendable {
         /// When it ended, in milliseconds since 1970.
         var at: UInt64
         var microseconds: UInt64
-        /// The command's place in the table.
+        /// The command's index in the table.
         var command: UInt8
         var count: UInt64
     }

@@ -91,11 +91,11 @@ extension ByteBuffer {
                 if overflowed { break }
                 bound = next
             }
-            var place = length + digits
-            length = place
+            var offset = length + digits
+            length = offset
             repeat {
-                place -= 1
-                target[place] = UInt8(ascii: "0") + UInt8(truncatingIfNeeded: rest % 10)
+                offset -= 1
+                target[offset] = UInt8(ascii: "0") + UInt8(truncatingIfNeeded: rest % 10)
                 rest /= 10
             } while rest > 0
             target[length] = 0x0d

@@ -4,7 +4,7 @@
 /// below 10²¹; further places are rounded, halves away from zero.
 package struct DecimalNumber: Equatable, Sendable {
     /// How many places are behind the point.
-    package static let placesMax = 17
+    package static let fractionDigitsMax = 17
     /// The longest text that is read.
     package static let textBytesMax = 256
 
@@ -33,13 +33,13 @@ package struct DecimalNumber: Equatable, Sendable {
         }
         // The digits without the point, and how many of them are behind it.
         var digits: [UInt8] = []
-        var places = 0
+        var fractionDigits = 0
         var hasPoint = false
         while index < text.count {
             let byte = text[index]
             if byte >= UInt8(ascii: "0"), byte <= UInt8(ascii: "9") {
                 digits.append(byte - UInt8(ascii: "0"))
-                if hasPoint { places += 1 }
+                if hasPoint { fractionDigits += 1 }
             } else if byte == UInt8(ascii: "."), !hasPoint {
                 hasPoint = true
             } else {
@@ -52,9 +52,9 @@ package struct DecimalNumber: Equatable, Sendable {
             guard text[index] == UInt8(ascii: "e") || text[index] == UInt8(ascii: "E"),
                 let exponent = Self.exponent(UnsafeRawBufferPointer(rebasing: text[(index + 1)...]))
             else { return nil }
-            places -= exponent
+            fractionDigits -= exponent
         }
-        guard let magnitude = Self.scale(digits, places) else { return nil }
+        guard let magnitude = Self.scale(digits, fractionDigits) else { return nil }
         scaled = isNegative ? -magnitude : magnitude
     }
 
@@ -75,16 +75,16 @@ package struct DecimalNumber: Equatable, Sendable {
     }
 
     /// Digits with so many places as a multiple of 10⁻¹⁷.
-    private static func scale(_ digits: [UInt8], _ places: Int) -> Int128? {
+    private static func scale(_ digits: [UInt8], _ fractionDigits: Int) -> Int128? {
         // How many digits count; behind them zeros follow, or one more decides the rounding.
-        let count = digits.count - places + placesMax
+        let count = digits.count - fractionDigits + fractionDigitsMax
         guard count >= 0 else { return 0 }
         var magnitude: Int128 = 0
-        for place in 0..<count {
-            if place >= digits.count, magnitude == 0 { return 0 }
+        for index in 0..<count {
+            if index >= digits.count, magnitude == 0 { return 0 }
             // Ten times the bound is more than 128 bits hold.
             guard magnitude < tenthOfBound else { return nil }
-            magnitude = magnitude * 10 + (place < digits.count ? Int128(digits[place]) : 0)
+            magnitude = magnitude * 10 + (index < digits.count ? Int128(digits[index]) : 0)
         }
         if count < digits.count, digits[count] >= 5 { magnitude += 1 }
         return magnitude < bound ? magnitude : nil
@@ -99,12 +99,12 @@ package struct DecimalNumber: Equatable, Sendable {
 
     /// The number as text, without zeros at the end: `-0.5`, `12`, `3.14`.
     package var text: String {
-        let unit = Self.powerOfTen(Self.placesMax).magnitude
+        let unit = Self.powerOfTen(Self.fractionDigitsMax).magnitude
         let (whole, fraction) = scaled.magnitude.quotientAndRemainder(dividingBy: unit)
         var text = scaled < 0 ? "-\(whole)" : "\(whole)"
         if fraction != 0 {
             let digits = String(fraction)
-            var tail = String(repeating: "0", count: Self.placesMax - digits.count) + digits
+            var tail = String(repeating: "0", count: Self.fractionDigitsMax - digits.count) + digits
             while tail.last == "0" { tail.removeLast() }
             text += "." + tail
         }

@@ -106,9 +106,9 @@ extension RequestBatch {
             rest = rest.dropFirst(run.count)
         }
         removeItems(from: first)
-        for (place, link) in links.enumerated() {
-            addKeyless(.transaction, link.slot, tag: tag + UInt64(place)) { $0.append(contentsOf: link.body) }
-            guard place > 0 else { continue }
+        for (index, link) in links.enumerated() {
+            addKeyless(.transaction, link.slot, tag: tag + UInt64(index)) { $0.append(contentsOf: link.body) }
+            guard index > 0 else { continue }
             items[items.count - 1].joinsPrevious = true
             joins = true
         }

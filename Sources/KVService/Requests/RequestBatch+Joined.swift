@@ -65,9 +65,9 @@ extension RequestBatch {
         return rest
     }
 
-    private func append(_ places: Range<Int>, to rest: inout RequestBatch) {
+    private func append(_ indices: Range<Int>, to rest: inout RequestBatch) {
         bytes.withUnsafeBytes { bytes in
-            for item in items[places] {
+            for item in items[indices] {
                 let request = bytes[Int(item.offset)..<Int(item.offset) + Int(item.length)]
                 rest.append(
                     UnsafeRawBufferPointer(rebasing: request),

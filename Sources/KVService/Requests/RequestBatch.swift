@@ -210,9 +210,9 @@ package struct RequestBatch: Sendable {
         let last = items.count - 1
         if items[last].slot != slot {
             items[last].slot = slot
-            let place = Int(items[last].offset) + 2
-            bytes[place] = UInt8(truncatingIfNeeded: slot.rawValue)
-            bytes[place + 1] = UInt8(truncatingIfNeeded: slot.rawValue >> 8)
+            let offset = Int(items[last].offset) + 2
+            bytes[offset] = UInt8(truncatingIfNeeded: slot.rawValue)
+            bytes[offset + 1] = UInt8(truncatingIfNeeded: slot.rawValue >> 8)
         }
         fields(&bytes)
         end()

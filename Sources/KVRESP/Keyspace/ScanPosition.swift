@@ -7,7 +7,7 @@ import KVService
 ///
 ///     key                              the key is empty or ends with 0
 ///     key · slot ranges · count · 01   a range is its first and last slot; slots and count are 2 bytes, big-endian
-struct ScanPlace: Equatable {
+struct ScanPosition: Equatable {
     private static let slotsMark: UInt8 = 1
 
     var key: [UInt8]
@@ -23,13 +23,13 @@ struct ScanPlace: Equatable {
     init(_ bytes: [UInt8]) {
         self.init(bytes, nil)
         guard bytes.last == Self.slotsMark, bytes.count >= 3 else { return }
-        func number(_ place: Int) -> Int { Int(bytes[place]) << 8 | Int(bytes[place + 1]) }
+        func number(_ offset: Int) -> Int { Int(bytes[offset]) << 8 | Int(bytes[offset + 1]) }
         let listEnd = bytes.count - 3
         let start = listEnd - 4 * number(listEnd)
         guard start >= 0 else { return }
         var ranges: [ClosedRange<Int>] = []
-        for place in stride(from: start, to: listEnd, by: 4) {
-            let (first, last) = (number(place), number(place + 2))
+        for offset in stride(from: start, to: listEnd, by: 4) {
+            let (first, last) = (number(offset), number(offset + 2))
             guard first <= last, last < Slot.count else { return }
             ranges.append(first...last)
         }
