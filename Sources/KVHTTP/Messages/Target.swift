@@ -1,3 +1,5 @@
+import KVListening
+
 /// A request's target, taken apart by hand: keys are bytes, percent-decoded once, and may hold encoded and plain slashes.
 struct Target {
     /// How many parameters there may be: no route knows as many, and each is compared with all others.
@@ -95,13 +97,4 @@ func percentDecoded(_ text: some Sequence<UInt8>, plusIsSpace: Bool = false) -> 
         }
     }
     return bytes
-}
-
-private func hexDigit(_ byte: UInt8) -> UInt8? {
-    switch byte {
-    case UInt8(ascii: "0")...UInt8(ascii: "9"): byte - UInt8(ascii: "0")
-    case UInt8(ascii: "a")...UInt8(ascii: "f"): byte - UInt8(ascii: "a") + 10
-    case UInt8(ascii: "A")...UInt8(ascii: "F"): byte - UInt8(ascii: "A") + 10
-    default: nil
-    }
 }

@@ -344,7 +344,7 @@ extension RESPConnection {
         guard cursor != 0 else { return shared.findScope { scan(ScanPosition([], $0)) } }
         service.scanPosition(cursor) { [self] found in
             switch found {
-            case .failure(let error): finish(sequence, .failed) { output, _ in output.writeError(error.respLine) }
+            case .failure(let error): fail(sequence, error)
             case .success(let position): scan(ScanPosition(position))
             }
         }
@@ -364,7 +364,7 @@ extension RESPConnection {
     private func scanPage(_ request: ScanRequest, _ options: ScanOptions, _ sequence: UInt64, after cursor: UInt64) {
         service.scan(request) { [self] result in
             switch result {
-            case .failure(let error): finish(sequence, .failed) { output, _ in output.writeError(error.respLine) }
+            case .failure(let error): fail(sequence, error)
             case .success(let page):
                 // A page can be empty although more keys follow; the scan then resumes at the same key.
                 let position = ScanPosition(page.rows.last.map { $0.key + [0] } ?? request.start, request.slots)

@@ -254,7 +254,7 @@ extension RESPConnection {
         shared.findScope { [self, consistency] slots in
             service.count(consistency, in: slots) { [self] result in
                 switch result {
-                case .failure(let error): finish(sequence, .failed) { output, _ in output.writeError(error.respLine) }
+                case .failure(let error): fail(sequence, error)
                 case .success(let count): finish(sequence) { output, _ in output.writeNumber(Int64(clamping: count)) }
                 }
             }
@@ -269,7 +269,7 @@ extension RESPConnection {
         let sequence = expectCustom(.write)
         service.submit(.clear) { [self] result in
             switch result {
-            case .failure(let error): finish(sequence, .failed) { output, _ in output.writeError(error.respLine) }
+            case .failure(let error): fail(sequence, error)
             case .success: finish(sequence) { output, _ in output.writeStaticString("+OK\r\n") }
             }
         }

@@ -66,7 +66,7 @@ extension RESPConnection {
         let sequence = expectCustom(.write)
         service.submit(.openSession(session, lifeMilliseconds: life)) { [self] result in
             switch result {
-            case .failure(let error): finish(sequence, .failed) { output, _ in output.writeError(error.respLine) }
+            case .failure(let error): fail(sequence, error)
             case .success: finish(sequence) { output, _ in output.writeNumber(Int64(session)) }
             }
         }
@@ -76,7 +76,7 @@ extension RESPConnection {
         let sequence = expectCustom(.write)
         service.submit(request) { [self] result in
             switch result {
-            case .failure(let error): finish(sequence, .failed) { output, _ in output.writeError(error.respLine) }
+            case .failure(let error): fail(sequence, error)
             case .success(let isDone): finish(sequence) { output, _ in output.writeNumber(isDone ? 1 : 0) }
             }
         }

@@ -104,6 +104,11 @@ extension RESPConnection {
         }
     }
 
+    /// Like `finish`, with a service error as the reply.
+    func fail(_ sequence: UInt64, _ error: ServiceError) {
+        finish(sequence, .failed) { output, _ in output.writeError(error.respLine) }
+    }
+
     private func finishHere(_ sequence: UInt64, _ outcome: OperationOutcome, _ write: (inout ByteBuffer, Bool) -> Void)
     {
         guard !isClosed, pending.contains(sequence) else { return }

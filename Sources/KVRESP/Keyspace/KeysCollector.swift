@@ -31,7 +31,7 @@ final class KeysCollector: @unchecked Sendable {
         let settings = connection.shared.settings
         switch result {
         case .failure(let error):
-            connection.finish(sequence, .failed) { output, _ in output.writeError(error.respLine) }
+            connection.fail(sequence, error)
         case .success(let page):
             for row in page.rows where pattern.matches(row.key) {
                 found.append(row.key)

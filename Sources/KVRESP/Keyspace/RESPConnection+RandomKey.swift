@@ -8,7 +8,7 @@ extension RESPConnection {
         let service = self.service
         let end: @Sendable (Result<ScanPage, ServiceError>) -> Void = { [self] result in
             switch result {
-            case .failure(let error): finish(sequence, .failed) { output, _ in output.writeError(error.respLine) }
+            case .failure(let error): fail(sequence, error)
             case .success(let page):
                 let key = page.rows.randomElement()?.key
                 finish(sequence) { output, isRESP3 in

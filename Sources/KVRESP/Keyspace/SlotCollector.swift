@@ -37,7 +37,7 @@ final class SlotCollector: @unchecked Sendable {
     private func take(_ result: Result<ScanPage, ServiceError>, start: [UInt8]) {
         switch result {
         case .failure(let error):
-            connection.finish(sequence, .failed) { output, _ in output.writeError(error.respLine) }
+            connection.fail(sequence, error)
         case .success(let page):
             for row in page.rows where Slot(key: row.key) == slot {
                 count += 1

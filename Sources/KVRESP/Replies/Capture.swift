@@ -44,9 +44,6 @@ final class Capture {
         }
         parts.append(Part(shape: .custom, requests: 0, answer: answer))
     }
-
-    /// How many requests the commands made.
-    var requestCount: Int { parts.reduce(0) { $0 + $1.requests } }
 }
 
 extension ByteBuffer {

@@ -11,7 +11,7 @@ import NIOCore
 /// 3. What it changed becomes one transaction, which takes effect only where every key is still as it was read. Otherwise it begins
 ///    again at 1: nobody saw anything of the try before.
 ///
-/// So a script takes effect at once or not at all, also where it ends with an error. docs/decisions/0065-scripts-are-transactions.md
+/// A script is therefore atomic, even if it fails. See docs/design.md, "Requests and transactions".
 ///
 /// SENDABLE: touched on its connection's event loop only, after `begin`.
 final class ScriptCall: @unchecked Sendable {

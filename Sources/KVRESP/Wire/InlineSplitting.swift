@@ -1,3 +1,5 @@
+import KVListening
+
 /// Splits an inline command at white space into arguments.
 ///
 /// `"…"` may hold `\n \r \t \b \a \xHH \" \\`, `'…'` only `\'`; a quote must be followed by white space or the end.
@@ -73,13 +75,4 @@ private func readSingleQuoted(_ line: UnsafeRawBufferPointer, from start: Int, i
         index += 1
     }
     return nil
-}
-
-private func hexDigit(_ byte: UInt8) -> UInt8? {
-    switch byte {
-    case UInt8(ascii: "0")...UInt8(ascii: "9"): byte - UInt8(ascii: "0")
-    case UInt8(ascii: "a")...UInt8(ascii: "f"): byte - UInt8(ascii: "a") + 10
-    case UInt8(ascii: "A")...UInt8(ascii: "F"): byte - UInt8(ascii: "A") + 10
-    default: nil
-    }
 }
