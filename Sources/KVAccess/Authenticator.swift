@@ -139,8 +139,8 @@ package final class Authenticator: Sendable {
         guard control.isRequired, !control.hasUsers else { return nil }
         return ServiceError(
             .unavailable,
-            "this node has not heard of any user yet: it does once a majority of the cluster runs and has met; a new cluster makes its first"
-                + " one from auth.bootstrap_file"
+            "this node does not know any users yet: wait until a majority of the cluster is connected. A new cluster creates its first"
+                + " user from auth.bootstrap_file"
         )
     }
 
@@ -175,7 +175,7 @@ package final class Authenticator: Sendable {
         case .joined: return
         case .refused:
             return completion(
-                .failure(ServiceError(.overloaded, "too many attempts to authenticate; wait some seconds"))
+                .failure(ServiceError(.overloaded, "too many attempts to authenticate; wait a few seconds"))
             )
         case .reserved: break
         }
@@ -219,10 +219,10 @@ package final class Authenticator: Sendable {
         let keys = AttemptKeys(address: AttemptLimiter.origin(of: address), name: nil)
         return state.withLock { state in
             guard state.mayTry(keys, now: now()) else {
-                return .failure(ServiceError(.overloaded, "too many attempts to authenticate; wait some seconds"))
+                return .failure(ServiceError(.overloaded, "too many attempts to authenticate; wait a few seconds"))
             }
             state.fail(keys, now: now())
-            return .failure(ServiceError(.unauthenticated, "the token is wrong"))
+            return .failure(ServiceError(.unauthenticated, "the token is invalid"))
         }
     }
 
@@ -237,7 +237,7 @@ package final class Authenticator: Sendable {
         pool { [self] in
             let made = hasher.hash(password)
             state.withLock { $0.pending -= 1 }
-            let failure = ServiceError(.internalError, "this system's crypt(3) makes no hash")
+            let failure = ServiceError(.internalError, "this system's crypt(3) could not hash the password")
             completion(made.map { .success($0) } ?? .failure(failure))
         }
     }

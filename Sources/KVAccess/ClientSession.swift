@@ -99,10 +99,10 @@ package final class ClientSession: KeyValueService {
         return currentPrincipal(control)?.name ?? "default"
     }
 
-    private static let lockedError = ServiceError(.unauthenticated, "prove who you are first")
+    private static let lockedError = ServiceError(.unauthenticated, "authentication required")
     package static let deniedError = ServiceError(
         .permissionDenied,
-        "this user may not do that with one of the keys of the request"
+        "this user lacks permission for a key in the request"
     )
 
     private static func administratorsOnly(_ what: String) -> ServiceError {
@@ -231,7 +231,7 @@ package final class ClientSession: KeyValueService {
         case .limited(let principal):
             guard principal.readablePrefixes == [[]] else {
                 return completion(
-                    .failure(ServiceError(.permissionDenied, "only who may read all keys may count them"))
+                    .failure(ServiceError(.permissionDenied, "counting keys requires permission to read all keys"))
                 )
             }
             service.count(consistency, in: slots, completion: completion)
@@ -260,7 +260,7 @@ package final class ClientSession: KeyValueService {
             return completion(.failure(Self.administratorsOnly("remove all keys")))
         }
         if case .openSession = request, !mayWriteSomething {
-            return completion(.failure(ServiceError(.permissionDenied, "this user may write no keys")))
+            return completion(.failure(ServiceError(.permissionDenied, "this user has no permission to write")))
         }
         service.submit(request.owned(by: name), completion: completion)
     }

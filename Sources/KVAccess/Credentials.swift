@@ -16,7 +16,7 @@ package enum Credentials: Sendable, Equatable {
         case "bearer" where parts.count == 2: self = .token(String(parts[1]))
         case "basic" where parts.count == 2:
             guard let (name, password) = Self.basic(parts[1]) else {
-                throw ServiceError(.unauthenticated, "the Basic credentials are none")
+                throw ServiceError(.unauthenticated, "the Basic credentials are malformed")
             }
             self = .password(name: name, password)
         default: throw ServiceError(.unauthenticated, "expected Basic or Bearer credentials")

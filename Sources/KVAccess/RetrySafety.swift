@@ -13,12 +13,12 @@ package enum RetrySafety: Equatable, Sendable {
     package init(session: String?, sequence: String?, token: String?) throws(ServiceError) {
         if let token {
             guard session == nil, sequence == nil else {
-                throw ServiceError(.badRequest, "Idempotency-Key and Kv-Session exclude each other")
+                throw ServiceError(.badRequest, "Idempotency-Key and Kv-Session cannot be used together")
             }
             self = try .init(token: Array(token.utf8))
         } else if session != nil || sequence != nil {
             guard let number = session.flatMap({ UInt64($0) }), let sequence else {
-                throw ServiceError(.badRequest, "Kv-Session and Kv-Sequence are numbers and come together")
+                throw ServiceError(.badRequest, "Kv-Session and Kv-Sequence must both be present and be numbers")
             }
             let parts = sequence.split(separator: "/", omittingEmptySubsequences: false).map { UInt64($0) }
             guard parts.count <= 2, let own = parts[0], own > 0, let lowest = parts.count == 2 ? parts[1] : 0,
@@ -26,7 +26,7 @@ package enum RetrySafety: Equatable, Sendable {
             else {
                 throw ServiceError(
                     .badRequest,
-                    "Kv-Sequence is '\(sequence)'; it is a number from 1 on, or two such as 7/5, own and lowest"
+                    "Kv-Sequence is '\(sequence)'; expected a positive number, or sequence/lowest such as 7/5"
                 )
             }
             self = .session(SessionStamp(session: number, sequence: own, lowestOutstanding: lowest))
@@ -39,7 +39,7 @@ package enum RetrySafety: Equatable, Sendable {
     /// - Throws: `badRequest` where it is empty or too long.
     package init(token bytes: [UInt8]) throws(ServiceError) {
         guard (1...SessionLimits.tokenBytesMax).contains(bytes.count) else {
-            throw ServiceError(.badRequest, "Idempotency-Key has 1 to \(SessionLimits.tokenBytesMax) bytes")
+            throw ServiceError(.badRequest, "Idempotency-Key must have 1 to \(SessionLimits.tokenBytesMax) bytes")
         }
         self = .token(bytes)
     }

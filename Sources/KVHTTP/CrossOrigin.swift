@@ -38,7 +38,7 @@ struct CrossOrigin {
         let host = origin.split(separator: "/", omittingEmptySubsequences: true).dropFirst().first
         if let host, let own = request.head.authority, host.lowercased() == own.lowercased() { return }
         throw HTTPFailure(
-            ServiceError(.permissionDenied, "pages of '\(origin)' may not change anything here; see http.cors_origins")
+            ServiceError(.permissionDenied, "writes from the origin '\(origin)' are not allowed; see http.cors_origins")
         )
     }
 

@@ -25,7 +25,11 @@ extension HTTPEdge {
         let target = try Target(request.head.path ?? "/")
         let path = String(target.path)
         if settings.servesMetricsOnly, path != "/metrics", !Self.openPaths.contains(path) {
-            throw HTTPFailure(.notFound, "not_found", "this listener has /metrics, /livez, /readyz and /healthz only")
+            throw HTTPFailure(
+                .notFound,
+                "not_found",
+                "this listener serves only /metrics, /livez, /readyz and /healthz"
+            )
         }
         let session = ClientSession(service, authenticator?.control)
         var edge = self
@@ -35,11 +39,14 @@ extension HTTPEdge {
             }
             if session.isLocked {
                 guard Self.openPaths.contains(path) else {
-                    throw refused(ServiceError(.unauthenticated, "send credentials: Basic or Bearer"), request)
+                    throw refused(
+                        ServiceError(.unauthenticated, "authentication required: send Basic or Bearer credentials"),
+                        request
+                    )
                 }
                 edge.isKnown = false
             } else if path.hasPrefix("/admin/"), !session.isAdministrator, path != Self.passwordPath(session.name) {
-                throw refused(ServiceError(.permissionDenied, "only administrators may do that"), request)
+                throw refused(ServiceError(.permissionDenied, "only administrators may use this route"), request)
             }
         }
         edge.service = session

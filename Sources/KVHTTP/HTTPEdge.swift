@@ -118,7 +118,7 @@ struct HTTPEdge: HTTPResponder {
         }
         if let response = try await operatorRoute(path, method, target, &endpoint) { return response }
         guard let found = Endpoint.allCases.first(where: { $0.rawValue == path && $0 != .unknown }) else {
-            throw HTTPFailure(.notFound, "not_found", "there is no '\(path)' here; keys are at /v1/kv/{key}")
+            throw HTTPFailure(.notFound, "not_found", "unknown path '\(path)'; keys are at /v1/kv/{key}")
         }
         endpoint = found
         guard method == .get else { throw notAllowed("GET") }
@@ -146,13 +146,15 @@ struct HTTPEdge: HTTPResponder {
         case .key, .increment, .batch, .session, .openapi, .query, .members, .member, .leadership, .stop, .users, .user,
             .shards, .shardMoves, .groups, .authentication, .unknown, .logLevel, .slowRequests, .snapshots, .snapshot,
             .log, .config, .compact:
-            throw HTTPFailure(.notFound, "not_found", "there is no '\(target.path)' here")
+            throw HTTPFailure(.notFound, "not_found", "unknown path '\(target.path)'")
         }
     }
 
     /// A key from its place in the path, percent-decoded once.
     private func key(_ raw: Substring) throws(HTTPFailure) -> [UInt8] {
-        guard let key = percentDecoded(raw.utf8) else { throw .badRequest("a bad percent escape in the key '\(raw)'") }
+        guard let key = percentDecoded(raw.utf8) else {
+            throw .badRequest("invalid percent escape in the key '\(raw)'")
+        }
         guard !key.isEmpty else { throw .badRequest("the key is empty") }
         let bytesMax = service.requestLimits.keyBytesMax
         guard key.count <= bytesMax else {
@@ -164,7 +166,7 @@ struct HTTPEdge: HTTPResponder {
     /// 405 with what a route takes; where that is GET, HEAD is too.
     func notAllowed(_ methods: String) -> HTTPFailure {
         let methods = methods.contains("HEAD") ? methods : methods.replacing("GET", with: "GET, HEAD")
-        var failure = HTTPFailure(.methodNotAllowed, "method_not_allowed", "allowed here: \(methods)")
+        var failure = HTTPFailure(.methodNotAllowed, "method_not_allowed", "method not allowed; use \(methods)")
         failure.headers.append((.allow, methods.split(separator: ";").first.map(String.init) ?? methods))
         return failure
     }
@@ -209,7 +211,7 @@ extension HTTPField.Name {
 
     /// A field's name that is known to be one.
     static func field(_ name: String) -> HTTPField.Name {
-        guard let name = HTTPField.Name(name) else { preconditionFailure("'\(name)' is no field name") }
+        guard let name = HTTPField.Name(name) else { preconditionFailure("'\(name)' is not a valid header name") }
         return name
     }
 }

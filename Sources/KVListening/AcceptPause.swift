@@ -55,7 +55,7 @@ package final class AcceptPause: ChannelDuplexHandler, @unchecked Sendable {
 
     package func read(context: ChannelHandlerContext) {
         guard DescriptorReserve.isReached(by: callers) else { return context.read() }
-        warn("the rest of the file descriptors is for files", context.channel.localAddress)
+        warn("the remaining file descriptors are reserved for files", context.channel.localAddress)
         context.eventLoop.assumeIsolated().scheduleTask(in: Self.rest) { [self] in
             // Closed by now, it accepts nothing more.
             if let context = self.context { read(context: context) }
@@ -65,7 +65,7 @@ package final class AcceptPause: ChannelDuplexHandler, @unchecked Sendable {
     package func errorCaught(context: ChannelHandlerContext, error: any Error) {
         failures?.add()
         guard let code = (error as? IOError)?.errnoCode, Self.isShortage(code) else {
-            logger.debug("a connection was not accepted", metadata: .keys([.error: "\(error)"]))
+            logger.debug("could not accept a connection", metadata: .keys([.error: "\(error)"]))
             return
         }
         warn("\(error)", context.channel.localAddress)
@@ -93,7 +93,7 @@ package final class AcceptPause: ChannelDuplexHandler, @unchecked Sendable {
         if let warnedAt, now - warnedAt < Self.silence { return }
         warnedAt = now
         logger.warning(
-            "connections wait: raise the limit of open files (LimitNOFILE, ulimit -n) or lower limits.connections",
+            "accepting connections is paused: raise the limit of open files (LimitNOFILE, ulimit -n) or lower limits.connections",
             metadata: .keys([.address: address.map { "\($0)" } ?? "?", .error: reason])
         )
     }

@@ -33,7 +33,7 @@ package final class UnexpectedTLS: ChannelInboundHandler, RemovableChannelHandle
             }
             guard isNew else { return }
             let text =
-                "a client speaks TLS, and this port does not: turn \(setting) on, or have the client connect without TLS"
+                "a client tried TLS on a plaintext port: turn \(setting) on, or have the client connect without TLS"
             logger.notice("\(text)", metadata: .keys([.address: client?.ipAddress ?? "?"]))
         }
     }

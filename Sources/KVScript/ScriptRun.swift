@@ -187,10 +187,14 @@ package final class ScriptRun {
         meter.steps += steps
         meter.bytes += bytes
         guard meter.steps <= limits.steps else {
-            throw ScriptError(.text("the script takes more than \(limits.steps) steps"), line: line, isFinal: true)
+            throw ScriptError(
+                .text("the script exceeded the limit of \(limits.steps) steps"),
+                line: line,
+                isFinal: true
+            )
         }
         guard meter.bytes <= limits.bytes else {
-            throw ScriptError(.text("the script makes more than \(limits.bytes) bytes"), line: line, isFinal: true)
+            throw ScriptError(.text("the script allocated more than \(limits.bytes) bytes"), line: line, isFinal: true)
         }
     }
 

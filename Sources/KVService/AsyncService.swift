@@ -163,7 +163,7 @@ extension KeyValueService {
         var batch = RequestBatch()
         fill(&batch)
         guard let reply = await replies(to: batch).first else {
-            throw ServiceError(.internalError, "a request was submitted and no reply came")
+            throw ServiceError(.internalError, "a submitted request got no reply")
         }
         return try reply.get()
     }

@@ -18,14 +18,14 @@ package struct CertificateExpiry: Sendable, Equatable {
     /// Fourteen days before the end, or for the last quarter of a shorter life.
     package func warning(at now: Int64) -> String? {
         if now < begins {
-            return "the certificate in \(path) is not valid before \(httpDate(Int(begins))), so no client and no node"
-                + " connects: check the clock of this host"
+            return "the certificate in \(path) is not valid before \(httpDate(Int(begins))), so clients and nodes"
+                + " cannot connect: check the clock of this host"
         }
         let left = ends - now
         guard left < min(14 * Self.day, (ends - begins) / 4) else { return nil }
         let count = abs(left) >= 2 * Self.day ? "\(abs(left) / Self.day) days" : "\(abs(left) / 3_600) hours"
-        let when = left > 0 ? "expires in \(count): then" : "expired \(count) ago:"
-        return "the certificate in \(path) \(when) no client and no node connects any more. Replace the file"
-            + " (scripts/certificates renews what it made); the node takes it over by itself"
+        let when = left > 0 ? "expires in \(count); after that," : "expired \(count) ago, so"
+        return "the certificate in \(path) \(when) clients and nodes cannot connect. Replace the file,"
+            + " and the node reloads it automatically. scripts/certificates can renew certificates that it created"
     }
 }

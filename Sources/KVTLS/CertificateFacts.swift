@@ -23,7 +23,7 @@ struct CertificateFacts: Equatable {
     func fault(of certificate: String, at now: Int64) -> String? {
         if now < begins {
             return
-                "\(certificate) is not valid before \(httpDate(Int(begins))), and it is \(httpDate(Int(now))) here: check the clocks"
+                "\(certificate) is not valid before \(httpDate(Int(begins))), but this host's time is \(httpDate(Int(now))): check the clocks"
         }
         if now >= ends { return "\(certificate) has expired: renew it" }
         guard !missingUsages.isEmpty else { return nil }
@@ -65,11 +65,11 @@ extension CertificateFacts {
         let name = String(text[marker.upperBound...].prefix { $0.isLetter || $0.isNumber || $0 == "_" })
         let advice =
             switch name {
-            case "WRONG_VERSION_NUMBER": "the other node speaks no TLS: peer.tls has to be the same on all nodes"
+            case "WRONG_VERSION_NUMBER": "the other node does not use TLS: peer.tls must be the same on all nodes"
             case "SSLV3_ALERT_BAD_CERTIFICATE", "SSLV3_ALERT_CERTIFICATE_EXPIRED":
-                "the other node takes this node's certificate for one that is not valid now: compare the clocks"
+                "the other node rejected this node's certificate as expired or not yet valid: compare the clocks"
             case "SSLV3_ALERT_UNSUPPORTED_CERTIFICATE":
-                "the other node takes this node's certificate for one of another purpose: it needs serverAuth and clientAuth"
+                "the other node rejected the key usage of this node's certificate: it needs serverAuth and clientAuth"
             default: "compare tls.certificate and tls.ca of both nodes"
             }
         return "TLS: \(name): \(advice) (docs/operations/security.md)"

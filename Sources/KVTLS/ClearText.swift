@@ -49,7 +49,7 @@ final class FirstBytes: ChannelInboundHandler, RemovableChannelHandler {
         }
         isRefused = true
         guard answers, let answer = ClearText.answer(to: bytes) else {
-            context.fireErrorCaught(TLSError("it speaks in the clear, and this port speaks TLS"))
+            context.fireErrorCaught(TLSError("the other side sent plaintext, but this port requires TLS"))
             return context.close(promise: nil)
         }
         // What the client still sends is read, or the system would drop the answer; `HandshakeWatch` ends that.

@@ -76,7 +76,7 @@ package final class TLSContexts: Sendable {
             try requireOwn(read[0])
             try requireValid(contexts.expiry)
             state.withLock { $0 = State(contexts: contexts, read: read) }
-            logger.notice("certificates taken over", metadata: ["path": "\(files.certificate)"])
+            logger.notice("certificates reloaded", metadata: ["path": "\(files.certificate)"])
             return true
         } catch {
             let isNew = state.withLock { state in
@@ -84,7 +84,10 @@ package final class TLSContexts: Sendable {
                 return state.fault != "\(error)"
             }
             if isNew {
-                logger.error("certificates not taken over; the old ones stay", metadata: ["error": "\(error)"])
+                logger.error(
+                    "could not reload the certificates; the old ones stay in use",
+                    metadata: ["error": "\(error)"]
+                )
             }
             return false
         }
@@ -108,7 +111,7 @@ package final class TLSContexts: Sendable {
         let nodes = Self.nodes(named: first)
         guard !nodes.isEmpty, !nodes.contains(node) else { return }
         let names = nodes.map { "\($0)" }.joined(separator: ", ")
-        throw TLSError("\(files.certificate) is the certificate of node \(names), and this is node \(node)")
+        throw TLSError("\(files.certificate) is the certificate of node \(names), but this is node \(node)")
     }
 
     /// Which of the certificates in use ends first.
@@ -135,7 +138,7 @@ package final class TLSContexts: Sendable {
     /// On the channel's event loop, before any other handler is added.
     package func secureAcceptedPeer(_ channel: any Channel) throws {
         guard let context = state.withLock({ $0.contexts.peersAccepting }) else {
-            throw TLSError("peers need tls.ca")
+            throw TLSError("TLS between peers requires tls.ca")
         }
         try accept(NIOSSLServerHandler(context: context), on: channel, isPeer: true)
     }
@@ -145,7 +148,7 @@ package final class TLSContexts: Sendable {
     /// On the channel's event loop, before any other handler is added.
     package func secureDialedPeer(_ channel: any Channel, _ host: String) throws {
         guard let context = state.withLock({ $0.contexts.peersDialing }) else {
-            throw TLSError("peers need tls.ca")
+            throw TLSError("TLS between peers requires tls.ca")
         }
         // An address has no place in the server's name; it is compared with the certificate's addresses then.
         let isAddress = (try? SocketAddress(ipAddress: host, port: 0)) != nil
@@ -205,8 +208,8 @@ package final class TLSContexts: Sendable {
             do throws(TLSError) {
                 contents.append(try readFile(path))
             } catch {
-                let hint = path.hasPrefix("/") ? "" : " (from the folder in which kvnode was started)"
-                throw TLSError("tls.\(name): \(error)\(hint); scripts/certificates makes certificates to begin with")
+                let hint = path.hasPrefix("/") ? "" : " (relative to kvnode's working directory)"
+                throw TLSError("tls.\(name): \(error)\(hint); you can create certificates with scripts/certificates")
             }
         }
         return contents
@@ -275,7 +278,7 @@ package final class TLSContexts: Sendable {
         do {
             return try NIOSSLContext(configuration: configuration)
         } catch {
-            throw TLSError("\(files.certificate) and \(files.key) do not go together: \(error)")
+            throw TLSError("\(files.certificate) and \(files.key) do not match: \(error)")
         }
     }
 }

@@ -106,7 +106,7 @@ extension EndToEnd {
                         Issue.record("20 MiB were taken as one write by node \(id)")
                         return
                     }
-                    #expect(text.contains("together") && text.contains("several commands"), "\(text)")
+                    #expect(text.contains("atomic write") && text.contains("several commands"), "\(text)")
                     #expect(try connection.ask("EXISTS", "long0", "long4") == .number(0))
                     #expect(try connection.ask("SET", "k\(id)", "v") == .ok)
                 }

@@ -62,7 +62,7 @@ extension EndToEnd {
                 #expect(try friend.ask("SET", "k", "v") == .ok)
                 try cluster.limitDescriptors(1, to: cluster.reading(1).descriptors * 3 / 2)
                 let crowds = [node.resp, node.http, node.grpc].map { ConnectionCrowd(100, port: $0) }
-                #expect(Poll.until(20) { cluster.log(1).contains("connections wait") })
+                #expect(Poll.until(20) { cluster.log(1).contains("accepting connections is paused") })
                 // New segments of the log are new files.
                 let value = [UInt8](repeating: 7, count: 256 << 10)
                 for number in 0..<20 {
@@ -72,7 +72,7 @@ extension EndToEnd {
                 Thread.sleep(forTimeInterval: 2)
                 // Trying again at once, it would be two seconds.
                 #expect(try cluster.reading(1).processorSeconds - before < 1)
-                #expect(cluster.log(1, bytes: 1 << 20).split(separator: "connections wait").count <= 5)
+                #expect(cluster.log(1, bytes: 1 << 20).split(separator: "accepting connections is paused").count <= 5)
                 withExtendedLifetime(crowds) {}
             }
         }

@@ -68,7 +68,7 @@ import Testing
                     for try await _ in answers {}
                 }
             }
-            #expect(outcome.hasPrefix("invalidArgument the call ended without its message"), "\(outcome)")
+            #expect(outcome.hasPrefix("invalidArgument the call ended without a request message"), "\(outcome)")
         }
     }
 

@@ -185,7 +185,7 @@ struct AdminTests {
         try await HTTPHarness.run(admin: admin) { harness async throws in
             let answer = try await harness.send(.post, "/admin/v1/" + route, body: "{\"dryRun\":true}")
             #expect(answer.status == 400)
-            #expect(answer.body.contains("unknown member 'dryRun'"), "\(answer.body)")
+            #expect(answer.body.contains("unknown field 'dryRun'"), "\(answer.body)")
         }
         #expect(admin.calls.isEmpty)
     }

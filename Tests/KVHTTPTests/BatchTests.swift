@@ -44,7 +44,7 @@ private let json: HTTPFields = [.contentType: "application/json"]
             let first = try await http.send(.post, "/v1/batch", headers, body: #"{"operations": [\#(put), \#(put)]}"#)
             #expect(first.status == 200)
             let other = try await http.send(.post, "/v1/batch", headers, body: #"{"operations": [\#(put)]}"#)
-            #expect(other.status == 400 && other.body.contains("was another one"), "\(other)")
+            #expect(other.status == 400 && other.body.contains("for a different request"), "\(other)")
         }
     }
 

@@ -85,17 +85,17 @@ import Testing
     @Test(arguments: [
         ("GET /\(String(repeating: "a", count: 90_000)) HTTP/1.1\r\nHost: x\r\n\r\n", "over 80 KiB"),
         ("GET / HTTP/1.1\r\nHost: x\r\na: \(String(repeating: "a", count: 90_000))\r\n\r\n", "over 80 KiB"),
-        ("PUT /v1/kv/a HTTP/1.1\r\nHost: x\r\nContent-Length: abc\r\n\r\n", "Content-Length is no number"),
+        ("PUT /v1/kv/a HTTP/1.1\r\nHost: x\r\nContent-Length: abc\r\n\r\n", "Content-Length is not a number"),
         (
             "PUT /v1/kv/a HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\nContent-Length: 4\r\n\r\nabcd",
-            "Content-Length is said twice"
+            "Content-Length is repeated"
         ),
-        ("FOO / HTTP/1.1\r\nHost: x\r\n\r\n", "the method is none"),
+        ("FOO / HTTP/1.1\r\nHost: x\r\n\r\n", "unknown HTTP method"),
         ("GET /v1/kv/\u{fc} HTTP/1.1\r\nHost: x\r\n\r\n", "must be percent-encoded"),
         ("GET /v1/kv/\u{1} HTTP/1.1\r\nHost: x\r\n\r\n", "must be percent-encoded"),
-        ("nonsense\r\n\r\n", "the method is none"),
-        ("PUT /v1/kv/a HTTP/1.1\r\nContent-Length: 1\r\n\r\nx", "one Host field"),
-        ("GET /v1/kv/a HTTP/1.1\r\nHost: x\r\nhost: y\r\n\r\n", "one Host field"),
+        ("nonsense\r\n\r\n", "unknown HTTP method"),
+        ("PUT /v1/kv/a HTTP/1.1\r\nContent-Length: 1\r\n\r\nx", "one Host header"),
+        ("GET /v1/kv/a HTTP/1.1\r\nHost: x\r\nhost: y\r\n\r\n", "one Host header"),
     ])
     func `what is no HTTP is refused with a reason, in the shape of every error`(
         request: String,
@@ -121,7 +121,7 @@ import Testing
             settings: settings
         )
         #expect(answer.hasPrefix("HTTP/1.1 429 "), "\(answer)")
-        #expect(answer.contains("clients send more than 2 bytes of bodies at once"))
+        #expect(answer.contains("buffer for request bodies (2 bytes) is full"))
         #expect(service.counts.requests == 0)
     }
 

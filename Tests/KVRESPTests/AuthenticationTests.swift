@@ -88,7 +88,7 @@ private final class HeldHasher: PasswordHashing {
 
     @Test func `keys of others are refused by every way to them`() throws {
         _ = try send("AUTH app appappapp")
-        let denied = "-NOPERM this user may not do that with one of the keys of the request\r\n"
+        let denied = "-NOPERM this user lacks permission for a key in the request\r\n"
         for line in [
             "GET other", "SET other v", "DEL other", "MGET app1 other", "MSET app1 v other v", "INCR other",
             "EXISTS other",

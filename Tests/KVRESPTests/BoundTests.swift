@@ -23,7 +23,7 @@ import Testing
             _ = try harness.call("SET", "k", String(repeating: "v", count: 1 << 20))
             let answer = try harness.call("EVAL", script, "1", "k")
             #expect(
-                answer.hasPrefix("-ERR a reply in a script has over \(Self.bytesMax) bytes"),
+                answer.hasPrefix("-ERR a reply in the script exceeds the limit of \(Self.bytesMax) bytes"),
                 "\(answer.prefix(200))"
             )
         }
@@ -32,7 +32,7 @@ import Testing
     @Test func `the keys of a script`() throws {
         let keys = (0..<100_000).map { "{k}\($0)" }
         let answer = try RESPHarness().send(encode(["EVAL", "return 1", "\(keys.count)"] + keys))
-        #expect(answer == "-ERR a script uses at most 1024 keys\r\n")
+        #expect(answer == "-ERR a script may use at most 1024 keys\r\n")
     }
 
     @Test func `a pattern`() throws {

@@ -120,11 +120,11 @@ import Testing
         ("SLOWLOG GET", "*0\r\n"),
         ("SLOWLOG RESET", "+OK\r\n"),
         ("CONFIG SET maxclients 5", "+OK\r\n"),
-        ("CONFIG SET maxclients 0", "-ERR CONFIG SET 'maxclients' - it takes 1 to 10000\r\n"),
+        ("CONFIG SET maxclients 0", "-ERR CONFIG SET 'maxclients' - the value must be between 1 and 10000\r\n"),
         ("CONFIG SET appendonly yes", "+OK\r\n"),
         (
             "CONFIG SET appendonly no",
-            "-ERR CONFIG SET 'appendonly' - it is 'yes' and cannot change while the node runs\r\n"
+            "-ERR CONFIG SET 'appendonly' - the value is fixed at 'yes' while the node runs\r\n"
         ),
         ("CONFIG SET foo 1", "-ERR Unknown option or number of arguments for CONFIG SET - 'foo'\r\n"),
         ("CLUSTER KEYSLOT foo", ":12182\r\n"),
@@ -132,30 +132,36 @@ import Testing
         ("CLUSTER GETKEYSINSLOT 12182 5", "*0\r\n"),
         ("CLUSTER COUNTKEYSINSLOT 16384", "-ERR Invalid or out of range slot\r\n"),
         ("COMMAND GETKEYS mset a 1 b 2", "*2\r\n$1\r\na\r\n$1\r\nb\r\n"),
-        ("LPUSH a b", "-ERR 'lpush' is about lists; only strings are kept here: see COMMAND for what there is\r\n"),
+        (
+            "LPUSH a b",
+            "-ERR 'lpush' is not supported: this server stores only strings and has no lists; see COMMAND LIST\r\n"
+        ),
         (
             "GEORADIUS_RO a 1 2 3 m",
-            "-ERR 'georadius_ro' is about sorted sets; only strings are kept here: see COMMAND for what there is\r\n"
+            "-ERR 'georadius_ro' is not supported: this server stores only strings and has no sorted sets; see COMMAND LIST\r\n"
         ),
         (
             "CLIENT PAUSE 5",
-            "-ERR 'client|pause' is refused: clients are not held back: a write is answered once a majority has it\r\n"
+            "-ERR 'client|pause' is refused: clients cannot be paused; every acknowledged write is already on a majority\r\n"
         ),
-        ("CLUSTER MEET a 1", "-ERR 'cluster|meet' is refused: members are changed by kvctl member\r\n"),
+        ("CLUSTER MEET a 1", "-ERR 'cluster|meet' is refused: use kvctl member to change the membership\r\n"),
         ("CLUSTER FOO", "-ERR unknown subcommand 'FOO'. Try CLUSTER HELP.\r\n"),
         ("SORT a", "-ERR 'sort' is refused: there are no lists or sets to sort\r\n"),
         ("KV.SESSION KEEP 5", ":0\r\n"),
-        ("KV.SESSION OPEN 5", "-ERR a session lives 1000 to 86400000 ms\r\n"),
+        ("KV.SESSION OPEN 5", "-ERR a session's time to live must be between 1000 and 86400000 ms\r\n"),
         (
             "KV.SESSION DO 5 0 0 INCR a",
-            "-ERR sequences count from 1, and the lowest is not above the command's own\r\n"
+            "-ERR 'sequence' must be at least 1, and 'lowest' must not exceed it\r\n"
         ),
-        ("KV.SESSION DO 5 1 1 GET a", "-ERR 'get' writes no key: send it without a session\r\n"),
+        ("KV.SESSION DO 5 1 1 GET a", "-ERR 'get' does not write a key: send it without a session\r\n"),
         ("KV.SESSION DO 5 1 1 INCR a", "-UNKNOWN no such session\r\n"),
-        ("KV.SESSION DO 5 1 1 KV.SESSION OPEN", "-ERR 'kv.session' writes no key: send it without a session\r\n"),
-        ("KV.SESSION DO 5 1 1 FLUSHALL", "-ERR 'flushall' writes no key: send it without a session\r\n"),
-        ("KV.SESSION DO 5 1 1 MULTI", "-ERR 'multi' writes no key: send it without a session\r\n"),
-        ("KV.SESSION DO 5 1 1 WATCH a", "-ERR 'watch' writes no key: send it without a session\r\n"),
+        (
+            "KV.SESSION DO 5 1 1 KV.SESSION OPEN",
+            "-ERR 'kv.session' does not write a key: send it without a session\r\n"
+        ),
+        ("KV.SESSION DO 5 1 1 FLUSHALL", "-ERR 'flushall' does not write a key: send it without a session\r\n"),
+        ("KV.SESSION DO 5 1 1 MULTI", "-ERR 'multi' does not write a key: send it without a session\r\n"),
+        ("KV.SESSION DO 5 1 1 WATCH a", "-ERR 'watch' does not write a key: send it without a session\r\n"),
         ("HELLO 4", "-NOPROTO unsupported protocol version\r\n"),
         ("HELLO x", "-ERR Protocol version is not an integer or out of range\r\n"),
         ("HELLO 2 FOO", "-ERR Syntax error in HELLO option 'FOO'\r\n"),
@@ -373,7 +379,7 @@ import Testing
         let harness = try RESPHarness { $0.keysMax = 2 }
         _ = try harness.call("MSET", "a", "1", "b", "2", "c", "3")
         #expect(try harness.call("KEYS", "[ab]") == "*2\r\n$1\r\na\r\n$1\r\nb\r\n")
-        #expect(try harness.call("KEYS", "*").hasPrefix("-ERR KEYS finds more than 2 keys"))
+        #expect(try harness.call("KEYS", "*").hasPrefix("-ERR KEYS matched more than 2 keys"))
     }
 
     @Test func `INFO has the sections that exporters read`() throws {
@@ -437,7 +443,7 @@ import Testing
             try harness.call("COMMAND", "LIST", "FILTERBY", "ACLCAT", "transaction")
                 == "*5\r\n$5\r\nmulti\r\n$4\r\nexec\r\n$7\r\ndiscard\r\n$5\r\nwatch\r\n$7\r\nunwatch\r\n"
         )
-        #expect(try harness.call("ACL", "LIST").hasPrefix("-ERR 'acl' is refused: users"))
+        #expect(try harness.call("ACL", "LIST").hasPrefix("-ERR 'acl' is refused: use kvctl user"))
     }
 
     @Test func `CLIENT LIST shows who is connected`() throws {

@@ -172,7 +172,7 @@ import Testing
         let other = try harness.connect()
         #expect(try harness.send(encode(line: "PING"), on: other) == "+PONG\r\n")
         let refusal = try harness.send(Array(part.utf8), on: other)
-        #expect(refusal.hasPrefix("-ERR clients sent too many bytes of commands that are not complete"), "\(refusal)")
+        #expect(refusal.hasPrefix("-ERR the server's buffer for incomplete commands is full"), "\(refusal)")
         #expect(
             harness.registry.exposition().contains("kv_rejected_total{transport=\"resp\",reason=\"input_bound\"} 1")
         )
@@ -190,7 +190,7 @@ import Testing
         #expect(try harness.call("EXEC") == "*2\r\n+OK\r\n+OK\r\n")
         #expect(try harness.call("MULTI") == "+OK\r\n")
         for name in ["a", "b"] { #expect(try harness.call("SET", name, value) == "+QUEUED\r\n") }
-        #expect(try harness.call("SET", "c", value).contains("-ERR clients sent too many bytes"))
+        #expect(try harness.call("SET", "c", value).contains("-ERR the server's buffer for incomplete commands"))
     }
 
     @Test func `half a request and then the end closes without a reply`() throws {
@@ -241,7 +241,7 @@ import Testing
         #expect(try harness.call("GET", "big") == "$1048576\r\n\(value)\r\n")
         #expect(
             try harness.send("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1048577\r\n")
-                == "-ERR Protocol error: invalid bulk length: an argument has at most 1048576 bytes\r\n"
+                == "-ERR Protocol error: invalid bulk length: an argument may have at most 1048576 bytes\r\n"
         )
         #expect(!harness.channel.isActive)
     }
@@ -252,7 +252,7 @@ import Testing
         ("*1\r\n+OK\r\n", "expected '$', got '+'"), ("*1\r\n*1\r\n", "expected '$', got '*'"),
         ("*1\r\n\u{1}", "expected '$', got '\\x1'"), ("*1\r\n$-1\r\n", "invalid bulk length"),
         ("*1\r\n$x\r\n", "invalid bulk length"),
-        ("*1\r\n$99999999999\r\n", "invalid bulk length: an argument has at most 4194304 bytes"),
+        ("*1\r\n$99999999999\r\n", "invalid bulk length: an argument may have at most 4194304 bytes"),
         ("*1\r\n$007\r\n", "invalid bulk length"), ("*1\r\n$4\r\nPINGxx", "expected CRLF after a bulk string"),
         ("set \"a\r\n", "unbalanced quotes in request"), ("set 'a'b\r\n", "unbalanced quotes in request"),
         (String(repeating: "a", count: 65_536), "too big inline request"),
@@ -271,7 +271,7 @@ import Testing
         let harness = try RESPHarness { $0.commandBytesMax = 1_000 }
         #expect(
             try harness.send("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$2000\r\n")
-                == "-ERR Protocol error: command over 1000 bytes\r\n"
+                == "-ERR Protocol error: the command exceeds the limit of 1000 bytes\r\n"
         )
     }
 

@@ -100,23 +100,23 @@ private final class Nobody: ReplySink {
         ("return redis.call('get', {})", "ERR Lua redis lib command arguments must be strings or integers"),
         (
             "return redis.call('multi')",
-            "ERR This Redis command is not allowed from script: a script is a transaction by itself"
+            "ERR This Redis command is not allowed from script: a script is already a transaction"
         ),
         (
             "return redis.call('flushall')",
-            "ERR This Redis command is not allowed from script: it is about all keys, and a script about those of one slot"
+            "ERR This Redis command is not allowed from script: it works on all keys, but a script is limited to one slot"
         ),
         (
             "return redis.call('eval', 'return 1', 0)",
-            "ERR This Redis command is not allowed from script: a script runs no other script"
+            "ERR This Redis command is not allowed from script: scripts cannot run or manage other scripts"
         ),
         (
             "return redis.call('config', 'get', '*')",
-            "ERR This Redis command is not allowed from script: it is about the connection or the node"
+            "ERR This Redis command is not allowed from script: it works on the connection or the node"
         ),
         (
             "return redis.call('LPUSH', 'a', 'b')",
-            "ERR 'lpush' is about lists; only strings are kept here: see COMMAND for what there is"
+            "ERR 'lpush' is not supported: this server stores only strings and has no lists; see COMMAND LIST"
         ),
         ("redis.setresp(4)", "ERR RESP version must be 2 or 3."),
         ("redis.acl_check_cmd('nope')", "ERR Invalid command passed to redis.acl_check_cmd()"),
@@ -184,7 +184,9 @@ private final class Nobody: ReplySink {
         let harness = try RESPHarness()
         let script = "for i = 1, ARGV[1] do redis.call('SET', KEYS[1], i) end return redis.call('GET', KEYS[1])"
         #expect(try eval(harness, script, ["a"], "1500") == "$4\r\n1500\r\n")
-        #expect(try eval(harness, script, ["a"], "2500").hasPrefix("-ERR the script takes more than 500000 steps"))
+        #expect(
+            try eval(harness, script, ["a"], "2500").hasPrefix("-ERR the script exceeded the limit of 500000 steps")
+        )
     }
 
     @Test func `however many scripts wait for one, they end one after the other`() throws {
@@ -248,7 +250,7 @@ private final class Nobody: ReplySink {
         #expect(try eval(harness, "return 1", ["a", "b"]) == cross)
         #expect(try eval(harness, "return redis.call('GET', 'b')", ["a"]) == cross)
         #expect(
-            try eval(harness, "return redis.call('GET', 'b')").hasPrefix("-ERR a script names the keys that it uses")
+            try eval(harness, "return redis.call('GET', 'b')").hasPrefix("-ERR a script that uses keys must declare")
         )
         // The next one gets its turn.
         #expect(try eval(harness, "return redis.call('GET', KEYS[1])", ["a"]) == "$-1\r\n")
@@ -330,7 +332,9 @@ private final class Nobody: ReplySink {
     @Test func `a script without end ends, and the connection goes on`() throws {
         let harness = try RESPHarness()
         #expect(
-            try eval(harness, "while true do end").hasPrefix("-ERR the script takes more than 500000 steps script: ")
+            try eval(harness, "while true do end").hasPrefix(
+                "-ERR the script exceeded the limit of 500000 steps script: "
+            )
         )
         let hoard = "for i = 1, 1e9 do redis.call('APPEND', KEYS[1], ARGV[1]) end"
         #expect(try eval(harness, hoard, ["a"], String(repeating: "x", count: 100_000)).hasPrefix("-ERR the script "))

@@ -82,7 +82,7 @@ import Testing
             let count = service.requestLimits.valueBytesMax + 1
             let command = Array("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$\(count)\r\n".utf8)
             client.send(command + [UInt8](repeating: 0x61, count: count) + [0x0d, 0x0a])
-            let answer = "-ERR Protocol error: invalid bulk length: an argument has at most \(count - 1) bytes\r\n"
+            let answer = "-ERR Protocol error: invalid bulk length: an argument may have at most \(count - 1) bytes\r\n"
             let received = try await client.receive(answer.utf8.count)
             #expect(received == answer)
             // Its end follows; the client's own end follows that, since it allows no half-closed connection.

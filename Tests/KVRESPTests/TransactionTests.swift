@@ -114,7 +114,7 @@ private func last(_ harness: RESPHarness, _ lines: String...) throws -> String {
         aggregate.take(part: 1, .failed(ServiceError(.overloaded, "full")), bytesMax: 10)
         var output = ByteBuffer()
         output.write(aggregate, as: .chain, isRESP3: false) { 0 }
-        #expect(String(buffer: output).hasPrefix("-UNKNOWN a part of the transaction was done"))
+        #expect(String(buffer: output).hasPrefix("-UNKNOWN the transaction was only partly applied"))
     }
 
     @Test(arguments: [["WATCH a"], ["HELLO 3", "WATCH {b}1"]])

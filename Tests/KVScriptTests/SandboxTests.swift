@@ -64,7 +64,7 @@ import Testing
             "loadstring('while true do end')()", "while true do loadstring('return 1') end",
             "local f f = loadstring('local f = ... for i = 1, 1e9 do f() end') f(function() end)",
         ] {
-            #expect(result(source, limits: limits).hasPrefix("end: the script takes more than"), "\(source)")
+            #expect(result(source, limits: limits).hasPrefix("end: the script exceeded the limit of"), "\(source)")
         }
         #expect(result("local s = 'return loadstring(...)(...)' return loadstring(s)(s)").contains("stack overflow"))
     }

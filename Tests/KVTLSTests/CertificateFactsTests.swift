@@ -57,7 +57,7 @@ import Testing
         #expect(
             text("CERTIFICATE_VERIFY_FAILED", good, good).contains("compare tls.certificate and tls.ca of both nodes")
         )
-        #expect(text("WRONG_VERSION_NUMBER", good).contains("the other node speaks no TLS"))
+        #expect(text("WRONG_VERSION_NUMBER", good).contains("the other node does not use TLS"))
     }
 
     @Test func `a certificate that is not valid yet is warned of`() {

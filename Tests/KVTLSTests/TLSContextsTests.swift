@@ -195,7 +195,7 @@ struct TLSContextsTests {
         let certificates = try await Certificates(["n1"])
         defer { certificates.remove() }
         let contexts = try TLSContexts(certificates.files("n1"), logger: logger)
-        for (text, errors) in [("", []), ("kvpeer", ["it speaks in the clear, and this port speaks TLS"])] {
+        for (text, errors) in [("", []), ("kvpeer", ["the other side sent plaintext, but this port requires TLS"])] {
             let found = group.next().makePromise(of: [String].self)
             let server = try await listen { channel in
                 try contexts.secureAcceptedPeer(channel)
@@ -280,7 +280,7 @@ struct TLSContextsTests {
         }
         try replace(["pem", "key"].map { try Data(contentsOf: URL(filePath: certificates.path("n2.\($0)"))) })
         #expect(!contexts.reload())
-        #expect(contexts.fault?.contains("is the certificate of node 2, and this is node 1") == true)
+        #expect(contexts.fault?.contains("is the certificate of node 2, but this is node 1") == true)
         try replace(own)
         #expect(!contexts.reload())
         #expect(contexts.fault == nil)

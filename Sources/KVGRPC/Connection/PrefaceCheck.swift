@@ -14,7 +14,7 @@ final class PrefaceCheck: ChannelDuplexHandler, RemovableChannelHandler {
 
     private static let preface = Array("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".utf8)
     private static let reason =
-        "This port speaks gRPC, which is HTTP/2; HTTP/1.1 is spoken where the setting http.listen says.\n"
+        "This port speaks gRPC over HTTP/2. For HTTP/1.1, use the address in the setting http.listen.\n"
 
     private let rejected: Counter
     private var received = ByteBuffer()

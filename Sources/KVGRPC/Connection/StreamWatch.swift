@@ -102,7 +102,11 @@ final class StreamWatch: ChannelDuplexHandler, RemovableChannelHandler {
         switch frame {
         case .headers(let headers):
             if headers.headers["grpc-timeout"].contains(where: { GRPCTimeout($0) == nil }) {
-                return refuse(context, .invalidArgument, "grpc-timeout is 1 to 8 digits and one of H, M, S, m, u, n")
+                return refuse(
+                    context,
+                    .invalidArgument,
+                    "grpc-timeout must be 1 to 8 digits followed by H, M, S, m, u or n"
+                )
             }
             let path = headers.headers.first(name: ":path") ?? ""
             let mayBeSilent = path.hasSuffix("/Pipeline") || path.hasSuffix("/ServerReflectionInfo")
@@ -116,7 +120,7 @@ final class StreamWatch: ChannelDuplexHandler, RemovableChannelHandler {
             let count = progress.count
             if case .byteBuffer(let bytes) = data.data { progress.take(bytes.readableBytesView) }
             if progress.longest > messageBytesMax {
-                let text = "a message of \(progress.longest) bytes is over the limit, \(messageBytesMax)"
+                let text = "a message of \(progress.longest) bytes is over the limit of \(messageBytesMax)"
                 return refuse(context, .resourceExhausted, text)
             }
             if data.endStream, !progress.hasBegun, !mayBeSilent {
@@ -132,7 +136,7 @@ final class StreamWatch: ChannelDuplexHandler, RemovableChannelHandler {
                 unfinishedBytes += data.data.readableBytes
                 guard unfinished.add(data.data.readableBytes) else {
                     let text =
-                        "clients sent more than \(unfinished.bytesMax) bytes of messages that are not complete; try again later"
+                        "the server's buffer for incomplete messages (\(unfinished.bytesMax) bytes) is full; try again later"
                     return refuse(context, .resourceExhausted, text)
                 }
             }
@@ -146,7 +150,7 @@ final class StreamWatch: ChannelDuplexHandler, RemovableChannelHandler {
         unfinishedBytes = 0
     }
 
-    private static let noMessage = "the call ended without its message"
+    private static let noMessage = "the call ended without a request message"
 
     /// Whether a call that ends with its head should have had a message; the library would leave it without an answer.
     private func lacksMessage(_ path: String) -> Bool {
@@ -181,7 +185,7 @@ final class StreamWatch: ChannelDuplexHandler, RemovableChannelHandler {
             guard all.add(count) else {
                 all.remove(count)
                 promise?.fail(ChannelError.ioOnClosedChannel)
-                let text = "more than \(all.bytesMax) bytes of answers wait to be read by their clients"
+                let text = "the server's buffer for unread responses (\(all.bytesMax) bytes) is full"
                 return refuse(context, .resourceExhausted, text)
             }
         }

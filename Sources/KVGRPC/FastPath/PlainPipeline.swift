@@ -100,10 +100,13 @@ final class PlainPipeline: @unchecked Sendable {
         guard let length: UInt32 = bytes.getInteger(at: bytes.readerIndex + 1), bytes.readableBytes - 5 >= Int(length)
         else {
             guard isInputOver, bytes.readableBytes > 0 else { return nil }
-            throw RPCError(code: .invalidArgument, message: "the pipeline ended within a message")
+            throw RPCError(code: .invalidArgument, message: "the pipeline ended in the middle of a message")
         }
         guard bytes.readInteger(as: UInt8.self) == 0 else {
-            throw RPCError(code: .internalError, message: "a message is compressed, and grpc-encoding does not say how")
+            throw RPCError(
+                code: .internalError,
+                message: "a message is compressed, but grpc-encoding names no compression"
+            )
         }
         bytes.moveReaderIndex(forwardBy: 4)
         let message = bytes.readBytes(length: Int(length)) ?? []

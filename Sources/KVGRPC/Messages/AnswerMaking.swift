@@ -86,7 +86,7 @@ struct BatchPlan: Sendable {
             }
         }
         guard response.results.count == operations.count else {
-            throw GRPCFailure(ServiceError(.internalError, "the batch was done, but its results cannot be read"))
+            throw GRPCFailure(ServiceError(.internalError, "the batch was applied, but its results cannot be read"))
         }
         return response
     }
@@ -103,7 +103,7 @@ struct BatchPlan: Sendable {
         case .increment: result.increment = try .init(reply)
         case .append: result.append = try .init(reply)
         case .expire: result.expire = try .init(reply)
-        case .batch: throw GRPCFailure(ServiceError(.internalError, "a batch in a batch"))
+        case .batch: throw GRPCFailure(ServiceError(.internalError, "batches cannot be nested"))
         }
         return result
     }
@@ -135,7 +135,7 @@ extension Asked {
 
     private static func encoded(_ message: some Message) throws(GRPCFailure) -> [UInt8] {
         do { return try message.serializedBytes() } catch {
-            throw GRPCFailure(ServiceError(.internalError, "the answer cannot be encoded: \(error)"))
+            throw GRPCFailure(ServiceError(.internalError, "cannot encode the response: \(error)"))
         }
     }
 

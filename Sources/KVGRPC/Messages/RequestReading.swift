@@ -69,7 +69,7 @@ struct RequestReader: Sendable {
     func add(_ message: Kv_V1_DeleteRequest, to batch: inout RequestBatch, tag: UInt64) throws(GRPCFailure) -> Asked {
         try check(key: message.key)
         let condition = message.hasCondition ? try condition(message.condition) : .none
-        guard condition != .absent else { throw .badRequest("'absent' makes no sense for a delete") }
+        guard condition != .absent else { throw .badRequest("the condition 'absent' is not allowed in a delete") }
         let flags: RequestFlags = message.returnPrevious ? .returnPrevious : []
         message.key.withUnsafeBytes { batch.delete($0, tag: tag, condition: condition, flags: flags) }
         return .delete
@@ -95,7 +95,7 @@ struct RequestReader: Sendable {
     func add(_ message: Kv_V1_ExpireRequest, to batch: inout RequestBatch, tag: UInt64) throws(GRPCFailure) -> Asked {
         try check(key: message.key)
         let expiry = message.hasExpiry ? try expiry(message.expiry) : .none
-        guard expiry != .keep else { throw .badRequest("'keep' makes no sense for an expire") }
+        guard expiry != .keep else { throw .badRequest("'keep' is not allowed in an expire request") }
         message.key.withUnsafeBytes { batch.expire($0, expiry, tag: tag) }
         return .expire
     }
@@ -104,7 +104,9 @@ struct RequestReader: Sendable {
     func add(_ message: Kv_V1_BatchRequest, to batch: inout RequestBatch, tag: UInt64) throws(GRPCFailure) -> Asked {
         let count = message.conditions.count + message.operations.count
         guard (1...SessionLimits.transactionRequestsMax).contains(count) else {
-            throw .badRequest("a batch has 1 to \(SessionLimits.transactionRequestsMax) conditions and operations")
+            throw .badRequest(
+                "a batch must have 1 to \(SessionLimits.transactionRequestsMax) conditions and operations"
+            )
         }
         let first = batch.items.count
         do throws(GRPCFailure) {
@@ -140,7 +142,7 @@ struct RequestReader: Sendable {
         switch message.kind {
         case .get(let get):
             guard get.consistency == .unspecified || get.consistency == .linearizable else {
-                throw .badRequest("a get of a batch is linearizable")
+                throw .badRequest("a get in a batch must be linearizable")
             }
             return try add(get, to: &batch, tag: tag)
         case .put(let put): return try add(put, to: &batch, tag: tag)
@@ -148,7 +150,7 @@ struct RequestReader: Sendable {
         case .increment(let increment): return try add(increment, to: &batch, tag: tag)
         case .append(let append): return try add(append, to: &batch, tag: tag)
         case .expire(let expire): return try add(expire, to: &batch, tag: tag)
-        case nil: throw .badRequest("an operation of a batch has no kind")
+        case nil: throw .badRequest("a batch operation has no 'kind' set")
         }
     }
 
@@ -169,12 +171,12 @@ struct RequestReader: Sendable {
         case .append(let append): asked = try add(append, to: &batch, tag: tag)
         case .expire(let expire): asked = try add(expire, to: &batch, tag: tag)
         case .batch(let inner): asked = try add(inner, to: &batch, tag: tag)
-        case nil: throw .badRequest("a call of a pipeline has no kind")
+        case nil: throw .badRequest("a pipeline call has no 'kind' set")
         }
         if safety != .none {
             guard asked.isWrite else {
                 batch.removeItems(from: batch.items.count - 1)
-                throw .badRequest("'once' is for writes")
+                throw .badRequest("'once' is only allowed for writes")
             }
             safety.apply(to: &batch, of: user())
         }
@@ -186,7 +188,7 @@ struct RequestReader: Sendable {
         switch call.once.kind {
         case .session(let stamp):
             guard stamp.sequence > 0, stamp.lowestOutstanding <= stamp.sequence else {
-                throw .badRequest("a session's sequence is a number from 1 on, and lowest_outstanding not above it")
+                throw .badRequest("'sequence' must be at least 1, and 'lowest_outstanding' must not exceed it")
             }
             return .session(
                 SessionStamp(
@@ -201,7 +203,7 @@ struct RequestReader: Sendable {
             } catch {
                 throw GRPCFailure(error)
             }
-        case nil: throw .badRequest("'once' is a session or a token")
+        case nil: throw .badRequest("'once' needs a session or a token")
         }
     }
 
@@ -212,7 +214,7 @@ struct RequestReader: Sendable {
         case .unspecified, .linearizable: .linearizable
         case .lease: .lease
         case .stale: .stale
-        case .UNRECOGNIZED(let number): throw .badRequest("there is no consistency \(number)")
+        case .UNRECOGNIZED(let number): throw .badRequest("unknown consistency level \(number)")
         }
     }
 
@@ -238,8 +240,8 @@ struct RequestReader: Sendable {
         case .version(let version): .version(version)
         case .absent(true): .absent
         case .present(true): .present
-        case .absent(false), .present(false): throw .badRequest("'absent' and 'present' are true where they are given")
-        case nil: throw .badRequest("a condition is one of version, absent and present")
+        case .absent(false), .present(false): throw .badRequest("'absent' and 'present' must be true if they are set")
+        case nil: throw .badRequest("a condition needs one of version, absent and present")
         }
     }
 
@@ -249,17 +251,17 @@ struct RequestReader: Sendable {
         switch message.kind {
         case .afterMilliseconds(let milliseconds):
             guard (1...millisecondsMax).contains(milliseconds) else {
-                throw .badRequest("'after_milliseconds' is \(milliseconds); it is 1 to \(millisecondsMax)")
+                throw .badRequest("'after_milliseconds' is \(milliseconds); expected 1 to \(millisecondsMax)")
             }
             return .after(milliseconds: milliseconds)
         case .atMilliseconds(let milliseconds):
             guard (1...2 * millisecondsMax).contains(milliseconds) else {
-                throw .badRequest("'at_milliseconds' is \(milliseconds); it is 1 to \(2 * millisecondsMax)")
+                throw .badRequest("'at_milliseconds' is \(milliseconds); expected 1 to \(2 * millisecondsMax)")
             }
             return .at(milliseconds: milliseconds)
         case .keep(true): return .keep
-        case .keep(false): throw .badRequest("'keep' is true where it is given")
-        case nil: throw .badRequest("an expiry is one of after_milliseconds, at_milliseconds and keep")
+        case .keep(false): throw .badRequest("'keep' must be true if it is set")
+        case nil: throw .badRequest("an expiry needs one of after_milliseconds, at_milliseconds and keep")
         }
     }
 }

@@ -82,7 +82,9 @@ extension GRPCEdge: Kv_V1_KV.ServiceProtocol {
             let asked = request.message.lifeMilliseconds
             let life = asked == 0 ? SessionLimits.lifeMillisecondsDefault : asked
             guard SessionLimits.lifeMilliseconds.contains(life) else {
-                throw .badRequest("a session lives \(SessionLimits.lifeMilliseconds) milliseconds, not \(life)")
+                throw .badRequest(
+                    "a session's time to live must be \(SessionLimits.lifeMilliseconds) milliseconds, not \(life)"
+                )
             }
             var response = Kv_V1_OpenSessionResponse()
             // Half of the numbers, so that clients with signed ones can hold it; 0 is no session.

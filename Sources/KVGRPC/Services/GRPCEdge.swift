@@ -109,7 +109,7 @@ final class GRPCEdge: Sendable {
         let safety = try call.safety
         let asked = try fill(&batch)
         if safety != .none {
-            guard asked.isWrite else { throw .badRequest("sessions and idempotency-key are for writes") }
+            guard asked.isWrite else { throw .badRequest("sessions and idempotency-key are only allowed for writes") }
             safety.apply(to: &batch, of: call.session.name)
         }
         let sink = AnswerSink<Answer> { (reply: borrowing Reply) throws(GRPCFailure) in try make(reply, asked) }

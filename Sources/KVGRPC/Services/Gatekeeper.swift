@@ -51,7 +51,10 @@ struct Gatekeeper: ServerInterceptor {
     }
 
     /// What is told to a client without credentials.
-    static let isMissing = ServiceError(.unauthenticated, "send credentials: authorization with Basic or Bearer")
+    static let isMissing = ServiceError(
+        .unauthenticated,
+        "authentication required: send Basic or Bearer credentials in 'authorization'"
+    )
 
     /// `ipv4:10.0.0.1:4711` without what changes from connection to connection.
     static func host(of peer: String) -> String {

@@ -28,7 +28,7 @@ final class HealthService: Grpc_Health_V1_Health.ServiceProtocol {
                 throw GRPCFailure(
                     .notFound,
                     "SERVICE_UNKNOWN",
-                    "there is no service '\(request.message.service.prefix(128))' here"
+                    "unknown service '\(request.message.service.prefix(128))'"
                 )
             }
             var response = Grpc_Health_V1_HealthCheckResponse()
@@ -45,7 +45,11 @@ final class HealthService: Grpc_Health_V1_Health.ServiceProtocol {
         return await edge.stream(.watch, request.metadata, context) { [self] call, writer in
             defer { watches.subtract(1, ordering: .relaxed) }
             guard watches.add(1, ordering: .relaxed).newValue <= edge.settings.watchesMax else {
-                throw GRPCFailure(.resourceExhausted, "OVERLOADED", "too many calls watch the health: ask with Check")
+                throw GRPCFailure(
+                    .resourceExhausted,
+                    "OVERLOADED",
+                    "too many health Watch calls are open; use Check instead"
+                )
             }
             try await withThrowingTaskGroup(of: Void.self) { group in
                 group.addTask { try await context.cancellation.cancelled }

@@ -41,7 +41,7 @@ struct OneCall: Sendable {
             switch metadata.first("kv-redirect") {
             case nil, "false": return false
             case "true": return true
-            case let other?: throw .badRequest("kv-redirect is '\(other)'; it is true or false")
+            case let other?: throw .badRequest("kv-redirect is '\(other)'; expected true or false")
             }
         }
     }

@@ -145,7 +145,7 @@ final class PipelineSink: ReplySink {
         GRPCFailure(
             .resourceExhausted,
             "UNREAD",
-            "more than \(bytesMax) bytes of answers wait to be read, or \(all.bytesMax) over all clients"
+            "unread responses exceed \(bytesMax) bytes for this pipeline or \(all.bytesMax) for all clients; read them sooner"
         )
     }
 

@@ -101,12 +101,12 @@ struct DescriptorIndex: Sendable {
             }
         case .allExtensionNumbersOfType(let type):
             if fileOfSymbol[type] == nil {
-                refuse(&response, .notFound, "there is no type '\(type)' here")
+                refuse(&response, .notFound, "unknown type '\(type)'")
             } else {
                 response.allExtensionNumbersResponse.baseTypeName = type
             }
-        case .fileContainingExtension: refuse(&response, .notFound, "there are no extensions here")
-        case nil: refuse(&response, .invalidArgument, "the request asks for nothing")
+        case .fileContainingExtension: refuse(&response, .notFound, "this server has no protobuf extensions")
+        case nil: refuse(&response, .invalidArgument, "the reflection request is empty")
         }
         return response
     }
@@ -117,7 +117,7 @@ struct DescriptorIndex: Sendable {
         file name: String?,
         asked: String
     ) {
-        guard let name, files[name] != nil else { return refuse(&response, .notFound, "there is no \(asked) here") }
+        guard let name, files[name] != nil else { return refuse(&response, .notFound, "unknown \(asked)") }
         var (seen, open): (Set<String>, [String]) = ([name], [name])
         var found: [Data] = []
         while let next = open.popLast() {

@@ -46,17 +46,17 @@ final class MalformedRequest: ChannelDuplexHandler, RemovableChannelHandler {
     private static func reason(_ error: HTTPParserError) -> String {
         switch error {
         case .headerOverflow: "the request line or the headers are over 80 KiB"
-        case .invalidMethod: "the method is none that HTTP knows"
+        case .invalidMethod: "unknown HTTP method"
         case .invalidURL, .invalidPath, .invalidHost, .invalidPort, .invalidQueryString, .invalidFragment:
             "the target has bytes that must be percent-encoded"
-        case .invalidContentLength: "Content-Length is no number, or too large a one"
-        case .unexpectedContentLength: "Content-Length is said twice, or with Transfer-Encoding"
-        case .invalidChunkSize: "a chunk's size is no hexadecimal number"
-        case .invalidHeaderToken, .invalidCharactersUsed: "a header has bytes that it may not have"
-        case .invalidVersion: "the version of HTTP is none that is known"
-        case .invalidEOFState, .closedConnection: "the request ends before its end"
+        case .invalidContentLength: "Content-Length is not a number or is too large"
+        case .unexpectedContentLength: "Content-Length is repeated or combined with Transfer-Encoding"
+        case .invalidChunkSize: "a chunk size is not a hexadecimal number"
+        case .invalidHeaderToken, .invalidCharactersUsed: "a header contains invalid bytes"
+        case .invalidVersion: "unknown HTTP version"
+        case .invalidEOFState, .closedConnection: "the request is incomplete"
         default:
-            "HTTP/1.1 asks for one Host field, and for Content-Length or Transfer-Encoding, not both"
+            "HTTP/1.1 requires exactly one Host header and forbids Content-Length together with Transfer-Encoding"
         }
     }
 }

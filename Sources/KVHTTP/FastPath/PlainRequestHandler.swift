@@ -206,7 +206,7 @@ final class PlainRequestHandler: ChannelDuplexHandler, ReplySink, @unchecked Sen
     }
 
     func complete(_ tag: UInt64, _ reply: borrowing Reply) {
-        guard let request else { preconditionFailure("a reply to no request") }
+        guard let request else { preconditionFailure("received a reply without a matching request") }
         let requestID = request.requestID ?? RequestID.make()
         let answer = PlainAnswer(reply, to: request, edge, requestID: requestID)
         if eventLoop.inEventLoop {

@@ -27,11 +27,13 @@ private struct JSONReader {
     mutating func readDocument() throws(HTTPFailure) -> JSONValue {
         let value = try readValue(depth: 0)
         skipSpace()
-        guard offset == bytes.count else { throw bad("something follows the JSON") }
+        guard offset == bytes.count else { throw bad("unexpected data after the value") }
         return value
     }
 
-    private func bad(_ what: String) -> HTTPFailure { .badRequest("the body is no JSON at byte \(offset): \(what)") }
+    private func bad(_ what: String) -> HTTPFailure {
+        .badRequest("invalid JSON at byte \(offset) of the body: \(what)")
+    }
 
     private mutating func skipSpace() {
         while offset < bytes.count, [0x20, 0x09, 0x0a, 0x0d].contains(bytes[offset]) { offset += 1 }
@@ -46,7 +48,7 @@ private struct JSONReader {
     }
 
     private mutating func readValue(depth: Int) throws(HTTPFailure) -> JSONValue {
-        guard depth <= JSONValue.depthMax else { throw bad("deeper than \(JSONValue.depthMax)") }
+        guard depth <= JSONValue.depthMax else { throw bad("nested deeper than \(JSONValue.depthMax) levels") }
         skipSpace()
         switch next {
         case UInt8(ascii: "{"): return try readObject(depth: depth)
@@ -125,7 +127,7 @@ private struct JSONReader {
             switch byte {
             case UInt8(ascii: "\""):
                 offset += 1
-                guard let string = String(validating: text, as: UTF8.self) else { throw bad("text that is not UTF-8") }
+                guard let string = String(validating: text, as: UTF8.self) else { throw bad("invalid UTF-8") }
                 return string
             case UInt8(ascii: "\\"):
                 offset += 1
@@ -136,11 +138,11 @@ private struct JSONReader {
                 offset += 1
             }
         }
-        throw bad("a string does not end")
+        throw bad("unterminated string")
     }
 
     private mutating func readEscape() throws(HTTPFailure) -> [UInt8] {
-        guard let byte = next else { throw bad("a string does not end") }
+        guard let byte = next else { throw bad("unterminated string") }
         offset += 1
         switch byte {
         case UInt8(ascii: "\""), UInt8(ascii: "\\"), UInt8(ascii: "/"): return [byte]
@@ -152,12 +154,12 @@ private struct JSONReader {
         case UInt8(ascii: "u"):
             var units = [try readUnit()]
             if UTF16.isLeadSurrogate(units[0]) {
-                guard take(UInt8(ascii: "\\")), take(UInt8(ascii: "u")) else { throw bad("half a surrogate pair") }
+                guard take(UInt8(ascii: "\\")), take(UInt8(ascii: "u")) else { throw bad("unpaired surrogate") }
                 units.append(try readUnit())
             }
-            guard let text = String(validating: units, as: UTF16.self) else { throw bad("half a surrogate pair") }
+            guard let text = String(validating: units, as: UTF16.self) else { throw bad("unpaired surrogate") }
             return Array(text.utf8)
-        default: throw bad("an unknown escape")
+        default: throw bad("unknown escape sequence")
         }
     }
 

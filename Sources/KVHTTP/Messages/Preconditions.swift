@@ -10,15 +10,15 @@ func condition(_ headers: HTTPFields) throws(HTTPFailure) -> Condition {
     let match = headers[.ifMatch]
     let noneMatch = headers[.ifNoneMatch]
     if let match {
-        guard noneMatch == nil else { throw .badRequest("If-Match and If-None-Match exclude each other") }
+        guard noneMatch == nil else { throw .badRequest("If-Match and If-None-Match cannot be used together") }
         if match == "*" { return .present }
         guard let version = version(match) else {
-            throw .badRequest("If-Match is '\(match)'; it is one version in quotes, as ETag gave it, or *")
+            throw .badRequest("If-Match is '\(match)'; expected * or one quoted version from an ETag")
         }
         return .version(version)
     }
     guard let noneMatch else { return .none }
-    guard noneMatch == "*" else { throw .badRequest("If-None-Match is '\(noneMatch)'; for a write it is *") }
+    guard noneMatch == "*" else { throw .badRequest("If-None-Match is '\(noneMatch)'; a write accepts only *") }
     return .absent
 }
 
@@ -55,7 +55,7 @@ func consistency(_ target: Target) throws(HTTPFailure) -> Consistency {
     case nil, "linearizable": return .linearizable
     case "lease": return .lease
     case "stale": return .stale
-    case let other?: throw .badRequest("'consistency' is '\(other)'; it is linearizable, lease or stale")
+    case let other?: throw .badRequest("'consistency' is '\(other)'; expected linearizable, lease or stale")
     }
 }
 
@@ -75,5 +75,5 @@ func duration(_ text: String, named name: String) throws(HTTPFailure) -> Expiry 
         guard milliseconds > 0, !overflowed, milliseconds <= 31_557_600_000_000 else { break }
         return .after(milliseconds: milliseconds)
     }
-    throw .badRequest("\(name) is '\(text)'; it is a whole number above 0 with ms, s, m, h or d, such as 30s")
+    throw .badRequest("\(name) is '\(text)'; expected a positive integer followed by ms, s, m, h or d, such as 30s")
 }

@@ -17,13 +17,13 @@ func readBody(
     let length = request.headers[.contentLength]
     let coding = request.headers[.transferEncoding]?.lowercased()
     guard coding == nil || coding == "chunked" else {
-        var failure = HTTPFailure.badRequest("Transfer-Encoding is '\(coding ?? "")'; only chunked is understood")
+        var failure = HTTPFailure.badRequest("Transfer-Encoding is '\(coding ?? "")'; only chunked is supported")
         failure.closesConnection = true
         throw failure
     }
     var expected: Int?
     if let length {
-        guard let count = Int(length), count >= 0 else { throw .badRequest("Content-Length is '\(length)'") }
+        guard let count = Int(length), count >= 0 else { throw .badRequest("invalid Content-Length '\(length)'") }
         guard count <= bytesMax else { throw tooLarge(bytesMax) }
         if count == 0 { return [] }
         expected = count
@@ -51,7 +51,7 @@ func readBody(
         throw ended(early: "\(error)", deadline)
     }
     if let expected, expected != bytes.count {
-        throw ended(early: "\(bytes.count) of \(expected) bytes came", deadline)
+        throw ended(early: "received \(bytes.count) of \(expected) bytes", deadline)
     }
     if deadline.isOver { throw ended(early: "", deadline) }
     return bytes
@@ -64,7 +64,7 @@ private func tooLarge(_ bytesMax: Int) -> HTTPFailure {
 }
 
 private func overloaded(_ budget: ByteBudget) -> HTTPFailure {
-    let text = "clients send more than \(budget.bytesMax) bytes of bodies at once; try again later"
+    let text = "the server's buffer for request bodies (\(budget.bytesMax) bytes) is full; try again later"
     var failure = HTTPFailure(ServiceError(.overloaded, text))
     failure.closesConnection = true
     return failure
@@ -73,7 +73,7 @@ private func overloaded(_ budget: ByteBudget) -> HTTPFailure {
 private func ended(early detail: String, _ deadline: BodyDeadline) -> HTTPFailure {
     var failure =
         deadline.isOver
-        ? HTTPFailure(.requestTimeout, "timeout", "the body took too long")
+        ? HTTPFailure(.requestTimeout, "timeout", "timed out while reading the request body")
         : HTTPFailure.badRequest("the body ended early: \(detail)")
     failure.closesConnection = true
     return failure

@@ -31,7 +31,7 @@ struct Target {
             let equals = part.firstIndex(of: "=") ?? part.endIndex
             guard let name = percentDecoded(part[..<equals].utf8, plusIsSpace: true),
                 let value = percentDecoded(part[equals...].dropFirst().utf8, plusIsSpace: true)
-            else { throw .badRequest("a bad percent escape in the query: '\(part)'") }
+            else { throw .badRequest("invalid percent escape in the query: '\(part)'") }
             let text = String(decoding: name, as: UTF8.self)
             guard !parameters.contains(where: { $0.name == text }) else {
                 throw .badRequest("the parameter '\(text)' is given twice")
@@ -61,14 +61,14 @@ struct Target {
         switch String(decoding: value, as: UTF8.self) {
         case "false", "0": return false
         case "true", "1": return true
-        case let other: throw .badRequest("'\(name)' is '\(other)'; it is true or false")
+        case let other: throw .badRequest("'\(name)' is '\(other)'; expected true or false")
         }
     }
 
     /// As `flag`, for one that must be there.
     func requiredFlag(_ name: String) throws(HTTPFailure) -> Bool {
         guard parameters.contains(where: { $0.name == name }) else {
-            throw .badRequest("'\(name)' is missing; it is true or false")
+            throw .badRequest("'\(name)' is missing; expected true or false")
         }
         return try flag(name)
     }
@@ -77,7 +77,7 @@ struct Target {
     func check(_ known: Set<String>) throws(HTTPFailure) {
         for parameter in parameters where !known.contains(parameter.name) && parameter.name != "redirect" {
             let names = known.sorted().joined(separator: ", ")
-            throw .badRequest("unknown parameter '\(parameter.name)'; known are: \(names.isEmpty ? "none" : names)")
+            throw .badRequest("unknown parameter '\(parameter.name)'; allowed: \(names.isEmpty ? "none" : names)")
         }
     }
 }

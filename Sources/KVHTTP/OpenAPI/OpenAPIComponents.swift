@@ -7,7 +7,7 @@ let openAPIComponents = #"""
           "in": "path",
           "required": true,
           "schema": {"type": "string", "minLength": 1},
-          "description": "Bytes, percent-encoded; slashes may stand as they are"
+          "description": "The key, percent-encoded; slashes need no encoding"
         },
         "user": {
           "name": "name",
@@ -30,7 +30,7 @@ let openAPIComponents = #"""
           "name": "ttl",
           "in": "query",
           "schema": {"type": "string", "pattern": "^[1-9][0-9]{0,5}(ms|s|m|h|d)$"},
-          "description": "Such as 30s"
+          "description": "A duration, such as 30s"
         },
         "return": {"name": "return", "in": "query", "schema": {"type": "string", "enum": ["previous"]}},
         "ifMatch": {
@@ -45,19 +45,19 @@ let openAPIComponents = #"""
           "name": "Kv-Sequence",
           "in": "header",
           "schema": {"type": "string", "pattern": "^[1-9][0-9]{0,17}(/[0-9]{1,19})?$"},
-          "description": "From 1; behind a slash the lowest that the client waits for"
+          "description": "The sequence number, from 1; 7/5 adds that 5 is the lowest one still awaiting a reply"
         },
         "idempotencyKey": {
           "name": "Idempotency-Key",
           "in": "header",
           "schema": {"type": "string", "minLength": 1, "maxLength": 255},
-          "description": "The same key and request within a day take effect once"
+          "description": "A request that is repeated with the same idempotency key within a day takes effect only once"
         },
         "redirect": {
           "name": "redirect",
           "in": "query",
           "schema": {"type": "boolean"},
-          "description": "307 to the leader instead of being sent on"
+          "description": "Redirect to the leader with 307 instead of forwarding the request"
         }
       },
       "requestBodies": {
@@ -88,14 +88,14 @@ let openAPIComponents = #"""
           }
         },
         "NodeID": {
-          "description": "A node's number, as text or as a number",
+          "description": "A node id, as a string or a number",
           "anyOf": [
             {"type": "string", "pattern": "^[1-9][0-9]{0,17}$"},
             {"type": "integer", "minimum": 1, "maximum": 9223372036854775807}
           ]
         },
         "Number": {
-          "description": "The number of a group or shard, as text or as a number",
+          "description": "A group or shard id, as a string or a number",
           "anyOf": [
             {"type": "string", "pattern": "^[0-9]{1,9}$"},
             {"type": "integer", "minimum": 0, "maximum": 4294967295}
@@ -184,7 +184,7 @@ let openAPIComponents = #"""
         "Batch": {
           "type": "object",
           "additionalProperties": false,
-          "description": "Keys and values in base64, or as text under the names with Utf8",
+          "description": "Keys and values are base64; fields whose names end in Utf8 take plain text",
           "properties": {
             "conditions": {
               "type": "array",

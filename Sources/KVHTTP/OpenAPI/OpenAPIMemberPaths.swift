@@ -4,7 +4,7 @@ let openAPIMemberPaths = #"""
       "get": {
         "operationId": "members",
         "tags": ["administration"],
-        "summary": "Who belongs to the cluster, as this node knows it",
+        "summary": "Lists the cluster's members, as this node sees them",
         "responses": {
           "200": {
             "description": "The members",
@@ -43,7 +43,7 @@ let openAPIMemberPaths = #"""
         },
         "responses": {
           "202": {
-            "description": "The change is written down, and GET shows how far it is; or `changed` is false: it was so already",
+            "description": "The change was recorded; GET shows its progress. If `changed` is false, nothing needed to change",
             "content": {"application/json": {"schema": {"type": "object"}}}
           },
           "400": {"$ref": "#/components/responses/Error"},
@@ -67,7 +67,7 @@ let openAPIMemberPaths = #"""
         "summary": "Removes a node",
         "responses": {
           "202": {
-            "description": "The change is written down, and GET shows how far it is; or `changed` is false: it was so already",
+            "description": "The change was recorded; GET shows its progress. If `changed` is false, nothing needed to change",
             "content": {"application/json": {"schema": {"type": "object"}}}
           },
           "400": {"$ref": "#/components/responses/Error"},
@@ -88,10 +88,10 @@ let openAPIMemberPaths = #"""
       "post": {
         "operationId": "promoteMember",
         "tags": ["administration"],
-        "summary": "Makes a learner a voter",
+        "summary": "Promotes a learner to a voter",
         "responses": {
           "202": {
-            "description": "The change is written down, and GET shows how far it is; or `changed` is false: it was so already",
+            "description": "The change was recorded; GET shows its progress. If `changed` is false, nothing needed to change",
             "content": {"application/json": {"schema": {"type": "object"}}}
           },
           "400": {"$ref": "#/components/responses/Error"},
@@ -112,7 +112,7 @@ let openAPIMemberPaths = #"""
       "post": {
         "operationId": "replaceMember",
         "tags": ["administration"],
-        "summary": "Another node takes its place",
+        "summary": "Replaces a node",
         "requestBody": {
           "required": true,
           "content": {
@@ -124,7 +124,7 @@ let openAPIMemberPaths = #"""
                 "properties": {
                   "by": {"$ref": "#/components/schemas/NodeID"},
                   "peer": {"type": "string", "minLength": 1, "description": "host:port"},
-                  "force": {"type": "boolean", "description": "By itself: its data is lost, though no new host asks for its place"}
+                  "force": {"type": "boolean", "description": "When replacing a node with itself, treat its data as lost even if no new host has asked to join under its id"}
                 }
               }
             }
@@ -132,7 +132,7 @@ let openAPIMemberPaths = #"""
         },
         "responses": {
           "202": {
-            "description": "The change is written down, and GET shows how far it is; or `changed` is false: it was so already",
+            "description": "The change was recorded; GET shows its progress. If `changed` is false, nothing needed to change",
             "content": {"application/json": {"schema": {"type": "object"}}}
           },
           "400": {"$ref": "#/components/responses/Error"},
@@ -150,7 +150,7 @@ let openAPIMemberPaths = #"""
       "get": {
         "operationId": "shards",
         "tags": ["administration"],
-        "summary": "The shards and the groups that own them, as this node knows it",
+        "summary": "Lists the shards and the groups that own them, as this node sees them",
         "responses": {
           "200": {
             "description": "The shards",
@@ -194,7 +194,7 @@ let openAPIMemberPaths = #"""
       "post": {
         "operationId": "moveShards",
         "tags": ["administration"],
-        "summary": "Has shards go from group to group",
+        "summary": "Moves shards between groups",
         "requestBody": {
           "required": true,
           "content": {
@@ -207,7 +207,7 @@ let openAPIMemberPaths = #"""
                   "change": {
                     "type": "string",
                     "enum": ["move", "join", "leave", "rebalance"],
-                    "description": "move: 'shard' goes to 'group'. join: 'group' gets its share. leave: 'group' gives all away. rebalance: those that own shards own equally many"
+                    "description": "move: 'shard' moves to 'group'. join: 'group' gets its share of the shards. leave: 'group' gives up all its shards. rebalance: spread the shards evenly over the groups that own any"
                   },
                   "shard": {"$ref": "#/components/schemas/Number"},
                   "group": {"$ref": "#/components/schemas/Number"},
@@ -224,7 +224,7 @@ let openAPIMemberPaths = #"""
         },
         "responses": {
           "202": {
-            "description": "These moves are written down, or would be; GET of shards shows how far they are",
+            "description": "The recorded moves, or the planned ones in a dry run. GET on shards shows their progress",
             "content": {"application/json": {"schema": {"type": "object", "required": ["changed", "moves"]}}}
           },
           "400": {"$ref": "#/components/responses/Error"},
@@ -242,7 +242,7 @@ let openAPIMemberPaths = #"""
       "post": {
         "operationId": "addGroup",
         "tags": ["administration"],
-        "summary": "Adds a group with a replica on every node, which owns no shard yet",
+        "summary": "Adds an empty group with a replica on every node",
         "requestBody": {
           "required": false,
           "content": {
@@ -253,7 +253,7 @@ let openAPIMemberPaths = #"""
                 "properties": {
                   "group": {
                     "$ref": "#/components/schemas/Number",
-                    "description": "The number that it is to have: asking twice adds one"
+                    "description": "The new group's id; repeating the request with the same id adds only one group"
                   }
                 }
               }
@@ -262,7 +262,7 @@ let openAPIMemberPaths = #"""
         },
         "responses": {
           "202": {
-            "description": "The group is written down",
+            "description": "The group was recorded",
             "content": {
               "application/json": {
                 "schema": {"type": "object", "required": ["group"], "properties": {"group": {"type": "string"}}}
@@ -284,7 +284,7 @@ let openAPIMemberPaths = #"""
       "post": {
         "operationId": "transferLeadership",
         "tags": ["administration"],
-        "summary": "Hands over what this node leads",
+        "summary": "Transfers the leadership of groups that this node leads",
         "requestBody": {
           "required": false,
           "content": {
@@ -302,7 +302,7 @@ let openAPIMemberPaths = #"""
         },
         "responses": {
           "200": {
-            "description": "What was handed over to whom",
+            "description": "The transferred groups and their new leaders",
             "content": {"application/json": {"schema": {"type": "object"}}}
           },
           "400": {"$ref": "#/components/responses/Error"},
@@ -337,7 +337,7 @@ let openAPIMemberPaths = #"""
         },
         "responses": {
           "202": {
-            "description": "The node stops",
+            "description": "The node is stopping",
             "content": {"application/json": {"schema": {"type": "object"}}}
           },
           "400": {"$ref": "#/components/responses/Error"},

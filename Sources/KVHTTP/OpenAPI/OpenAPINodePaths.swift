@@ -4,10 +4,10 @@ let openAPINodePaths = #"""
       "get": {
         "operationId": "status",
         "tags": ["node"],
-        "summary": "How this node stands",
+        "summary": "Shows this node's status",
         "responses": {
           "200": {
-            "description": "The standing",
+            "description": "The status",
             "content": {"application/json": {"schema": {"type": "object"}}}
           },
           "400": {"$ref": "#/components/responses/Error"}
@@ -18,9 +18,9 @@ let openAPINodePaths = #"""
       "get": {
         "operationId": "livez",
         "tags": ["node"],
-        "summary": "Whether the process runs",
+        "summary": "Checks that the process is running",
         "responses": {
-          "200": {"description": "It does", "content": {"text/plain": {"schema": {"type": "string"}}}}
+          "200": {"description": "The check passed", "content": {"text/plain": {"schema": {"type": "string"}}}}
         }
       }
     },
@@ -28,14 +28,14 @@ let openAPINodePaths = #"""
       "get": {
         "operationId": "readyz",
         "tags": ["node"],
-        "summary": "Whether the node serves",
+        "summary": "Checks that the node is ready to serve",
         "responses": {
           "200": {
-            "description": "It does",
+            "description": "The check passed",
             "content": {"application/json": {"schema": {"type": "object"}}}
           },
           "503": {
-            "description": "It does not; why",
+            "description": "The node is not ready; the body gives the reasons",
             "content": {"application/json": {"schema": {"type": "object"}}}
           }
         }
@@ -45,14 +45,14 @@ let openAPINodePaths = #"""
       "get": {
         "operationId": "healthz",
         "tags": ["node"],
-        "summary": "The same as /readyz",
+        "summary": "Checks readiness, like /readyz",
         "responses": {
           "200": {
-            "description": "It does",
+            "description": "The check passed",
             "content": {"application/json": {"schema": {"type": "object"}}}
           },
           "503": {
-            "description": "It does not; why",
+            "description": "The node is not ready; the body gives the reasons",
             "content": {"application/json": {"schema": {"type": "object"}}}
           }
         }
@@ -62,7 +62,7 @@ let openAPINodePaths = #"""
       "get": {
         "operationId": "metrics",
         "tags": ["node"],
-        "summary": "Metrics for Prometheus",
+        "summary": "Returns metrics for Prometheus",
         "responses": {
           "200": {"description": "The metrics", "content": {"text/plain": {"schema": {"type": "string"}}}}
         }
@@ -72,10 +72,10 @@ let openAPINodePaths = #"""
       "get": {
         "operationId": "openapi",
         "tags": ["node"],
-        "summary": "This description",
+        "summary": "This OpenAPI document",
         "responses": {
           "200": {
-            "description": "This description",
+            "description": "This OpenAPI document",
             "content": {"application/json": {"schema": {"type": "object"}}}
           },
           "400": {"$ref": "#/components/responses/Error"}
@@ -90,7 +90,7 @@ let openAPIOperatorPaths = #"""
       "get": {
         "operationId": "digest",
         "tags": ["administration"],
-        "summary": "A hash of every shard's content, to compare replicas",
+        "summary": "Hashes every shard's content, so that replicas can be compared",
         "responses": {
           "200": {
             "description": "The hashes of this node's shards",
@@ -130,7 +130,7 @@ let openAPIOperatorPaths = #"""
       "get": {
         "operationId": "logLevel",
         "tags": ["administration"],
-        "summary": "The level of this process's log",
+        "summary": "Shows the log level",
         "responses": {
           "200": {
             "description": "The level",
@@ -142,7 +142,7 @@ let openAPIOperatorPaths = #"""
       "put": {
         "operationId": "setLogLevel",
         "tags": ["administration"],
-        "summary": "Changes it until the process ends",
+        "summary": "Changes the log level until the node restarts",
         "parameters": [
           {
             "name": "level",
@@ -164,7 +164,7 @@ let openAPIOperatorPaths = #"""
       "get": {
         "operationId": "slowRequests",
         "tags": ["administration"],
-        "summary": "The newest slow requests of this node, with what each stage took",
+        "summary": "Lists this node's latest slow requests, with the time spent in each stage",
         "parameters": [
           {"name": "limit", "in": "query", "schema": {"type": "integer", "minimum": 0, "maximum": 128}}
         ],
@@ -189,7 +189,7 @@ let openAPIOperatorPaths = #"""
       "get": {
         "operationId": "settings",
         "tags": ["administration"],
-        "summary": "Every setting of this process, with where it comes from",
+        "summary": "Lists this node's settings and the source of each value",
         "responses": {
           "200": {
             "description": "The settings in the order of config/kvnode.yaml",
@@ -201,14 +201,14 @@ let openAPIOperatorPaths = #"""
       "put": {
         "operationId": "changeSetting",
         "tags": ["administration"],
-        "summary": "Changes a setting that can change, until the process ends",
+        "summary": "Changes a runtime setting until the node restarts",
         "parameters": [
           {"name": "name", "in": "query", "required": true, "schema": {"type": "string"}},
           {"name": "value", "in": "query", "required": true, "schema": {"type": "string"}}
         ],
         "responses": {
           "200": {
-            "description": "The setting as it is now",
+            "description": "The updated setting",
             "content": {"application/json": {"schema": {"$ref": "#/components/schemas/Settings"}}}
           },
           "400": {"$ref": "#/components/responses/Error"},
@@ -221,13 +221,13 @@ let openAPIOperatorPaths = #"""
       "post": {
         "operationId": "compact",
         "tags": ["administration"],
-        "summary": "Rewrites this node's own tables without what nobody can read any more; answered when that is done",
+        "summary": "Compacts this node's tables to remove obsolete data, and responds when finished",
         "parameters": [
           {"name": "shard", "in": "query", "schema": {"type": "integer", "minimum": 0, "maximum": 4294967295}}
         ],
         "responses": {
           "200": {
-            "description": "What each shard took before and takes now",
+            "description": "The size of each shard before and after",
             "content": {
               "application/json": {
                 "schema": {
@@ -249,7 +249,7 @@ let openAPIOperatorPaths = #"""
       "post": {
         "operationId": "beginSnapshot",
         "tags": ["administration"],
-        "summary": "Cuts all shards for a backup to read; what kvctl snapshot save uses",
+        "summary": "Takes a snapshot of all shards for a backup; used by kvctl snapshot save",
         "parameters": [
           {"name": "fence", "in": "query", "schema": {"type": "boolean"}},
           {"name": "stale", "in": "query", "schema": {"type": "boolean"}}
@@ -270,7 +270,7 @@ let openAPIOperatorPaths = #"""
       "get": {
         "operationId": "readSnapshot",
         "tags": ["administration"],
-        "summary": "Part of a file of a snapshot, behind its CRC32C",
+        "summary": "Reads part of a snapshot file, prefixed with its CRC32C",
         "parameters": [
           {"name": "path", "in": "query", "required": true, "schema": {"type": "string"}},
           {"name": "offset", "in": "query", "schema": {"type": "integer", "minimum": 0}},
@@ -288,7 +288,7 @@ let openAPIOperatorPaths = #"""
         "tags": ["administration"],
         "summary": "Removes a snapshot",
         "responses": {
-          "200": {"description": "It is gone", "content": {"application/json": {"schema": {"type": "object"}}}},
+          "200": {"description": "Removed", "content": {"application/json": {"schema": {"type": "object"}}}},
           "400": {"$ref": "#/components/responses/Error"}
         }
       }
@@ -297,7 +297,7 @@ let openAPIOperatorPaths = #"""
       "get": {
         "operationId": "readLog",
         "tags": ["administration"],
-        "summary": "Applied entries of a group's log; what kvctl snapshot log uses",
+        "summary": "Reads applied entries of a group's log; used by kvctl snapshot log",
         "parameters": [
           {"name": "group", "in": "query", "schema": {"type": "integer", "minimum": 1, "maximum": 4294967295}},
           {"name": "from", "in": "query", "required": true, "schema": {"type": "integer", "minimum": 1}},

@@ -18,7 +18,7 @@ let openAPIKeyPaths = #"""
             "headers": {"ETag": {"description": "The key's version in quotes", "schema": {"type": "string"}}},
             "content": {"application/octet-stream": {"schema": {}}}
           },
-          "304": {"description": "The version is the known one"},
+          "304": {"description": "The key's version matches If-None-Match"},
           "307": {"$ref": "#/components/responses/Error"},
           "400": {"$ref": "#/components/responses/Error"},
           "404": {"$ref": "#/components/responses/Error"},
@@ -31,7 +31,7 @@ let openAPIKeyPaths = #"""
       "head": {
         "operationId": "headKey",
         "tags": ["keys"],
-        "summary": "Reads length and version",
+        "summary": "Reads a value's length and version",
         "parameters": [
           {"$ref": "#/components/parameters/consistency"},
           {"$ref": "#/components/parameters/redirect"},
@@ -40,17 +40,17 @@ let openAPIKeyPaths = #"""
         ],
         "responses": {
           "200": {
-            "description": "The key is there",
+            "description": "The key exists",
             "headers": {"ETag": {"description": "The key's version in quotes", "schema": {"type": "string"}}}
           },
-          "304": {"description": "The version is the known one"},
-          "412": {"description": "If-Match has other versions"},
-          "307": {"description": "Another node leads"},
+          "304": {"description": "The key's version matches If-None-Match"},
+          "412": {"description": "The key's version does not match If-Match"},
+          "307": {"description": "Another node is the leader"},
           "404": {"description": "There is no such key"},
-          "400": {"description": "The request makes no sense"},
-          "429": {"description": "Too many requests wait"},
+          "400": {"description": "The request is invalid"},
+          "429": {"description": "Too many requests are waiting"},
           "503": {"description": "No leader"},
-          "504": {"description": "No answer in time"}
+          "504": {"description": "The request timed out"}
         }
       },
       "put": {
@@ -75,7 +75,7 @@ let openAPIKeyPaths = #"""
             "headers": {"ETag": {"description": "The key's version in quotes", "schema": {"type": "string"}}}
           },
           "201": {
-            "description": "Written, and known to be new",
+            "description": "Written; the key did not exist before",
             "content": {"application/json": {"schema": {"$ref": "#/components/schemas/Written"}}},
             "headers": {"ETag": {"description": "The key's version in quotes", "schema": {"type": "string"}}}
           },
@@ -107,10 +107,10 @@ let openAPIKeyPaths = #"""
         ],
         "responses": {
           "200": {
-            "description": "Removed; the value from before",
+            "description": "Removed; the body is the previous value",
             "content": {"application/json": {"schema": {"$ref": "#/components/schemas/Removed"}}}
           },
-          "204": {"description": "Removed, or was not there"},
+          "204": {"description": "Removed, or the key did not exist"},
           "307": {"$ref": "#/components/responses/Error"},
           "404": {"$ref": "#/components/responses/Error"},
           "400": {"$ref": "#/components/responses/Error"},
@@ -129,7 +129,7 @@ let openAPIKeyPaths = #"""
       "post": {
         "operationId": "incrementKey",
         "tags": ["keys"],
-        "summary": "Adds to a whole number",
+        "summary": "Increments an integer",
         "parameters": [
           {
             "name": "by",
@@ -202,7 +202,7 @@ let openAPIKeyPaths = #"""
       "post": {
         "operationId": "batch",
         "tags": ["keys"],
-        "summary": "Does several operations on keys of one slot, all or none",
+        "summary": "Runs several operations atomically on keys of one slot",
         "parameters": [
           {"$ref": "#/components/parameters/kvSession"},
           {"$ref": "#/components/parameters/kvSequence"},
@@ -215,7 +215,7 @@ let openAPIKeyPaths = #"""
         },
         "responses": {
           "200": {
-            "description": "All of it was done",
+            "description": "All operations were applied",
             "content": {"application/json": {"schema": {"$ref": "#/components/schemas/BatchResults"}}}
           },
           "307": {"$ref": "#/components/responses/Error"},
@@ -285,7 +285,7 @@ let openAPISessionPaths = #"""
         "tags": ["sessions"],
         "summary": "Keeps a session from expiring",
         "responses": {
-          "204": {"description": "Kept"},
+          "204": {"description": "The session was renewed"},
           "400": {"$ref": "#/components/responses/Error"},
           "404": {"$ref": "#/components/responses/Error"},
           "429": {"$ref": "#/components/responses/Error"},

@@ -4,10 +4,10 @@ let openAPIUserPaths = """
       "get": {
         "operationId": "authentication",
         "tags": ["administration"],
-        "summary": "Whether clients must prove who they are",
+        "summary": "Shows whether authentication is required",
         "responses": {
           "200": {
-            "description": "Whether they must",
+            "description": "The authentication state",
             "content": {"application/json": {"schema": {"$ref": "#/components/schemas/Authentication"}}}
           },
           "400": {"$ref": "#/components/responses/Error"},
@@ -17,11 +17,11 @@ let openAPIUserPaths = """
       "put": {
         "operationId": "setAuthentication",
         "tags": ["administration"],
-        "summary": "Turns it on, which needs an administrator with a password or token, or off",
+        "summary": "Turns authentication on or off; turning it on requires an administrator with a password",
         "parameters": [{"name": "enabled", "in": "query", "required": true, "schema": {"type": "boolean"}}],
         "responses": {
           "200": {
-            "description": "Whether they must from now on",
+            "description": "The new authentication state",
             "content": {"application/json": {"schema": {"$ref": "#/components/schemas/Authentication"}}}
           },
           "400": {"$ref": "#/components/responses/Error"},
@@ -36,7 +36,7 @@ let openAPIUserPaths = """
       "get": {
         "operationId": "users",
         "tags": ["administration"],
-        "summary": "Users with their rights and the ids of their tokens; no secrets",
+        "summary": "Lists users with their permissions and token ids, without secrets",
         "responses": {
           "200": {
             "description": "The users",
@@ -52,11 +52,11 @@ let openAPIUserPaths = """
       "put": {
         "operationId": "addUser",
         "tags": ["administration"],
-        "summary": "Makes a user; the body is its password, or empty for none",
+        "summary": "Creates a user; the body is the password, or empty for no password",
         "parameters": [{"name": "admin", "in": "query", "schema": {"type": "boolean"}}],
         "requestBody": {"$ref": "#/components/requestBodies/Password"},
         "responses": {
-          "201": {"description": "It is made"},
+          "201": {"description": "The user was created"},
           \(userOutcomes)
         }
       },
@@ -65,7 +65,7 @@ let openAPIUserPaths = """
         "tags": ["administration"],
         "summary": "Removes a user with its tokens",
         "responses": {
-          "204": {"description": "It is gone"},
+          "204": {"description": "Removed"},
           \(userOutcomes)
         }
       }
@@ -75,10 +75,10 @@ let openAPIUserPaths = """
       "put": {
         "operationId": "setPassword",
         "tags": ["administration"],
-        "summary": "Changes a password; a user may change its own",
+        "summary": "Changes a password; users may change their own",
         "requestBody": {"$ref": "#/components/requestBodies/Password"},
         "responses": {
-          "204": {"description": "It is changed"},
+          "204": {"description": "The password was changed"},
           \(userOutcomes)
         }
       }
@@ -88,10 +88,10 @@ let openAPIUserPaths = """
       "put": {
         "operationId": "setAdministrator",
         "tags": ["administration"],
-        "summary": "Makes a user an administrator, or no longer",
+        "summary": "Grants or revokes the administrator role",
         "parameters": [{"name": "is", "in": "query", "required": true, "schema": {"type": "boolean"}}],
         "responses": {
-          "204": {"description": "It is so"},
+          "204": {"description": "The role was set"},
           \(userOutcomes)
         }
       }
@@ -109,16 +109,16 @@ let openAPIUserPaths = """
           {"name": "permissions", "in": "query", "required": true, "schema": {"type": "string", "enum": ["r", "w", "rw"]}}
         ],
         "responses": {
-          "204": {"description": "It may"},
+          "204": {"description": "The permission was granted"},
           \(userOutcomes)
         }
       },
       "delete": {
         "operationId": "revoke",
         "tags": ["administration"],
-        "summary": "Takes what was granted for exactly this prefix",
+        "summary": "Revokes the grant for this exact prefix",
         "responses": {
-          "204": {"description": "It may no longer"},
+          "204": {"description": "The permission was revoked"},
           \(userOutcomes)
         }
       }
@@ -128,7 +128,7 @@ let openAPIUserPaths = """
       "post": {
         "operationId": "addToken",
         "tags": ["administration"],
-        "summary": "Makes a token for programs, which is shown this once",
+        "summary": "Creates a token for programs; the token is shown only once",
         "responses": {
           "201": {
             "description": "The token",
@@ -148,7 +148,7 @@ let openAPIUserPaths = """
         "tags": ["administration"],
         "summary": "Removes a token by its id",
         "responses": {
-          "204": {"description": "It is gone"},
+          "204": {"description": "Removed"},
           \(userOutcomes)
         }
       }

@@ -43,7 +43,7 @@ extension HTTPEdge {
     ) async throws(HTTPFailure) -> Response {
         try target.check([])
         guard let admin else {
-            throw HTTPFailure(.notFound, "not_found", "this server has no administration of members")
+            throw HTTPFailure(.notFound, "not_found", "this server does not support membership administration")
         }
         switch (endpoint, request.method) {
         case (.members, .get), (.members, .head):
@@ -99,7 +99,7 @@ extension HTTPEdge {
             let peer = try address(body.peer)
             return try await change(.replace(node, by: new, peerAddress: peer, isKnownLost: body.force ?? false), admin)
         case (_, "promote", 2), (_, "replace", 2): throw notAllowed("POST")
-        default: throw HTTPFailure(.notFound, "not_found", "there is no '\(path)' here")
+        default: throw HTTPFailure(.notFound, "not_found", "unknown path '\(path)'")
         }
     }
 
@@ -178,7 +178,7 @@ extension HTTPEdge {
             if case .object(let object) = try JSONValue(bytes) {
                 let names = Set(members.map(\.rawValue))
                 let stranger = object.keys.sorted().first { !names.contains($0) }
-                if let stranger { throw HTTPFailure.badRequest("unknown member '\(stranger)' of the body") }
+                if let stranger { throw HTTPFailure.badRequest("unknown field '\(stranger)' in the body") }
                 let empty = object.keys.sorted().first { object[$0] == .null }
                 if let empty { throw HTTPFailure.badRequest("'\(empty)' is null: give a value or leave it out") }
             }
@@ -186,26 +186,28 @@ extension HTTPEdge {
         } catch let failure as HTTPFailure {
             throw failure
         } catch {
-            throw .badRequest("the body is no JSON object as expected here: \(error)")
+            throw .badRequest("the body is not the expected JSON object: \(error)")
         }
     }
 
     func groupID(_ text: String?) throws(HTTPFailure) -> GroupID {
-        guard let text else { throw .badRequest("'group' is missing: the number of a group") }
+        guard let text else { throw .badRequest("'group' is missing; expected a group number") }
         guard let number = UInt32(text) else { throw .badRequest("'group' is '\(text)'; expected a number") }
         return GroupID(number)
     }
 
     private func nodeID(_ text: String?, _ name: String) throws(HTTPFailure) -> NodeID {
-        guard let text else { throw .badRequest("'\(name)' is missing: the id of a node") }
+        guard let text else { throw .badRequest("'\(name)' is missing; expected a node id") }
         guard let number = UInt64(text), number > 0, number <= UInt64(Int64.max) else {
-            throw .badRequest("'\(text)' is no id of a node; expected a number from 1")
+            throw .badRequest("'\(text)' is not a node id; expected a positive integer")
         }
         return NodeID(number)
     }
 
     private func address(_ text: String?) throws(HTTPFailure) -> String {
-        guard let text, !text.isEmpty else { throw .badRequest("'peer' is missing: the peer address, host:port") }
+        guard let text, !text.isEmpty else {
+            throw .badRequest("'peer' is missing; expected the peer address as host:port")
+        }
         return text
     }
 

@@ -29,7 +29,7 @@ extension HTTPEdge {
         _ method: HTTPRequest.Method,
         _ target: Target
     ) async throws(HTTPFailure) -> Response {
-        guard let backup else { throw HTTPFailure(.notFound, "not_found", "this server makes no backups") }
+        guard let backup else { throw HTTPFailure(.notFound, "not_found", "this server does not support backups") }
         switch (endpoint, method) {
         case (.snapshots, .post):
             try target.check(["fence", "stale"])
@@ -38,7 +38,7 @@ extension HTTPEdge {
             case (false, false): cut = .current
             case (true, false): cut = .fenced
             case (false, true): cut = .stale
-            case (true, true): throw .badRequest("'fence' and 'stale' exclude each other")
+            case (true, true): throw .badRequest("'fence' and 'stale' cannot be used together")
             }
             let made = try await value { backup.beginBackup(cut, completion: $0) }
             return json(.ok, made.json)
@@ -62,8 +62,10 @@ extension HTTPEdge {
             return json(.ok, "{\"ended\":true}")
         case (.log, .get):
             try target.check(["group", "from", "count"])
-            guard let group = UInt32(target.text("group") ?? "1") else { throw .badRequest("'group' is a number") }
-            guard let from = try number("from", target) else { throw .badRequest("'from' is missing: an index") }
+            guard let group = UInt32(target.text("group") ?? "1") else { throw .badRequest("'group' must be a number") }
+            guard let from = try number("from", target) else {
+                throw .badRequest("'from' is missing; expected a log index")
+            }
             let count = try number("count", target)
             let page = try await value {
                 backup.readLog(
@@ -88,7 +90,7 @@ extension HTTPEdge {
 
     private func number(_ name: String, _ target: Target) throws(HTTPFailure) -> UInt64? {
         guard let text = target.text(name) else { return nil }
-        guard let number = UInt64(text) else { throw .badRequest("'\(name)' is '\(text)'; it is a number") }
+        guard let number = UInt64(text) else { throw .badRequest("'\(name)' is '\(text)'; expected a number") }
         return number
     }
 

@@ -33,7 +33,9 @@ extension HTTPEdge {
         }
         guard results.count == plan.names.count else {
             // What a session keeps by its sequence number is the reply to whatever was asked first.
-            throw .badRequest("the session's request of this sequence number was another one: this batch was not done")
+            throw .badRequest(
+                "the batch was not applied: the session already used this sequence number for a different request"
+            )
         }
         var body = JSONText()
         body.object {
@@ -70,9 +72,9 @@ private struct BatchPlan {
     private var requests = RequestBatch()
 
     init(_ json: JSONValue, _ limits: RequestLimits) throws(HTTPFailure) {
-        guard case .object(let members) = json else { throw .badRequest("a batch is a JSON object") }
+        guard case .object(let members) = json else { throw .badRequest("a batch must be a JSON object") }
         for name in members.keys.sorted() where name != "conditions" && name != "operations" {
-            throw .badRequest("unknown member '\(name)'; known are: conditions, operations")
+            throw .badRequest("unknown field '\(name)'; allowed: conditions, operations")
         }
         for (index, condition) in try Self.list(members["conditions"], "conditions").enumerated() {
             try add(condition: BatchMember(condition, "condition \(index)", limits))
@@ -83,7 +85,9 @@ private struct BatchPlan {
         }
         let count = requests.items.count
         guard (1...SessionLimits.transactionRequestsMax).contains(count) else {
-            throw .badRequest("a batch has 1 to \(SessionLimits.transactionRequestsMax) conditions and operations")
+            throw .badRequest(
+                "a batch must have 1 to \(SessionLimits.transactionRequestsMax) conditions and operations"
+            )
         }
         guard Set(requests.items.map(\.slot)).count == 1 else {
             throw .badRequest("the keys of a batch must share one slot: give them the same {tag}")
@@ -114,7 +118,7 @@ private struct BatchPlan {
         switch value {
         case nil: return []
         case .array(let elements): return elements
-        default: throw .badRequest("'\(name)' is an array")
+        default: throw .badRequest("'\(name)' must be an array")
         }
     }
 
@@ -122,7 +126,7 @@ private struct BatchPlan {
         try member.check(["key", "keyUtf8", "ifVersion", "ifAbsent", "ifPresent"])
         let condition = try member.condition()
         guard condition != .none else {
-            throw .badRequest("\(member.location) has one of ifVersion, ifAbsent and ifPresent")
+            throw .badRequest("\(member.location) can have only one of ifVersion, ifAbsent and ifPresent")
         }
         try member.key().withUnsafeBytes { requests.check($0, condition, tag: 0) }
     }
@@ -166,7 +170,7 @@ private struct BatchPlan {
             key.withUnsafeBytes { requests.expire($0, expiry, tag: 0) }
         default:
             throw .badRequest(
-                "\(member.location) has 'op' '\(name)'; it is get, put, delete, increment, append or expire"
+                "\(member.location): 'op' is '\(name)'; expected get, put, delete, increment, append or expire"
             )
         }
         names.append(name)
@@ -180,7 +184,7 @@ private struct BatchMember {
     private let limits: RequestLimits
 
     init(_ json: JSONValue, _ location: String, _ limits: RequestLimits) throws(HTTPFailure) {
-        guard case .object(let members) = json else { throw .badRequest("\(location) is a JSON object") }
+        guard case .object(let members) = json else { throw .badRequest("\(location) must be a JSON object") }
         self.members = members
         self.location = location
         self.limits = limits
@@ -189,7 +193,7 @@ private struct BatchMember {
     func check(_ known: Set<String>) throws(HTTPFailure) {
         for name in members.keys.sorted() where !known.contains(name) {
             throw .badRequest(
-                "\(location): unknown member '\(name)'; known are: \(known.sorted().joined(separator: ", "))"
+                "\(location): unknown field '\(name)'; allowed: \(known.sorted().joined(separator: ", "))"
             )
         }
     }
@@ -198,7 +202,7 @@ private struct BatchMember {
         switch members[name] {
         case nil: return nil
         case .string(let text): return text
-        default: throw .badRequest("\(location): '\(name)' is a string")
+        default: throw .badRequest("\(location): '\(name)' must be a string")
         }
     }
 
@@ -206,14 +210,14 @@ private struct BatchMember {
     private func bytes(_ name: String) throws(HTTPFailure) -> [UInt8]? {
         let (encoded, plain) = (try text(name), try text(name + "Utf8"))
         guard let encoded else { return plain.map { Array($0.utf8) } }
-        guard plain == nil else { throw .badRequest("\(location) has one of \(name) and \(name)Utf8") }
+        guard plain == nil else { throw .badRequest("\(location) cannot have both \(name) and \(name)Utf8") }
         guard let bytes = Base64.decode(encoded) else { throw .badRequest("\(location): '\(name)' is not base64") }
         return bytes
     }
 
     func key() throws(HTTPFailure) -> [UInt8] {
         guard let key = try bytes("key"), !key.isEmpty else {
-            throw .badRequest("\(location) has a key (key or keyUtf8)")
+            throw .badRequest("\(location) needs a key (key or keyUtf8)")
         }
         guard key.count <= limits.keyBytesMax else {
             throw .badRequest("\(location): the key has \(key.count) bytes; the limit is \(limits.keyBytesMax)")
@@ -222,7 +226,9 @@ private struct BatchMember {
     }
 
     func value() throws(HTTPFailure) -> [UInt8] {
-        guard let value = try bytes("value") else { throw .badRequest("\(location) has a value (value or valueUtf8)") }
+        guard let value = try bytes("value") else {
+            throw .badRequest("\(location) needs a value (value or valueUtf8)")
+        }
         return value
     }
 
@@ -230,19 +236,23 @@ private struct BatchMember {
         switch members[name] {
         case nil, .bool(false): return false
         case .bool(true): return true
-        default: throw .badRequest("\(location): '\(name)' is true or false")
+        default: throw .badRequest("\(location): '\(name)' must be true or false")
         }
     }
 
     func condition() throws(HTTPFailure) -> Condition {
         var found: [Condition] = []
         if let text = try text("ifVersion") {
-            guard let version = UInt64(text) else { throw .badRequest("\(location): 'ifVersion' is a version as text") }
+            guard let version = UInt64(text) else {
+                throw .badRequest("\(location): 'ifVersion' must be a version number in a string")
+            }
             found.append(.version(version))
         }
         if try flag("ifAbsent") { found.append(.absent) }
         if try flag("ifPresent") { found.append(.present) }
-        guard found.count <= 1 else { throw .badRequest("\(location) has one of ifVersion, ifAbsent and ifPresent") }
+        guard found.count <= 1 else {
+            throw .badRequest("\(location) can have only one of ifVersion, ifAbsent and ifPresent")
+        }
         return found.first ?? .none
     }
 
@@ -254,7 +264,7 @@ private struct BatchMember {
         switch try text("return") {
         case nil: return false
         case "previous": return true
-        case let other?: throw .badRequest("\(location): 'return' is '\(other)'; it is previous")
+        case let other?: throw .badRequest("\(location): 'return' is '\(other)'; expected 'previous'")
         }
     }
 
@@ -266,6 +276,6 @@ private struct BatchMember {
             return number
         default: break
         }
-        throw .badRequest("\(location): 'by' is a whole number of 64 bits")
+        throw .badRequest("\(location): 'by' must be a 64-bit integer")
     }
 }

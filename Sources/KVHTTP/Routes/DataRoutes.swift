@@ -45,7 +45,7 @@ extension HTTPEdge {
         var life = SessionLimits.lifeMillisecondsDefault
         if case .after(let milliseconds) = try expiry(target) { life = milliseconds }
         guard SessionLimits.lifeMilliseconds.contains(life) else {
-            throw .badRequest("a session lives 1s to 1d")
+            throw .badRequest("a session's ttl must be between 1s and 1d")
         }
         // Half of the numbers, so that clients with signed ones can hold it; 0 is no session.
         let (session, milliseconds) = (UInt64.random(in: 1...UInt64(Int64.max)), life)
@@ -69,7 +69,7 @@ extension HTTPEdge {
         try target.check([])
         let keeps = rest.hasSuffix("/keep")
         guard let session = UInt64(keeps ? rest.dropLast("/keep".count) : rest) else {
-            throw .badRequest("a session is a number, as POST /v1/session gave it")
+            throw .badRequest("the session id must be a number returned by POST /v1/session")
         }
         guard request.method == (keeps ? .post : .delete) else {
             throw notAllowed(keeps ? "POST" : "DELETE; POST …/keep")
@@ -89,7 +89,7 @@ extension HTTPEdge {
         try target.check(isPut ? ["key", "val"] : ["key"])
         let limits = service.requestLimits
         guard let key = target.bytes("key"), !key.isEmpty, key.count <= limits.keyBytesMax else {
-            throw .badRequest("'key' has 1 to \(limits.keyBytesMax) bytes")
+            throw .badRequest("'key' must have 1 to \(limits.keyBytesMax) bytes")
         }
         if isPut {
             let value = target.bytes("val") ?? []

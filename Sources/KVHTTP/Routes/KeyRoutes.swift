@@ -84,7 +84,7 @@ extension HTTPEdge {
         let returnsPrevious = try returnsPrevious(target)
         let mustExist = try target.flag("must_exist")
         let condition = try condition(request.headers)
-        guard condition != .absent else { throw .badRequest("If-None-Match makes no sense for DELETE") }
+        guard condition != .absent else { throw .badRequest("If-None-Match is not supported for DELETE") }
         let flags: RequestFlags = returnsPrevious ? .returnPrevious : []
         let reply = try await write(request, target) { batch in
             key.withUnsafeBytes { batch.delete($0, tag: 0, condition: condition, flags: flags) }
@@ -107,12 +107,12 @@ extension HTTPEdge {
         var amount: Int64 = 1
         if let text = target.text("by") {
             guard let number = Int64(text) else {
-                throw .badRequest("'by' is '\(text)'; it is a whole number of 64 bits")
+                throw .badRequest("'by' is '\(text)'; expected a 64-bit integer")
             }
             amount = number
         }
         if request.headers[.transferEncoding] != nil || (request.headers[.contentLength] ?? "0") != "0" {
-            throw .badRequest("an increment has no body; the amount is ?by=")
+            throw .badRequest("an increment takes no body; pass the amount as ?by=")
         }
         let by = amount
         let reply = try await write(request, target) { batch in
@@ -143,7 +143,7 @@ extension HTTPEdge {
         switch target.text("return") {
         case nil: return false
         case "previous": return true
-        case let other?: throw .badRequest("'return' is '\(other)'; it is previous")
+        case let other?: throw .badRequest("'return' is '\(other)'; expected 'previous'")
         }
     }
 

@@ -35,7 +35,7 @@ extension HTTPEdge {
 
     private func send(_ batch: RequestBatch, _ request: Request) async throws(HTTPFailure) -> OwnedReply {
         guard let result = await service.replies(to: batch).first else {
-            throw HTTPFailure(ServiceError(.internalError, "a request was submitted and no reply came"))
+            throw HTTPFailure(ServiceError(.internalError, "a submitted request got no reply"))
         }
         do throws(ServiceError) {
             return try result.get()
@@ -52,7 +52,7 @@ extension HTTPEdge {
         switch request.headers[.kvRedirect]?.lowercased() {
         case nil, "false": return false
         case "true": return true
-        case let other?: throw .badRequest("Kv-Redirect is '\(other)'; it is true or false")
+        case let other?: throw .badRequest("Kv-Redirect is '\(other)'; expected true or false")
         }
     }
 

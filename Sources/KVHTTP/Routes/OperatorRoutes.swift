@@ -47,10 +47,10 @@ extension HTTPEdge {
             let given = target.text("level") ?? ""
             guard let level = Logger.Level(rawValue: given) else {
                 let known = Logger.Level.allCases.map(\.rawValue).joined(separator: ", ")
-                throw .badRequest("'level' is '\(given)'; it is one of \(known)")
+                throw .badRequest("'level' is '\(given)'; expected one of \(known)")
             }
             LogLevelControl.shared.level = level
-            logger.log(level: level, "the log's level was changed", metadata: ["level": "\(level)"])
+            logger.log(level: level, "log level changed", metadata: ["level": "\(level)"])
         default: throw notAllowed("GET, PUT")
         }
         var json = JSONText()
@@ -59,7 +59,9 @@ extension HTTPEdge {
     }
 
     private func config(_ method: HTTPRequest.Method, _ target: Target) throws(HTTPFailure) -> Response {
-        guard let operations else { throw HTTPFailure(.notFound, "not_found", "this server shows no settings") }
+        guard let operations else {
+            throw HTTPFailure(.notFound, "not_found", "this server does not expose its settings")
+        }
         let shown: [SettingDescription]
         switch method {
         case .get:
@@ -68,7 +70,7 @@ extension HTTPEdge {
         case .put:
             try target.check(["name", "value"])
             guard let name = target.text("name"), let value = target.text("value") else {
-                throw .badRequest("'name' and 'value' of a setting are needed")
+                throw .badRequest("'name' and 'value' are required")
             }
             do throws(ServiceError) {
                 shown = [try operations.changeSetting(name, to: value)]
@@ -93,11 +95,13 @@ extension HTTPEdge {
     }
 
     private func compact(_ target: Target) async throws(HTTPFailure) -> Response {
-        guard let operations else { throw HTTPFailure(.notFound, "not_found", "this server compacts nothing") }
+        guard let operations else {
+            throw HTTPFailure(.notFound, "not_found", "this server does not support compaction")
+        }
         try target.check(["shard"])
         let shard = try target.text("shard").map { text throws(HTTPFailure) in
             guard let number = UInt32(text) else {
-                throw HTTPFailure.badRequest("'shard' is '\(text)'; it is a number")
+                throw HTTPFailure.badRequest("'shard' is '\(text)'; expected a number")
             }
             return ShardID(number)
         }
@@ -121,7 +125,7 @@ extension HTTPEdge {
     private func slowRequests(_ target: Target) async throws(HTTPFailure) -> Response {
         try target.check(["limit"])
         let limit = target.text("limit").map { Int($0) ?? -1 } ?? 128
-        guard (0...128).contains(limit) else { throw .badRequest("'limit' is a number from 0 to 128") }
+        guard (0...128).contains(limit) else { throw .badRequest("'limit' must be a number from 0 to 128") }
         let requests = await service.slowRequests().prefix(limit)
         var json = JSONText()
         json.object {

@@ -14,7 +14,7 @@ extension HTTPEdge {
         request.consistency = try consistency(target)
         if let text = target.text("limit") {
             guard let limit = Int(text), limit >= 1, limit <= settings.pageLimitMax else {
-                throw .badRequest("'limit' is '\(text)'; it is 1 to \(settings.pageLimitMax)")
+                throw .badRequest("'limit' is '\(text)'; expected 1 to \(settings.pageLimitMax)")
             }
             request.limit = limit
         }
@@ -36,8 +36,12 @@ extension HTTPEdge {
     /// Narrows the request to what comes behind the cursor.
     private func cursor(_ target: Target, _ request: inout ScanRequest) throws(HTTPFailure) -> ScanCursor? {
         guard let text = target.text("cursor") else { return nil }
-        guard let cursor = ScanCursor(text) else { throw .badRequest("'cursor' is none that a page gave") }
-        guard cursor.isReversed == request.isReversed else { throw .badRequest("the cursor is of the other direction") }
+        guard let cursor = ScanCursor(text) else {
+            throw .badRequest("'cursor' is invalid; pass the cursor of the previous page unchanged")
+        }
+        guard cursor.isReversed == request.isReversed else {
+            throw .badRequest("the cursor belongs to a scan in the opposite direction")
+        }
         if cursor.isReversed {
             if !cursor.isInclusive { request.end = cursor.key }
         } else {

@@ -20,7 +20,7 @@ extension HTTPEdge {
         _ members: any AdminService
     ) async throws(HTTPFailure) -> Response {
         guard let admin = members as? any ShardAdministration else {
-            throw HTTPFailure(.notFound, "not_found", "this server has no administration of shards")
+            throw HTTPFailure(.notFound, "not_found", "this server does not support shard administration")
         }
         switch endpoint {
         case .groups:

@@ -33,7 +33,7 @@ extension HTTPEdge {
         guard isOurs else { return nil }
         let parts = target.path.split(separator: "/", omittingEmptySubsequences: false).dropFirst(3).map(String.init)
         guard let users, let authenticator else {
-            throw HTTPFailure(.notFound, "not_found", "this server has no users")
+            throw HTTPFailure(.notFound, "not_found", "this server does not support user administration")
         }
         switch (parts.first, parts.count) {
         case ("auth", 1):
@@ -47,7 +47,7 @@ extension HTTPEdge {
         case ("users", 2...4):
             endpoint = .user
             guard let name = percentDecoded(parts[1].utf8) else {
-                throw .badRequest("a bad percent escape in the name")
+                throw .badRequest("invalid percent escape in the user name")
             }
             let user = String(decoding: name, as: UTF8.self)
             if let fault = AccessLimits.fault(ofName: user) { throw .badRequest(fault) }
@@ -126,10 +126,10 @@ private struct UserChange {
         case ("grants", 1, .put):
             try target.check(["permissions", "prefix"])
             guard let permissions = Permissions(target.text("permissions") ?? "") else {
-                throw .badRequest("'permissions' is one of r, w, rw")
+                throw .badRequest("'permissions' must be r, w or rw")
             }
             guard let prefix = target.bytes("prefix") else {
-                throw .badRequest("'prefix' is missing; empty is all keys")
+                throw .badRequest("'prefix' is missing; use an empty prefix for all keys")
             }
             return try await done(.grant(name, [AccessGrant(permissions, prefix: prefix)]))
         case ("grants", 1, .delete):
@@ -140,7 +140,7 @@ private struct UserChange {
             {
                 let all = user.grants.map { "'\(String(decoding: $0.prefix, as: UTF8.self))'" }.joined(separator: ", ")
                 let text =
-                    "'\(name)' was granted nothing for exactly this prefix; it has \(all.isEmpty ? "no rights" : all)"
+                    "'\(name)' has no grant for this exact prefix; its grants: \(all.isEmpty ? "none" : all)"
                 throw HTTPFailure(ServiceError(.accessNotFound, text))
             }
             return try await done(.revoke(name, prefixes: [prefix]))
@@ -149,7 +149,7 @@ private struct UserChange {
             return try await addToken()
         case ("tokens", 2, .delete):
             try target.check([])
-            guard let id = UInt64(rest[1], radix: 16) else { throw .badRequest("'\(rest[1])' is no token's id") }
+            guard let id = UInt64(rest[1], radix: 16) else { throw .badRequest("'\(rest[1])' is not a token id") }
             return try await done(.removeToken(name, id: id))
         default: throw edge.notAllowed("PUT, DELETE; see docs/operations/security.md")
         }

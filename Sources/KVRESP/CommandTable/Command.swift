@@ -79,7 +79,7 @@ struct Command: Sendable {
         if worksOnNamedKeys || flags.contains(.allowedInScripts) { return command }
         let worksOnAllKeys = keys.first == 0 && command.categories.contains(.keyspace)
         command.reasonAgainstScripts =
-            worksOnAllKeys ? "it is about all keys, and a script about those of one slot" : reason
+            worksOnAllKeys ? "it works on all keys, but a script is limited to one slot" : reason
         return command
     }
 

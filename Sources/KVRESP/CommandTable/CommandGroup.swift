@@ -16,7 +16,7 @@ struct CommandGroup: Sendable {
     init(
         _ name: String,
         category: ACLCategory? = nil,
-        reasonAgainstScripts: String = "it is about the connection or the node",
+        reasonAgainstScripts: String = "it works on the connection or the node",
         commands: [Command],
         refused: [RefusedCommands] = []
     ) {

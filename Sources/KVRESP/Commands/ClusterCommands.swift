@@ -46,14 +46,14 @@ private let clusterSubcommands: [Subcommand] = [
 ]
 
 private let refusals: [RefusedCommands] = [
-    RefusedCommands(of: "cluster", "meet forget", "members are changed by kvctl member"),
+    RefusedCommands(of: "cluster", "meet forget", "use kvctl member to change the membership"),
     RefusedCommands(
         of: "cluster",
         "addslots addslotsrange delslots delslotsrange flushslots setslot migration",
-        "slots are moved by kvctl shard"
+        "use kvctl shard to move slots"
     ),
-    RefusedCommands(of: "cluster", "failover", "leadership is handed over by kvctl member transfer-leader"),
-    RefusedCommands(of: "cluster", "replicate", "the cluster places replicas by itself"),
+    RefusedCommands(of: "cluster", "failover", "use kvctl member transfer-leader to change the leader"),
+    RefusedCommands(of: "cluster", "replicate", "the cluster places replicas automatically"),
     RefusedCommands(of: "cluster", "replicas slaves", "see CLUSTER NODES"),
     RefusedCommands(
         of: "cluster",
@@ -63,7 +63,7 @@ private let refusals: [RefusedCommands] = [
     RefusedCommands(
         of: "cluster",
         "bumpepoch reset saveconfig set-config-epoch",
-        "the nodes keep their state by themselves"
+        "nodes manage their cluster state automatically"
     ),
 ]
 

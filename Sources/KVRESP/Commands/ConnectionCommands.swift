@@ -84,10 +84,10 @@ private let refusals: [RefusedCommands] = [
     RefusedCommands(
         of: "client",
         "pause unpause",
-        "clients are not held back: a write is answered once a majority has it"
+        "clients cannot be paused; every acknowledged write is already on a majority"
     ),
-    RefusedCommands(of: "client", "unblock", "no command blocks"),
-    RefusedCommands(of: "client", "caching trackinginfo", "keys are not tracked"),
+    RefusedCommands(of: "client", "unblock", "there are no blocking commands"),
+    RefusedCommands(of: "client", "caching trackinginfo", "key tracking is not supported"),
 ]
 
 // MARK: Handlers
@@ -240,7 +240,7 @@ extension RESPConnection {
             tell(of: [info])
         } else if arguments.matches(1, "LIST") || arguments.matches(1, "KILL") {
             guard service.isAdministrator else {
-                throw .line("NOPERM only administrators may see and close the connections of others")
+                throw .line("NOPERM only administrators may list or close other connections")
             }
             if arguments.matches(1, "LIST") { try listClients(arguments) } else { try killClients(arguments) }
         } else if arguments.matches(1, "REPLY") {

@@ -170,17 +170,17 @@ private let objectSubcommands: [Subcommand] = [
 ]
 
 private let refusals: [RefusedCommands] = [
-    RefusedCommands("dump", "the format of Redis's values is not spoken: use GET and PTTL, or kvctl export"),
+    RefusedCommands("dump", "Redis's serialization format is not supported: use GET and PTTL, or kvctl export"),
     RefusedCommands(
         "restore restore-asking",
-        "the format of Redis's values is not spoken: use SET with PX, or kvctl import"
+        "Redis's serialization format is not supported: use SET with PX, or kvctl import"
     ),
-    RefusedCommands("migrate", "it is not supported: kvctl export and import copy keys to another cluster"),
-    RefusedCommands("move", "there is one database, 0"),
+    RefusedCommands("migrate", "use kvctl export and kvctl import to copy keys to another cluster"),
+    RefusedCommands("move", "only database 0 exists"),
     RefusedCommands("sort sort_ro", "there are no lists or sets to sort"),
     RefusedCommands(
         "waitaof",
-        "every write is on a majority's disks before it is answered: nothing is left to wait for"
+        "every acknowledged write is already on a majority's disks"
     ),
 ]
 
@@ -275,7 +275,7 @@ extension RESPConnection {
             throw .line("ERR NX and XX, GT or LT options at the same time are not compatible")
         }
         if isGT && isLT { throw .line("ERR GT and LT options at the same time are not compatible") }
-        if isXX && isLT { throw .line("ERR XX together with LT is not supported: a key without expiry would get one") }
+        if isXX && isLT { throw .line("ERR XX together with LT is not supported") }
         if isNX { return .ifNone }
         // No expiry counts as the latest expiry, so GT implies XX.
         if isGT { return .ifLater }

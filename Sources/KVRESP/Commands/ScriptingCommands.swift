@@ -8,7 +8,7 @@ extension CommandGroup {
     static let scripting = CommandGroup(
         "scripting",
         category: .scripting,
-        reasonAgainstScripts: "a script runs no other script",
+        reasonAgainstScripts: "scripts cannot run or manage other scripts",
         commands: entries,
         refused: refusals
     )
@@ -64,7 +64,7 @@ private let scriptSubcommands: [Subcommand] = [
 ]
 
 private let refusals: [RefusedCommands] = [
-    RefusedCommands("fcall fcall_ro function", "functions are not kept here: send the script by EVAL"),
+    RefusedCommands("fcall fcall_ro function", "functions are not supported: send the script with EVAL"),
     RefusedCommands(of: "script", "debug", "there is no debugger"),
 ]
 
@@ -104,7 +104,7 @@ extension RESPConnection {
 
     private func compile(_ source: [UInt8], _ digest: String) throws(RESPError) -> Script {
         guard source.count <= ScriptCache.scriptBytesMax else {
-            throw .line("ERR a script has at most \(ScriptCache.scriptBytesMax) bytes")
+            throw .line("ERR the script is over the limit of \(ScriptCache.scriptBytesMax) bytes")
         }
         let header = try ScriptHeader(source)
         do throws(ScriptSyntaxError) {

@@ -164,18 +164,18 @@ private let commandSubcommands: [Subcommand] = [
 ]
 
 private let refusals: [RefusedCommands] = [
-    RefusedCommands("swapdb", "there is one database, 0"),
+    RefusedCommands("swapdb", "only database 0 exists"),
     RefusedCommands(
         "save bgsave lastsave",
-        "every write is on a majority's disks before it is answered; backups are made by kvctl snapshot save"
+        "every acknowledged write is already on a majority's disks; for a backup, use kvctl snapshot save"
     ),
-    RefusedCommands("bgrewriteaof", "the log is cut by itself"),
-    RefusedCommands("replicaof slaveof psync replconf sync", "members are changed by kvctl member"),
-    RefusedCommands("failover", "leadership is handed over by kvctl member transfer-leader"),
-    RefusedCommands("shutdown", "stop the process by a signal, or by kvctl member stop"),
-    RefusedCommands("acl", "users and what they may do are the whole cluster's: kvctl user"),
+    RefusedCommands("bgrewriteaof", "the log is truncated automatically"),
+    RefusedCommands("replicaof slaveof psync replconf sync", "use kvctl member to change the membership"),
+    RefusedCommands("failover", "use kvctl member transfer-leader to change the leader"),
+    RefusedCommands("shutdown", "stop the process with a signal or with kvctl member stop"),
+    RefusedCommands("acl", "use kvctl user to manage users and permissions"),
     RefusedCommands("module", "there are no modules"),
-    RefusedCommands("lolwut", "it is not supported: INFO tells the version"),
+    RefusedCommands("lolwut", "it is not supported: INFO shows the version"),
     RefusedCommands("latency monitor", "it is not supported: see the metrics and SLOWLOG"),
     RefusedCommands("debug", "it is not supported"),
     RefusedCommands(
@@ -325,7 +325,7 @@ extension RESPConnection {
         guard arguments.matches(1, "GET") else {
             if arguments.matches(1, "RESETSTAT") { return replyOK() }
             if arguments.matches(1, "SET") { return try setConfiguration(arguments) }
-            throw .line("ERR the configuration file is not written by the node; edit it and restart")
+            throw .line("ERR CONFIG REWRITE is not supported; edit the configuration file and restart the node")
         }
         let values = configuration
         let patterns = try (2..<arguments.count).map { (index) throws(RESPError) in
@@ -387,7 +387,7 @@ extension RESPConnection {
                     throw .line("ERR Unknown option or number of arguments for CONFIG SET - '\(name)'")
                 }
                 guard fixed == value else {
-                    throw .line("ERR CONFIG SET '\(name)' - it is '\(fixed)' and cannot change while the node runs")
+                    throw .line("ERR CONFIG SET '\(name)' - the value is fixed at '\(fixed)' while the node runs")
                 }
             }
         }
@@ -397,7 +397,9 @@ extension RESPConnection {
 
     private func number(_ text: String, _ bounds: ClosedRange<Int64>, _ name: String) throws(RESPError) -> Int64 {
         guard let number = Int64(text), bounds.contains(number) else {
-            throw .line("ERR CONFIG SET '\(name)' - it takes \(bounds.lowerBound) to \(bounds.upperBound)")
+            throw .line(
+                "ERR CONFIG SET '\(name)' - the value must be between \(bounds.lowerBound) and \(bounds.upperBound)"
+            )
         }
         return number
     }
@@ -440,7 +442,7 @@ extension ByteBuffer {
         writeNumber(Int64(clamping: entry.microseconds))
         writeArrayHead(entry.count > 1 ? 2 : 1)
         writeBulk(names[Int(entry.command)])
-        if entry.count > 1 { writeBulk("(\(entry.count) of them in one burst)") }
+        if entry.count > 1 { writeBulk("(\(entry.count) calls in one pipeline)") }
         writeBulk("")
         writeBulk("")
     }

@@ -17,7 +17,7 @@ extension CommandGroup {
     /// KV.SESSION, which COMMAND DOCS lists as a server command.
     static let session = CommandGroup(
         "server",
-        reasonAgainstScripts: "a script is a transaction by itself",
+        reasonAgainstScripts: "a script is already a transaction",
         commands: entries
     )
 }
@@ -38,7 +38,7 @@ private let entries: [Command] = [
 extension RESPConnection {
     fileprivate func session(_ arguments: Arguments) throws(RESPError) {
         if arguments.matches(1, "DO"), arguments.count >= 6 { return try doInSession(arguments) }
-        guard queue == nil else { throw .line("ERR only KV.SESSION DO … EXEC may stand between MULTI and EXEC") }
+        guard queue == nil else { throw .line("ERR inside MULTI, KV.SESSION is only allowed as KV.SESSION DO … EXEC") }
         if arguments.matches(1, "OPEN"), arguments.count <= 3 {
             try openSession(arguments)
         } else if arguments.matches(1, "KEEP"), arguments.count == 3 {
@@ -57,7 +57,9 @@ extension RESPConnection {
         if arguments.count == 3 {
             guard let asked = UInt64(arguments.text(2)), SessionLimits.lifeMilliseconds.contains(asked) else {
                 let bounds = SessionLimits.lifeMilliseconds
-                throw .line("ERR a session lives \(bounds.lowerBound) to \(bounds.upperBound) ms")
+                throw .line(
+                    "ERR a session's time to live must be between \(bounds.lowerBound) and \(bounds.upperBound) ms"
+                )
             }
             life = asked
         }
@@ -83,7 +85,9 @@ extension RESPConnection {
     }
 
     private func sessionNumber(_ arguments: Arguments, _ index: Int) throws(RESPError) -> UInt64 {
-        guard let number = UInt64(arguments.text(index)) else { throw .line("ERR a session is a number") }
+        guard let number = UInt64(arguments.text(index)) else {
+            throw .line("ERR session ids and sequence numbers must be unsigned integers")
+        }
         return number
     }
 
@@ -94,7 +98,7 @@ extension RESPConnection {
             lowestOutstanding: try sessionNumber(arguments, 4)
         )
         guard stamp.sequence > 0, stamp.lowestOutstanding <= stamp.sequence else {
-            throw .line("ERR sequences count from 1, and the lowest is not above the command's own")
+            throw .line("ERR 'sequence' must be at least 1, and 'lowest' must not exceed it")
         }
         let table = shared.table
         let inner = arguments.dropping(5)
@@ -102,9 +106,9 @@ extension RESPConnection {
         let command = table.commands[index]
         guard command.accepts(argumentCount: inner.count) else { throw .wrongArity(command.name) }
         if command.name == "exec" { return try exec(in: stamp) }
-        guard queue == nil else { throw .line("ERR only KV.SESSION DO … EXEC may stand between MULTI and EXEC") }
+        guard queue == nil else { throw .line("ERR inside MULTI, KV.SESSION is only allowed as KV.SESSION DO … EXEC") }
         guard command.flags.contains(.write), command.keys.first > 0, !command.flags.contains(.transaction) else {
-            throw .line("ERR '\(command.name)' writes no key: send it without a session")
+            throw .line("ERR '\(command.name)' does not write a key: send it without a session")
         }
         let first = batch.items.count
         let capture = Capture()

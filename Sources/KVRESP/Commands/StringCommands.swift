@@ -118,7 +118,7 @@ private let entries: [Command] = [
 private let refusals: [RefusedCommands] = [
     RefusedCommands("lcs", "it is not supported: read both values and compare them"),
     RefusedCommands("delex", "it is not supported: use WATCH, or HTTP's If-Match"),
-    RefusedCommands("digest", "it is not supported: use GET, or the version that HTTP answers as ETag"),
+    RefusedCommands("digest", "it is not supported: use GET, or the ETag over HTTP"),
     RefusedCommands("msetex", "it is not supported: use MULTI with SET … EX"),
 ]
 
@@ -291,6 +291,6 @@ extension RESPConnection {
         }
         let isInfinite = text.lowercased().contains("inf")
         if isInfinite { return .line("ERR increment would produce NaN or Infinity") }
-        return .line("ERR value is not a valid float: decimal numbers below 10^21 can be added here")
+        return .line("ERR value is not a valid float: decimal numbers below 10^21 are supported")
     }
 }

@@ -12,7 +12,7 @@ extension CommandGroup {
     static let transactions = CommandGroup(
         "transactions",
         category: .transaction,
-        reasonAgainstScripts: "a script is a transaction by itself",
+        reasonAgainstScripts: "a script is already a transaction",
         commands: entries
     )
 }

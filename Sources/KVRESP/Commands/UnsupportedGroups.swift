@@ -42,8 +42,8 @@ let unsupportedGroups: [(about: String, commands: Set<String>)] = [
             "xreadgroup", "xrevrange", "xsetid", "xtrim", "xackdel", "xdelex",
         ]
     ),
-    ("bits", ["bitcount", "bitfield", "bitfield_ro", "bitop", "bitpos", "getbit", "setbit"]),
-    ("counting by HyperLogLog", ["pfadd", "pfcount", "pfmerge", "pfdebug", "pfselftest"]),
+    ("bitmaps", ["bitcount", "bitfield", "bitfield_ro", "bitop", "bitpos", "getbit", "setbit"]),
+    ("HyperLogLog", ["pfadd", "pfcount", "pfmerge", "pfdebug", "pfselftest"]),
     (
         "vector sets",
         [
@@ -53,7 +53,7 @@ let unsupportedGroups: [(about: String, commands: Set<String>)] = [
         ]
     ),
     (
-        "publishing",
+        "pub/sub",
         [
             "psubscribe", "publish", "pubsub", "punsubscribe", "spublish", "ssubscribe", "subscribe", "sunsubscribe",
             "unsubscribe",

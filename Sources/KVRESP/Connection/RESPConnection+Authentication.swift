@@ -53,7 +53,7 @@ extension RESPConnection {
         _ answer: @escaping @Sendable (inout ByteBuffer, Bool) -> Void
     ) throws(RESPError) {
         guard let authenticator = shared.authenticator else { throw .line(Self.wrongPassword) }
-        guard capture == nil else { throw .line("ERR AUTH cannot be queued") }
+        guard capture == nil else { throw .line("ERR AUTH is not allowed inside MULTI") }
         isAuthenticating = true
         let sequence = expectCustom()
         authenticator.prove(name, password: password, from: host) { [self] result in

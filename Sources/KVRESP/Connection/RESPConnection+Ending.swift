@@ -52,7 +52,7 @@ extension RESPConnection {
     func cutForeignProtocol(_ arguments: Arguments) {
         shared.foreignProtocols.add()
         shared.logger.warning(
-            "security: a command that is a line of HTTP; a web page may be trying to reach this node",
+            "security: closed a Redis connection that sent HTTP; a web page may be trying to reach this node",
             metadata: .keys([
                 .client: "\(info.id)", .address: info.remoteAddress, .action: arguments.text(0).uppercased(),
             ])

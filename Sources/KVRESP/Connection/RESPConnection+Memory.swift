@@ -21,7 +21,7 @@ extension RESPConnection {
         isClosing = true
         shared.outputOverflows.add()
         shared.logger.warning(
-            "client disconnected: its unread replies outgrew the bound",
+            "client disconnected: its unread replies exceeded the output limit",
             metadata: .keys([.client: "\(info.id)"])
         )
         // Not at once: this may run inside `submit`, under a command that is being read.
@@ -52,7 +52,7 @@ extension RESPConnection {
     func boundInput() {
         guard !countInput(), !isClosing else { return }
         shared.inputOverflows.add()
-        refuse("clients sent too many bytes of commands that are not complete; try again later")
+        refuse("the server's buffer for incomplete commands is full; try again later")
         input = ByteBuffer()
         queue = nil
         watch.removeAll()

@@ -39,7 +39,7 @@ final class KeysCollector: @unchecked Sendable {
             }
             guard found.count <= settings.keysMax, bytes <= settings.outputBytesMax / 2 else {
                 connection.finish(sequence, .failed) { output, _ in
-                    output.writeError("ERR KEYS finds more than \(settings.keysMax) keys or too many bytes: use SCAN")
+                    output.writeError("ERR KEYS matched more than \(settings.keysMax) keys or too many bytes: use SCAN")
                 }
                 return
             }

@@ -80,7 +80,7 @@ extension ByteBuffer {
         if shape == .chain { return writeChain(aggregate, isRESP3: isRESP3, now: now) }
         if let line = aggregate.errorLine {
             return writeError(
-                aggregate.writes > 0 ? "UNKNOWN a part of the command was done, another not: \(line)" : line
+                aggregate.writes > 0 ? "UNKNOWN the command was only partly applied: \(line)" : line
             )
         }
         switch shape {
@@ -104,7 +104,7 @@ extension ByteBuffer {
     private mutating func writeChain(_ aggregate: Aggregate, isRESP3: Bool, now: @Sendable () -> UInt64) {
         if let line = aggregate.errorLine {
             let isPartial = aggregate.sum > 0
-            return writeError(isPartial ? "UNKNOWN a part of the transaction was done, another not: \(line)" : line)
+            return writeError(isPartial ? "UNKNOWN the transaction was only partly applied: \(line)" : line)
         }
         guard let capture = aggregate.capture else { return writeError("ERR internal: a transaction without commands") }
         var replies: [UInt8] = []
@@ -174,7 +174,7 @@ extension Aggregate {
         if reply.outcome == .done || reply.outcome == .found || reply.outcome == .number { sum += 1 }
         guard part < values.count, let value = reply.value else { return }
         guard bytes.count + value.count <= bytesMax else {
-            errorLine = "ERR the reply would have over \(bytesMax) bytes"
+            errorLine = "ERR the reply would exceed the limit of \(bytesMax) bytes"
             return
         }
         values[part] = ArgumentRange(offset: bytes.count, count: value.count)

@@ -94,7 +94,7 @@ final class ScriptCall: @unchecked Sendable {
         var seen: Set<[UInt8]> = []
         let unique = keys.filter { seen.insert($0).inserted }
         guard view.keys.count + unique.count <= Self.keysMax else {
-            return fail("ERR a script uses at most \(Self.keysMax) keys")
+            return fail("ERR a script may use at most \(Self.keysMax) keys")
         }
         guard unique.allSatisfy({ Slot(key: $0) == slot }) else { return fail(RESPError.crossSlot.text) }
         var batch = RequestBatch()
@@ -119,7 +119,7 @@ final class ScriptCall: @unchecked Sendable {
         case .failure(let line): fail(line)
         case .unknown(let key):
             // What it did so far is done again, now with that key.
-            guard slot != nil else { return fail("ERR a script names the keys that it uses before its arguments") }
+            guard slot != nil else { return fail("ERR a script that uses keys must declare at least one in KEYS") }
             read([key])
         }
     }
@@ -131,7 +131,7 @@ final class ScriptCall: @unchecked Sendable {
             return end(.ok) { output, _ in output.writeImmutableBuffer(answer) }
         }
         guard count <= Limits.valueBytesMax else {
-            return fail("ERR a script writes at most \(Limits.valueBytesMax) bytes of keys and values")
+            return fail("ERR a script may write at most \(Limits.valueBytesMax) bytes of keys and values")
         }
         // All slots are equal, so they can be joined.
         _ = batch.joinAsTransaction(from: 0, flags: .allOrNothing, tag: 0)

@@ -53,7 +53,8 @@ final class ScriptHost: @unchecked Sendable {
         }
     }
 
-    fileprivate static let longReplyLine = "ERR a reply in a script has over \(ByteBuffer.scriptReplyBytesMax) bytes"
+    fileprivate static let longReplyLine =
+        "ERR a reply in the script exceeds the limit of \(ByteBuffer.scriptReplyBytesMax) bytes"
 
     /// An error that the script did not catch, as Redis words it.
     private static func line(of error: ScriptError) -> String {
@@ -103,7 +104,7 @@ final class ScriptHost: @unchecked Sendable {
             guard (0...3).contains(level) else { throw try Self.fault("Invalid debug level.", run) }
             let text = arguments.values.dropFirst().compactMap(\.bytes).joined(separator: [0x20]).prefix(256)
             call.connection.shared.logger.debug(
-                "a script says",
+                "message from redis.log",
                 metadata: .keys([.action: String(decoding: Array(text), as: UTF8.self)])
             )
             return []
@@ -271,7 +272,7 @@ extension RESPConnection {
             return output
         } catch {
             var output = ByteBuffer()
-            output.writeError("ERR internal: a command made a request that is none")
+            output.writeError("ERR internal: a command produced an invalid request")
             return output
         }
         var output = ByteBuffer()

@@ -78,11 +78,13 @@ struct RequestParser {
             case .number(let length, let start):
                 guard let length, length >= 0 else { return .malformed("invalid bulk length") }
                 guard length <= bulkBytesMax else {
-                    return .malformed("invalid bulk length: an argument has at most \(bulkBytesMax) bytes")
+                    return .malformed("invalid bulk length: an argument may have at most \(bulkBytesMax) bytes")
                 }
                 // `start` is at most what was received and `length` at most `bulkBytesMax`: the sum cannot overflow.
                 let end = start + length + 2
-                guard end <= commandBytesMax else { return .malformed("command over \(commandBytesMax) bytes") }
+                guard end <= commandBytesMax else {
+                    return .malformed("the command exceeds the limit of \(commandBytesMax) bytes")
+                }
                 guard end <= bytes.count else { return .incomplete }
                 guard bytes[end - 2] == UInt8(ascii: "\r"), bytes[end - 1] == UInt8(ascii: "\n") else {
                     return .malformed("expected CRLF after a bulk string")

@@ -246,7 +246,7 @@ extension ByteReader {
         let start = offset
         let bytes = try readBlob(atMost: bytesMax)
         guard let text = String(validating: bytes, as: UTF8.self) else {
-            throw .invalid(offset: start, what: "text that is no UTF-8")
+            throw .invalid(offset: start, what: "invalid UTF-8")
         }
         return text
     }

@@ -56,9 +56,12 @@ package struct AccessState: Sendable, Equatable {
         switch command {
         case .addUser(let name, let isAdministrator, let hash, let grants):
             if let fault = AccessLimits.fault(ofName: name) { throw ServiceError(.badRequest, fault) }
-            guard users[name] == nil else { throw ServiceError(.accessConflict, "there is a user '\(name)' already") }
+            guard users[name] == nil else { throw ServiceError(.accessConflict, "user '\(name)' already exists") }
             guard users.count < AccessLimits.usersMax else {
-                throw ServiceError(.accessConflict, "there are \(users.count) users, as many as there may be")
+                throw ServiceError(
+                    .accessConflict,
+                    "the limit of \(users.count) users has been reached; remove one first"
+                )
             }
             var user = AccessUser(
                 isAdministrator: isAdministrator,
@@ -108,7 +111,7 @@ package struct AccessState: Sendable, Equatable {
         guard hasAdministrator || !isEnabled else {
             throw ServiceError(
                 .accessConflict,
-                "nobody could administer the cluster any more: an administrator with a password must remain"
+                "this would lock everyone out: the cluster needs an administrator with a password"
                     + " while authentication is on"
             )
         }
@@ -133,13 +136,13 @@ extension AccessUser {
     fileprivate mutating func grant(_ added: [AccessGrant]) throws(ServiceError) {
         for grant in added {
             guard grant.prefix.count <= AccessLimits.prefixBytesMax, !grant.permissions.isEmpty else {
-                throw ServiceError(.badRequest, "a prefix has at most \(AccessLimits.prefixBytesMax) bytes")
+                throw ServiceError(.badRequest, "a prefix may have at most \(AccessLimits.prefixBytesMax) bytes")
             }
             grants.removeAll { $0.prefix == grant.prefix }
             grants.append(grant)
         }
         guard grants.count <= AccessLimits.grantsMax else {
-            throw ServiceError(.accessConflict, "a user may be granted \(AccessLimits.grantsMax) prefixes at most")
+            throw ServiceError(.accessConflict, "a user may have grants for at most \(AccessLimits.grantsMax) prefixes")
         }
         grants.sort { $0.prefix.lexicographicallyPrecedes($1.prefix) }
     }

@@ -89,7 +89,7 @@ package enum AccessLimits {
                 || byte == 0x2d || byte == 0x2e || byte == 0x5f || byte == 0x40
         }
         guard isPlain, (1...nameBytesMax).contains(name.utf8.count) else {
-            return "a user's name is 1 to \(nameBytesMax) of the letters, digits and '-', '.', '_', '@'"
+            return "a user name must have 1 to \(nameBytesMax) characters: letters, digits, '-', '.', '_' or '@'"
         }
         return nil
     }
@@ -97,8 +97,8 @@ package enum AccessLimits {
     /// Why a password is none; nil where it is one.
     package static func fault(ofPassword password: [UInt8]) -> String? {
         guard (8...passwordBytesMax).contains(password.count) else {
-            return "a password has 8 to \(passwordBytesMax) bytes"
+            return "a password must have 8 to \(passwordBytesMax) bytes"
         }
-        return password.contains(0) ? "a password has no NUL byte" : nil
+        return password.contains(0) ? "a password must not contain a NUL byte" : nil
     }
 }

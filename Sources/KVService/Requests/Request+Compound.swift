@@ -16,7 +16,7 @@ extension Request {
             let start = reader.offset
             let text = try reader.readLengthPrefixed()
             guard origin == .logged || DecimalNumber(text) != nil else {
-                throw .invalid(offset: start, what: "a number of \(text.count) bytes that is none")
+                throw .invalid(offset: start, what: "an invalid number of \(text.count) bytes")
             }
             return .addDecimal(text)
         case .rename: return try readRename(&reader, slot, origin)
@@ -103,7 +103,7 @@ extension Request {
         let start = reader.offset
         let milliseconds = try reader.readVarint()
         guard SessionLimits.lifeMilliseconds.contains(milliseconds) else {
-            throw .invalid(offset: start, what: "a life of \(milliseconds) ms")
+            throw .invalid(offset: start, what: "a time to live of \(milliseconds) ms")
         }
         return milliseconds
     }
@@ -119,7 +119,7 @@ extension Request {
         guard origin == .submitted else { return bytes }
         // Read only now: one that holds another of its kind is refused before it is read, so nothing nests deeply.
         guard let number = bytes.first, let operation = Operation(rawValue: number), operation.mayBeOnce else {
-            throw .invalid(offset: start, what: "a request in a session that is no write of keys")
+            throw .invalid(offset: start, what: "a request in a session that does not write keys")
         }
         guard try Request(bytes, from: origin).slot == slot else { throw .invalid(offset: start, what: "another slot") }
         return bytes
@@ -135,7 +135,7 @@ extension Request {
         while !reader.isAtEnd {
             let inner = try reader.readLengthPrefixed()
             guard let number = inner.first, let operation = Operation(rawValue: number), operation.mayBeInTransaction
-            else { throw .invalid(offset: start, what: "a request that may not be in a transaction") }
+            else { throw .invalid(offset: start, what: "a request that is not allowed in a transaction") }
             guard try Request(inner, from: .submitted).slot == slot else {
                 throw .invalid(offset: start, what: "keys of different slots in a transaction")
             }

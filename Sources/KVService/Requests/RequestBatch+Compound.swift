@@ -151,7 +151,7 @@ extension RequestBatch {
     }
 
     private mutating func wrapLast(_ operation: Operation, tag: UInt64?, _ header: (inout [UInt8]) -> Void) {
-        guard let last = items.last else { preconditionFailure("nothing stands in the batch") }
+        guard let last = items.last else { preconditionFailure("the batch is empty") }
         precondition(last.operation.mayBeOnce, "\(last.operation) cannot be in a session")
         let inner = Array(bytes[Int(last.offset)...])
         removeItems(from: items.count - 1)

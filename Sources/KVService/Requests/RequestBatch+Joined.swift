@@ -82,14 +82,14 @@ extension RequestBatch {
     /// What is said of transactions that join each other but cannot be done at once.
     package static let dividedError = ServiceError(
         .badRequest,
-        "the transaction's keys are of several shards, which cannot do it at once in a cluster with several groups: give them one {tag}"
+        "a transaction cannot span several shards in a cluster with several groups: give its keys the same {tag}"
     )
 
     /// What is said of requests that are too long together.
     package static func outgrownError(bytes: Int) -> ServiceError {
         ServiceError(
             .tooLarge,
-            "keys and values of \(bytes) bytes are to take effect together, at most \(Limits.batchBytesMax) can: write them in several commands"
+            "an atomic write of \(bytes) bytes is over the limit of \(Limits.batchBytesMax): split it into several commands"
         )
     }
 }
