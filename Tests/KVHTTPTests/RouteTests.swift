@@ -1,3 +1,4 @@
+import Foundation
 import HTTPTypes
 import KVBase
 import KVService
