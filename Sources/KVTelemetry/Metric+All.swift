@@ -3,7 +3,7 @@ extension Metric {
     static let droppedTotal = Metric(
         "kv_metrics_dropped_total",
         .counter,
-        help: "Metrics past the bound that are not shown."
+        help: "Series dropped because the limit on series was reached."
     )
 
     /// Every metric that the program defines; libraries' own come beside them.

@@ -31,7 +31,7 @@ extension Metric {
         .histogram(bounds: latencyBounds),
         .seconds,
         labels: [.transport, .method, .endpoint, .code],
-        help: "Time from a request's head to its response."
+        help: "Time from receiving a request's headers to sending the response."
     )
     /// Time by HTTP method, route and status.
     package static let httpRequestDuration = Metric(
@@ -39,7 +39,7 @@ extension Metric {
         .histogram(bounds: latencyBounds),
         .seconds,
         labels: [.method, .endpoint, .code],
-        help: "Time from an HTTP request's head to its response."
+        help: "Time from receiving an HTTP request's headers to sending the response."
     )
     /// Open client connections.
     package static let connections = Metric(
@@ -60,7 +60,7 @@ extension Metric {
         "kv_rejected_total",
         .counter,
         labels: [.transport, .reason],
-        help: "Connections and requests that were turned away."
+        help: "Rejected connections and requests."
     )
     /// Bytes read from clients.
     package static let receivedBytesTotal = Metric(
@@ -102,7 +102,7 @@ extension Metric {
         "raft_leader_id",
         .gauge,
         labels: [.group],
-        help: "Node that leads the group; 0 where none is known."
+        help: "Id of the node that leads the group; 0 if unknown."
     )
     /// The commit index.
     package static let raftCommittedIndex = Metric(
@@ -138,13 +138,13 @@ extension Metric {
         "raft_replication_lag",
         .gauge,
         labels: [.group, .peer],
-        help: "Entries that the follower is behind the leader's log end."
+        help: "Number of log entries by which the follower trails the leader."
     )
     /// 1 where the node serves.
     package static let raftNodeHealth = Metric(
         "raft_node_health",
         .gauge,
-        help: "Whether the node serves: every group has a leader that it knows."
+        help: "1 if the node is serving and knows a leader for every group, otherwise 0."
     )
     /// Latency of requests inside the node.
     package static let raftRequestLatency = Metric(
@@ -173,7 +173,7 @@ extension Metric {
     package static let raftBatchEntries = Metric(
         "raft_batch_entries",
         .histogram(bounds: countBounds),
-        help: "Entries appended at once."
+        help: "Entries per append to the log."
     )
 
     // MARK: Storage

@@ -3,44 +3,44 @@
 extension Metric {
     // MARK: Consensus
 
-    /// Times that this replica heard of another leader than before.
+    /// Leader changes seen by this replica.
     package static let raftLeaderChangesTotal = Metric(
         "raft_leader_changes_total",
         .counter,
         labels: [.group],
-        help: "Times that this replica heard of another leader than before."
+        help: "Leader changes seen by this replica."
     )
-    /// Messages from other replicas that were dropped: damaged on the way, or stray.
+    /// Raft messages dropped because they were corrupt or misdirected.
     package static let raftMessagesRefusedTotal = Metric(
         "raft_messages_refused_total",
         .counter,
         labels: [.group, .reason],
-        help: "Messages from other replicas that were dropped: damaged on the way, or stray."
+        help: "Raft messages dropped because they were corrupt or misdirected."
     )
-    /// Reads that a leader served by its lease, without asking the others.
+    /// Reads served under a leader lease, without contacting followers.
     package static let raftLeaseReadsTotal = Metric(
         "raft_lease_reads_total",
         .counter,
         labels: [.group],
-        help: "Reads that a leader served by its lease, without asking the others."
+        help: "Reads served under a leader lease, without contacting followers."
     )
-    /// Writes that one log entry carries.
+    /// Writes per log entry.
     package static let raftBatchRequests = Metric(
         "raft_batch_requests",
         .histogram(bounds: countBounds),
-        help: "Writes that one log entry carries."
+        help: "Writes per log entry."
     )
-    /// Linearizable reads that share a round.
+    /// Linearizable reads confirmed by one round of heartbeats.
     package static let raftReadBatchRequests = Metric(
         "raft_read_batch_requests",
         .histogram(bounds: countBounds),
-        help: "Linearizable reads that share a round."
+        help: "Linearizable reads confirmed by one round of heartbeats."
     )
-    /// Entries and rounds of reads that took longer than logging.slow_request.
+    /// Write batches and read batches that took longer than logging.slow_request.
     package static let slowRequestsTotal = Metric(
         "kv_slow_requests_total",
         .counter,
-        help: "Entries and rounds of reads that took longer than logging.slow_request."
+        help: "Write batches and read batches that took longer than logging.slow_request."
     )
     /// Snapshots sent to a peer and installed there.
     package static let snapshotsSentTotal = Metric(
@@ -48,11 +48,11 @@ extension Metric {
         .counter,
         help: "Snapshots sent to a peer and installed there."
     )
-    /// Snapshots to a peer that were given up or refused.
+    /// Outgoing snapshots that were aborted or refused.
     package static let snapshotsFailedTotal = Metric(
         "kv_snapshots_failed_total",
         .counter,
-        help: "Snapshots to a peer that were given up or refused."
+        help: "Outgoing snapshots that were aborted or refused."
     )
     /// Bytes of snapshots sent to peers.
     package static let snapshotSentBytesTotal = Metric(
@@ -81,19 +81,19 @@ extension Metric {
 
     // MARK: The log
 
-    /// Time to frame and write a batch of the log, before its sync.
+    /// Time to encode and write a batch to the log, excluding the sync.
     package static let logWriteSeconds = Metric(
         "kv_log_write_seconds",
         .histogram(bounds: latencyBounds),
         .seconds,
-        help: "Time to frame and write a batch of the log, before its sync."
+        help: "Time to encode and write a batch to the log, excluding the sync."
     )
-    /// Time of a sync of the log (fdatasync).
+    /// Duration of a log sync (fdatasync).
     package static let logSyncSeconds = Metric(
         "kv_log_sync_seconds",
         .histogram(bounds: latencyBounds),
         .seconds,
-        help: "Time of a sync of the log (fdatasync)."
+        help: "Duration of a log sync (fdatasync)."
     )
     /// Bytes written to the log.
     package static let logWrittenBytesTotal = Metric(
@@ -102,53 +102,53 @@ extension Metric {
         .bytes,
         help: "Bytes written to the log."
     )
-    /// Files of the log.
+    /// Segment files in the log.
     package static let logSegments = Metric(
         "kv_log_segments",
         .gauge,
-        help: "Files of the log."
+        help: "Segment files in the log."
     )
 
     // MARK: Queues and peers
 
-    /// What waits: leader (requests without a leader), proxied (sent to another node), reads, barriers (scans), apply (entries).
+    /// Items in each queue: leader (waiting for a leader), proxied (sent to another node), reads, barriers (scans), apply (entries).
     package static let queueLength = Metric(
         "kv_queue_length",
         .gauge,
         labels: [.queue],
         help:
-            "What waits: leader (requests without a leader), proxied (sent to another node), reads, barriers (scans), apply (entries)."
+            "Items in each queue: leader (waiting for a leader), proxied (sent to another node), reads, barriers (scans), apply (entries)."
     )
-    /// Bytes that wait: proposals (not committed yet), log (not durable yet).
+    /// Bytes in each queue: proposals (not yet committed), log (not yet durable).
     package static let queueBytes = Metric(
         "kv_queue_bytes",
         .gauge,
         .bytes,
         labels: [.queue],
-        help: "Bytes that wait: proposals (not committed yet), log (not durable yet)."
+        help: "Bytes in each queue: proposals (not yet committed), log (not yet durable)."
     )
-    /// Whether the connection to another node stands.
+    /// 1 if the peer is connected, otherwise 0.
     package static let peerConnected = Metric(
         "kv_peer_connected",
         .gauge,
         labels: [.peer],
-        help: "Whether the connection to another node stands."
+        help: "1 if the peer is connected, otherwise 0."
     )
-    /// Bytes that wait to be sent to another node.
+    /// Bytes waiting to be sent to the peer.
     package static let peerQueueBytes = Metric(
         "kv_peer_queue_bytes",
         .gauge,
         .bytes,
         labels: [.peer],
-        help: "Bytes that wait to be sent to another node."
+        help: "Bytes waiting to be sent to the peer."
     )
-    /// Bytes sent to another node, snapshots aside.
+    /// Bytes sent to the peer, excluding snapshots.
     package static let peerSentBytesTotal = Metric(
         "kv_peer_sent_bytes_total",
         .counter,
         .bytes,
         labels: [.peer],
-        help: "Bytes sent to another node, snapshots aside."
+        help: "Bytes sent to the peer, excluding snapshots."
     )
 
     // MARK: Storage
@@ -174,12 +174,12 @@ extension Metric {
         .bytes,
         help: "Bytes that compactions wrote."
     )
-    /// Bytes of tables that are above their level's target and wait for compaction.
+    /// Bytes waiting for compaction because their level exceeds its target size.
     package static let compactionBacklogBytes = Metric(
         "kv_compaction_backlog_bytes",
         .gauge,
         .bytes,
-        help: "Bytes of tables that are above their level's target and wait for compaction."
+        help: "Bytes waiting for compaction because their level exceeds its target size."
     )
     /// Tables that changed their level without being rewritten.
     package static let trivialMovesTotal = Metric(
@@ -193,13 +193,13 @@ extension Metric {
         .counter,
         help: "Batches refused by a tablet whose memtables were full."
     )
-    /// Time in which nothing was proposed because flush or compaction is behind.
+    /// Time that writes were stalled waiting for flushes or compactions.
     package static let writeStallSecondsTotal = Metric(
         "kv_write_stall_seconds_total",
         .counter,
         .seconds,
         labels: [.group],
-        help: "Time in which nothing was proposed because flush or compaction is behind."
+        help: "Time that writes were stalled waiting for flushes or compactions."
     )
     /// Flushes and compactions that failed and are retried.
     package static let storageFailuresTotal = Metric(
@@ -212,33 +212,33 @@ extension Metric {
         "kv_table_checked_bytes_total",
         .counter,
         .bytes,
-        help: "Bytes of tables that were read in the background and held against their checksums."
+        help: "Table bytes verified against their checksums in the background."
     )
-    /// How far flush and compaction are behind: 0 idle, 1 writes wait.
+    /// Flush and compaction backlog, from 0 (idle) to 1 (writes are stalled).
     package static let storagePressure = Metric(
         "kv_storage_pressure",
         .gauge,
-        help: "How far flush and compaction are behind: 0 idle, 1 writes wait."
+        help: "Flush and compaction backlog, from 0 (idle) to 1 (writes are stalled)."
     )
-    /// Memory that holds what is not in tables yet.
+    /// Memory used by memtables.
     package static let memtableBytes = Metric(
         "kv_memtable_bytes",
         .gauge,
         .bytes,
-        help: "Memory that holds what is not in tables yet."
+        help: "Memory used by memtables."
     )
-    /// How much of it there may be before memtables are flushed early.
+    /// Total memtable size above which memtables are flushed early.
     package static let memtableLimitBytes = Metric(
         "kv_memtable_limit_bytes",
         .gauge,
         .bytes,
-        help: "How much of it there may be before memtables are flushed early."
+        help: "Total memtable size above which memtables are flushed early."
     )
-    /// Memtables that wait for their flush.
+    /// Memtables waiting to be flushed.
     package static let sealedMemtables = Metric(
         "kv_sealed_memtables",
         .gauge,
-        help: "Memtables that wait for their flush."
+        help: "Memtables waiting to be flushed."
     )
     /// Blocks found in memory.
     package static let blockCacheHitsTotal = Metric(
@@ -252,31 +252,31 @@ extension Metric {
         .counter,
         help: "Blocks that were not in memory."
     )
-    /// Memory that holds blocks of tables.
+    /// Memory used by the block cache.
     package static let blockCacheBytes = Metric(
         "kv_block_cache_bytes",
         .gauge,
         .bytes,
-        help: "Memory that holds blocks of tables."
+        help: "Memory used by the block cache."
     )
-    /// How much memory blocks may take.
+    /// Capacity of the block cache.
     package static let blockCacheLimitBytes = Metric(
         "kv_block_cache_limit_bytes",
         .gauge,
         .bytes,
-        help: "How much memory blocks may take."
+        help: "Capacity of the block cache."
     )
-    /// Tables that a lookup left out because the filter said that the key is not there.
+    /// Table lookups skipped because the Bloom filter ruled out the key.
     package static let bloomNegativesTotal = Metric(
         "kv_bloom_negatives_total",
         .counter,
-        help: "Tables that a lookup left out because the filter said that the key is not there."
+        help: "Table lookups skipped because the Bloom filter ruled out the key."
     )
-    /// Tables that a lookup searched in vain although the filter let it.
+    /// Table lookups that passed the Bloom filter but did not find the key.
     package static let bloomFalsePositivesTotal = Metric(
         "kv_bloom_false_positives_total",
         .counter,
-        help: "Tables that a lookup searched in vain although the filter let it."
+        help: "Table lookups that passed the Bloom filter but did not find the key."
     )
     /// Bytes of a shard's tables on this node.
     package static let shardBytes = Metric(
@@ -286,63 +286,63 @@ extension Metric {
         labels: [.group, .shard],
         help: "Bytes of a shard's tables on this node."
     )
-    /// Bytes of a shard's memtable that takes writes.
+    /// Size of the shard's active memtable.
     package static let shardMemtableBytes = Metric(
         "kv_shard_memtable_bytes",
         .gauge,
         .bytes,
         labels: [.group, .shard],
-        help: "Bytes of a shard's memtable that takes writes."
+        help: "Size of the shard's active memtable."
     )
 
     // MARK: The node
 
-    /// Moves of shards that this node ended as leader of group 0.
+    /// Shard moves that this node completed or aborted as leader of group 0.
     package static let shardMovesTotal = Metric(
         "kv_shard_moves_total",
         .counter,
         labels: [.outcome],
-        help: "Moves of shards that this node ended as leader of group 0."
+        help: "Shard moves that this node completed or aborted as leader of group 0."
     )
-    /// Shards that are to go to another group.
+    /// Shards with a pending move to another group.
     package static let shardsMoving = Metric(
         "kv_shards_moving",
         .gauge,
-        help: "Shards that are to go to another group."
+        help: "Shards with a pending move to another group."
     )
-    /// 1 while an alarm stands; docs/operations/alarms.md says what to do.
+    /// 1 while the alarm is active; see docs/operations/alarms.md.
     package static let alarm = Metric(
         "kv_alarm",
         .gauge,
         labels: [.alarm],
-        help: "1 while an alarm stands; docs/operations/alarms.md says what to do."
+        help: "1 while the alarm is active; see docs/operations/alarms.md."
     )
-    /// Log lines that nobody read from standard error in time.
+    /// Log lines dropped because standard error was not read fast enough.
     package static let logLinesDroppedTotal = Metric(
         "kv_log_lines_dropped_total",
         .counter,
-        help: "Log lines that nobody read from standard error in time."
+        help: "Log lines dropped because standard error was not read fast enough."
     )
-    /// When the first of the certificates in use ends, in seconds since 1970; 0 without TLS.
+    /// Earliest expiry of the certificates in use, in seconds since 1970; 0 without TLS.
     package static let certificateExpiry = Metric(
         "kv_certificate_expiry_timestamp_seconds",
         .gauge,
         .seconds,
-        help: "When the first of the certificates in use ends, in seconds since 1970; 0 without TLS."
+        help: "Earliest expiry of the certificates in use, in seconds since 1970; 0 without TLS."
     )
-    /// The feature level that the cluster uses; a program that supports a lower one refuses its data.
+    /// The cluster's feature level; versions that do not support this level cannot open the data.
     package static let featureLevel = Metric(
         "kv_feature_level",
         .gauge,
-        help: "The feature level that the cluster uses; a program that supports a lower one refuses its data."
+        help: "The cluster's feature level. Versions that do not support this level cannot open the data."
     )
-    /// Room left on the disk.
+    /// Free space on the disk.
     package static let diskFreeBytes = Metric(
         "kv_disk_free_bytes",
         .gauge,
         .bytes,
         labels: [.place],
-        help: "Room left on the disk."
+        help: "Free space on the disk."
     )
     /// Size of the disk.
     package static let diskSizeBytes = Metric(
@@ -352,12 +352,12 @@ extension Metric {
         labels: [.place],
         help: "Size of the disk."
     )
-    /// Memory that the process may use: its control group's bound, else the machine's.
+    /// Memory limit of the process: its cgroup limit, or else the machine's memory.
     package static let memoryLimitBytes = Metric(
         "kv_memory_limit_bytes",
         .gauge,
         .bytes,
-        help: "Memory that the process may use: its control group's bound, else the machine's."
+        help: "Memory limit of the process: its cgroup limit, or else the machine's memory."
     )
     /// File descriptors that the process may open.
     package static let processMaxDescriptors = Metric(

@@ -34,7 +34,7 @@ package final class MetricRegistry: Sendable {
     /// - Precondition: the metric is a counter and `values` fits its labels.
     package func counter(_ metric: Metric, _ values: String...) -> Counter {
         guard case .counter(let counter) = instrument(metric, values) else {
-            preconditionFailure("\(metric.name) is no counter")
+            preconditionFailure("\(metric.name) is not a counter")
         }
         return counter
     }
@@ -43,7 +43,7 @@ package final class MetricRegistry: Sendable {
     /// - Precondition: the metric is a gauge and `values` fits its labels.
     package func gauge(_ metric: Metric, _ values: String...) -> Gauge {
         guard case .gauge(let gauge) = instrument(metric, values) else {
-            preconditionFailure("\(metric.name) is no gauge")
+            preconditionFailure("\(metric.name) is not a gauge")
         }
         return gauge
     }
@@ -52,7 +52,7 @@ package final class MetricRegistry: Sendable {
     /// - Precondition: the metric is a histogram and `values` fits its labels.
     package func histogram(_ metric: Metric, _ values: String...) -> Histogram {
         guard case .histogram(let histogram) = instrument(metric, values) else {
-            preconditionFailure("\(metric.name) is no histogram")
+            preconditionFailure("\(metric.name) is not a histogram")
         }
         return histogram
     }
