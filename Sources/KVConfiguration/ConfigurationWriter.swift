@@ -7,13 +7,13 @@ package enum ConfigurationWriter {
         var text = """
             # Every setting of kvnode, with its default. A flag (--set raft.heartbeat=100ms) overrides the environment
             # (KVNODE_RAFT_HEARTBEAT=100ms), which overrides this file, which overrides the defaults. Sizes are written in B, KiB,
-            # MiB, GiB or TiB and durations in ms, s, m or h; the unit is never left out. An unknown key is an error.
-            # `kvnode --print-config` shows every value and where it came from. Written by the code; a test compares the two.
+            # MiB, GiB or TiB and durations in ms, s, m or h; the unit is required. An unknown key is an error.
+            # `kvnode --print-config` shows every value and where it came from. This file is generated from the code.
 
             """
         text += lines { setting in
             var comment = wrapped(setting.documentation)
-            comment += wrapped("Takes \(setting.kind.expectation); \(setting.variable).")
+            comment += wrapped("Takes \(setting.kind.expectation). Environment: \(setting.variable).")
             switch setting.fallback {
             case .text(let text): return Line(comment: comment, value: text, isSet: true, note: nil)
             case .required(let example):

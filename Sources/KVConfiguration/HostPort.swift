@@ -51,14 +51,14 @@ package struct HostPort: Hashable, Sendable, CustomStringConvertible {
         guard (1...5).contains(digits.utf8.count), digits.utf8.allSatisfy(isDigit), let port = Int(digits),
             port <= 65_535
         else {
-            return .wrong("\(quoted(String(digits))) is no port; expected a number from 0 to 65535", nearest: nil)
+            return .wrong("\(quoted(String(digits))) is not a port; expected a number from 0 to 65535", nearest: nil)
         }
         var host = text[..<colon]
         if host.utf8.first == UInt8(ascii: "[") && host.utf8.last == UInt8(ascii: "]") {
             host = host.dropFirst().dropLast()
             guard isIPv6(host) else {
                 return .wrong(
-                    "\(quoted(String(host))) is no IPv6 address; expected one such as [::1]:\(port)",
+                    "\(quoted(String(host))) is not an IPv6 address; expected one such as [::1]:\(port)",
                     nearest: nil
                 )
             }
@@ -68,7 +68,7 @@ package struct HostPort: Hashable, Sendable, CustomStringConvertible {
                 nearest: isIPv6(host) ? "\"[\(host)]:\(port)\"" : nil
             )
         } else if !isIPv4(host) && !isHostName(host) {
-            return .wrong("\(quoted(String(host))) is no host; expected a host name or an IP address", nearest: nil)
+            return .wrong("\(quoted(String(host))) is not a host; expected a host name or an IP address", nearest: nil)
         }
         return .right(HostPort(host: String(host), port: port))
     }

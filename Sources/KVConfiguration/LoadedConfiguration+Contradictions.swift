@@ -21,13 +21,13 @@ extension LoadedConfiguration {
         }
         for (place, node) in nodes.enumerated() {
             if nodes[..<place].contains(where: { $0.id == node.id }) {
-                problems.append(problem("cluster.nodes", "node \(node.id) stands there twice; expected every id once"))
+                problems.append(problem("cluster.nodes", "node \(node.id) is listed twice; expected unique ids"))
             }
             if let other = nodes[..<place].first(where: { $0.peer == node.peer }) {
                 problems.append(
                     problem(
                         "cluster.nodes",
-                        "\(node.peer) is the address of node \(other.id) and of node \(node.id); expected one each"
+                        "\(node.peer) is the address of node \(other.id) and of node \(node.id); expected unique addresses"
                     )
                 )
             }
@@ -51,7 +51,7 @@ extension LoadedConfiguration {
             problems.append(
                 problem(
                     "peer.advertise",
-                    "\(configuration.peer.advertised) is not what cluster.nodes says of node \(id); expected \(own.peer)"
+                    "\(configuration.peer.advertised) differs from node \(id)'s address in cluster.nodes; expected \(own.peer)"
                 )
             )
         }
@@ -82,7 +82,7 @@ extension LoadedConfiguration {
                 problems.append(
                     problem(
                         "\(name).listen",
-                        "\(listener.listen) is no address to reach this node at; expected \(name).advertise beside it"
+                        "\(listener.listen) is a wildcard address, which others cannot connect to; expected \(name).advertise to be set"
                     )
                 )
             }
@@ -90,7 +90,7 @@ extension LoadedConfiguration {
                 problems.append(
                     problem(
                         "\(name).listen",
-                        "\(listener.listen) can be reached by other machines and \(lack); expected that, "
+                        "\(listener.listen) can be reached by other machines, but \(lack) is off; expected \(lack) to be true, "
                             + "a loopback address, or `insecure: true` at the top of the file"
                     )
                 )
@@ -102,15 +102,15 @@ extension LoadedConfiguration {
     /// What a listener that others reach lacks; nil where it lacks nothing.
     private func lack(of listener: String) -> String? {
         let tls = configuration.tls
-        if listener == "peer" { return tls.isOnPeer ? nil : "does without peer.tls" }
+        if listener == "peer" { return tls.isOnPeer ? nil : "peer.tls" }
         let (isEncrypted, name) =
             switch listener {
             case "http", "metrics": (tls.isOnHTTP, "http")
             case "grpc": (tls.isOnGRPC, "grpc")
             default: (tls.isOnRESP, "resp")
             }
-        if !isEncrypted { return "does without \(name).tls" }
-        return configuration.authentication.isRequired ? nil : "does without auth.required"
+        if !isEncrypted { return "\(name).tls" }
+        return configuration.authentication.isRequired ? nil : "auth.required"
     }
 
     private func securityContradictions() -> [ConfigurationProblem] {
@@ -120,10 +120,10 @@ extension LoadedConfiguration {
             ("resp.tls", tls.isOnRESP), ("http.tls", tls.isOnHTTP), ("grpc.tls", tls.isOnGRPC),
             ("peer.tls", tls.isOnPeer),
         ] where isOn {
-            if tls.certificate == nil { problems.append(problem(path, "expected tls.certificate beside it")) }
-            if tls.key == nil { problems.append(problem(path, "expected tls.key beside it")) }
+            if tls.certificate == nil { problems.append(problem(path, "expected tls.certificate to be set too")) }
+            if tls.key == nil { problems.append(problem(path, "expected tls.key to be set too")) }
         }
-        if tls.isOnPeer, tls.authority == nil { problems.append(problem("peer.tls", "expected tls.ca beside it")) }
+        if tls.isOnPeer, tls.authority == nil { problems.append(problem("peer.tls", "expected tls.ca to be set too")) }
         return problems
     }
 
@@ -156,35 +156,35 @@ extension LoadedConfiguration {
             raft.inflightBytes >= raft.batchBytesMax,
             "raft.inflight_bytes",
             "raft.batch_bytes_max",
-            "\(formatBytes(raft.inflightBytes)) does not hold one batch; expected at least raft.batch_bytes_max, "
+            "\(formatBytes(raft.inflightBytes)) is too small for one batch; expected at least raft.batch_bytes_max, "
                 + formatBytes(raft.batchBytesMax)
         )
         require(
             raft.uncommittedBytesMax >= configuration.limits.valueBytes,
             "raft.uncommitted_bytes_max",
             "limits.value_bytes",
-            "\(formatBytes(raft.uncommittedBytesMax)) does not hold one value; expected at least limits.value_bytes, "
+            "\(formatBytes(raft.uncommittedBytesMax)) is too small for one value; expected at least limits.value_bytes, "
                 + formatBytes(configuration.limits.valueBytes)
         )
         require(
             configuration.log.retainBytes / 2 >= configuration.log.segmentBytes,
             "log.retain.bytes",
             "log.segment_bytes",
-            "\(formatBytes(configuration.log.retainBytes)) does not hold two segments; expected at least "
+            "\(formatBytes(configuration.log.retainBytes)) is too small for two segments; expected at least "
                 + formatBytes(configuration.log.segmentBytes * 2)
         )
         require(
             configuration.log.retainedMax >= configuration.log.retainBytes,
             "log.retained_max",
             "log.retain.bytes",
-            "\(formatBytes(configuration.log.retainedMax)) is less than is kept anyway; expected at least log.retain.bytes, "
+            "\(formatBytes(configuration.log.retainedMax)) is less than the log normally retains; expected at least log.retain.bytes, "
                 + formatBytes(configuration.log.retainBytes)
         )
         require(
             storage.blockCacheBytes < storage.memoryBudgetBytes,
             "storage.block_cache_bytes",
             "storage.memory_budget",
-            "\(formatBytes(storage.blockCacheBytes)) leaves nothing of storage.memory_budget; expected less than "
+            "\(formatBytes(storage.blockCacheBytes)) uses all of storage.memory_budget; expected less than "
                 + formatBytes(storage.memoryBudgetBytes)
         )
         require(
@@ -205,7 +205,7 @@ extension LoadedConfiguration {
             configuration.request.leaderWait <= configuration.request.timeout,
             "request.leader_wait",
             "request.timeout",
-            "\(formatDuration(configuration.request.leaderWait)) outlasts the request; expected at most request.timeout, "
+            "\(formatDuration(configuration.request.leaderWait)) is longer than a request may take; expected at most request.timeout, "
                 + formatDuration(configuration.request.timeout)
         )
         return problems

@@ -9,11 +9,11 @@ extension Member {
         var members: [Member] = []
         for part in text.split(separator: ",", omittingEmptySubsequences: false) {
             guard let equals = part.firstIndex(of: "=") else {
-                return .wrong("\(quoted(String(part))) is no node; expected id=host:port, …", nearest: nil)
+                return .wrong("\(quoted(String(part))) is not a node; expected id=host:port, …", nearest: nil)
             }
             guard let id = nodeID(String(part[..<equals])) else {
                 return .wrong(
-                    "\(quoted(String(part[..<equals]))) is no node id; expected a number from 1",
+                    "\(quoted(String(part[..<equals]))) is not a node id; expected a number from 1",
                     nearest: nil
                 )
             }

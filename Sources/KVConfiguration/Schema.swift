@@ -14,28 +14,28 @@ enum Schema {
         ("node", "This node."),
         (
             "cluster",
-            "The cluster as it is first set up. Read when the data directory is created; later changes go through kvctl."
+            "The initial cluster. These settings are read when the data directory is created. Make later changes "
+                + "with kvctl."
         ),
         ("resp", "The listener for Redis clients."),
         (
             "resp_cluster",
-            "A second listener for Redis clients, for those that speak to Redis Cluster: it sends them to the node that leads a "
-                + "key's shard (MOVED) instead of serving every key."
+            "The listener for Redis Cluster clients. It redirects them (MOVED) to the leader of a key's shard."
         ),
         ("http", "The listener for HTTP: API, administration, metrics and health."),
         ("grpc", "The listener for gRPC: docs/grpc.md."),
         ("peer", "The listener for other nodes, and the connections to them."),
-        ("tls", "Certificates; renewed files are taken over without a restart. scripts/certificates makes some."),
-        ("auth", "Who may do what: kvctl user, docs/operations/security.md."),
+        ("tls", "TLS certificates. Renewed files are loaded without a restart. scripts/certificates generates a set."),
+        ("auth", "Authentication. See 'kvctl user' and docs/operations/security.md."),
         ("raft", "Consensus."),
         ("log", "The log that all groups of this node share."),
         ("storage", "The storage engine; memory is shared by all tablets of this node."),
-        ("limits", "What one client may ask for."),
-        ("request", "How long a request may take."),
-        ("threads", "Processors."),
-        ("logging", "What this node writes to standard error."),
-        ("metrics", "What this node measures."),
-        ("alarms", "From when on this node says that it runs short; each alarm clears itself."),
+        ("limits", "Limits on clients and their requests."),
+        ("request", "Request timeouts."),
+        ("threads", "Threads that serve clients."),
+        ("logging", "Log messages, written to standard error."),
+        ("metrics", "Metrics and health checks."),
+        ("alarms", "Thresholds for resource alarms. Alarms clear automatically."),
     ]
 
     /// Every setting, in the order of the reference file.
@@ -49,66 +49,68 @@ enum Schema {
             "insecure",
             \.isInsecure,
             "false",
-            "Allows listeners that other machines can reach and that lack TLS or authentication: whoever reaches one may read and write."
+            "Allows non-loopback listeners without TLS or authentication. Anyone who can reach such a listener "
+                + "can read and write."
         ),
         .nodeID(
             "node.id",
             \.node.id,
             example: "1",
-            "The number of this node, never used again for another host."
+            "This node's id. Never reuse it for another host."
         ),
         .text(
             "node.data_dir",
             \.node.dataDirectory,
             .required(example: "data"),
             bytesMax: 4096,
-            "Where everything is stored; a relative path starts at the working directory. Created where it is missing."
+            "The data directory, created if it is missing. A relative path starts at the working directory."
         ),
         .text(
             "cluster.name",
             \.cluster.name,
             .text("kv"),
             bytesMax: 128,
-            "Part of the id that tells this cluster from others; the same on every node, fixed once the cluster exists."
+            "The name from which the cluster id is partly derived. It must be the same on every node and cannot "
+                + "be changed later."
         ),
         .members(
             "cluster.nodes",
             \.cluster.nodes,
-            "This node alone, at peer.advertise.",
-            "The nodes of the first configuration and where they reach each other. The same on every node. "
-                + "In the environment: 1=host:port,2=host:port."
+            "A single-node cluster at peer.advertise.",
+            "The initial members and their peer addresses. The list must be the same on every node. In an "
+                + "environment variable, write 1=host:port,2=host:port."
         ),
         .count(
             "cluster.shards",
             \.cluster.shards,
             String(Limits.shardCountDefault),
             1...1024,
-            "Into how many shards the keys are split; fixed once the cluster exists."
+            "The number of shards. It cannot be changed after the cluster is created."
         ),
     ]
 
     private static let listeners: [Setting] = [
-        .address("resp.listen", \.resp.listen, "127.0.0.1:6400", "Where to listen; port 0 lets the system choose."),
+        .address("resp.listen", \.resp.listen, "127.0.0.1:6400", "The address to listen on. Port 0 picks a free port."),
         .optionalAddress(
             "resp.advertise",
             \.resp.advertise,
             "The same as resp.listen.",
-            "What clients are told, if it differs from where this node listens."
+            "The address given to clients, if it differs from the listen address."
         ),
-        .flag("resp.tls", \.tls.isOnRESP, "false", "Whether it speaks TLS; needs tls.certificate and tls.key."),
+        .flag("resp.tls", \.tls.isOnRESP, "false", "Enables TLS. Requires tls.certificate and tls.key."),
         .duration(
             "resp.idle_timeout",
             \.respLimits.idleTimeout,
             "1h",
             .milliseconds(0)...(.seconds(86_400)),
-            "How long a client may be connected without sending a command; 0ms for as long as it likes."
+            "How long a connection may be idle before it is closed. 0ms means no limit."
         ),
         .duration(
             "resp.command_timeout",
             \.respLimits.commandTimeout,
             "60s",
             .milliseconds(100)...(.seconds(3_600)),
-            "How long a command may take to come whole."
+            "How long a client may take to send a complete command."
         ),
         .duration(
             "resp.write_timeout",
@@ -120,23 +122,23 @@ enum Schema {
         .optionalAddress(
             "resp_cluster.listen",
             \.respCluster.listen,
-            "There is none.",
-            "Where to listen; port 0 lets the system choose."
+            "The listener is off.",
+            "The address to listen on. Port 0 picks a free port."
         ),
         .optionalAddress(
             "resp_cluster.advertise",
             \.respCluster.advertise,
             "The same as resp_cluster.listen.",
-            "What clients are told, if it differs from where this node listens."
+            "The address given to clients, if it differs from the listen address."
         ),
-        .address("http.listen", \.http.listen, "127.0.0.1:8080", "Where to listen; port 0 lets the system choose."),
+        .address("http.listen", \.http.listen, "127.0.0.1:8080", "The address to listen on. Port 0 picks a free port."),
         .optionalAddress(
             "http.advertise",
             \.http.advertise,
             "The same as http.listen.",
-            "What clients are told, if it differs from where this node listens."
+            "The address given to clients, if it differs from the listen address."
         ),
-        .flag("http.tls", \.tls.isOnHTTP, "false", "Whether it speaks TLS; needs tls.certificate and tls.key."),
+        .flag("http.tls", \.tls.isOnHTTP, "false", "Enables TLS. Requires tls.certificate and tls.key."),
         .flag(
             "http.query_routes",
             \.httpLimits.queryRoutes,
@@ -148,79 +150,79 @@ enum Schema {
             \.httpLimits.corsOrigins,
             .none("None."),
             bytesMax: 4096,
-            "The origins whose pages may call this listener from a browser, with spaces between them, such as "
-                + "https://app.example.com; * is any."
+            "The origins that browsers may call this listener from, separated by spaces, such as "
+                + "https://app.example.com. * allows any origin."
         ),
         .duration(
             "http.idle_timeout",
             \.httpLimits.idleTimeout,
             "620s",
             .milliseconds(100) ... .seconds(3_600),
-            "How long a connection may be idle between requests: longer than a load balancer in front keeps it. A request that "
-                + "has begun may pause for 60s, or for this time if it is shorter."
+            "How long a connection may be idle between requests. Set it higher than your load balancer's idle "
+                + "timeout. An unfinished request may pause for this long, but at most for 60s."
         ),
         .duration(
             "http.body_timeout",
             \.httpLimits.bodyTimeout,
             "30s",
             .milliseconds(100) ... .seconds(3_600),
-            "How long a request's body may take to come."
+            "How long a client may take to send a request body."
         ),
         .duration(
             "http.write_timeout",
             \.httpLimits.writeTimeout,
             "60s",
             .milliseconds(100) ... .seconds(3_600),
-            "How long a client may leave an answer unread."
+            "How long a client may leave a response unread."
         ),
-        .address("grpc.listen", \.grpc.listen, "127.0.0.1:9080", "Where to listen; port 0 lets the system choose."),
+        .address("grpc.listen", \.grpc.listen, "127.0.0.1:9080", "The address to listen on. Port 0 picks a free port."),
         .optionalAddress(
             "grpc.advertise",
             \.grpc.advertise,
             "The same as grpc.listen.",
-            "What clients are told, if it differs from where this node listens."
+            "The address given to clients, if it differs from the listen address."
         ),
-        .flag("grpc.tls", \.tls.isOnGRPC, "false", "Whether it speaks TLS; needs tls.certificate and tls.key."),
+        .flag("grpc.tls", \.tls.isOnGRPC, "false", "Enables TLS. Requires tls.certificate and tls.key."),
         .count(
             "grpc.calls",
             \.grpcLimits.calls,
             "128",
             1...65_536,
-            "How many calls of one connection may be open at once; clients know of it and wait."
+            "The maximum number of concurrent calls per connection. Clients queue further calls."
         ),
         .duration(
             "grpc.idle_timeout",
             \.grpcLimits.idleTimeout,
             "5m",
             .milliseconds(100) ... .seconds(86_400),
-            "How long a connection may be without a call."
+            "How long a connection may be idle before it is closed."
         ),
         .duration(
             "grpc.message_timeout",
             \.grpcLimits.messageTimeout,
             "30s",
             .milliseconds(100) ... .seconds(3_600),
-            "How long a call's message may take to come once the call has begun."
+            "How long a client may take to send its message after starting a call."
         ),
         .duration(
             "grpc.write_timeout",
             \.grpcLimits.writeTimeout,
             "60s",
             .milliseconds(100) ... .seconds(3_600),
-            "How long a client may leave an answer unread."
+            "How long a client may leave a response unread."
         ),
-        .address("peer.listen", \.peer.listen, "127.0.0.1:7400", "Where to listen; port 0 lets the system choose."),
+        .address("peer.listen", \.peer.listen, "127.0.0.1:7400", "The address to listen on. Port 0 picks a free port."),
         .optionalAddress(
             "peer.advertise",
             \.peer.advertise,
             "This node's address in cluster.nodes, else the same as peer.listen.",
-            "Where other nodes reach this one; resolved again at every new connection."
+            "The address that other nodes connect to. The host name is resolved for each new connection."
         ),
         .flag(
             "peer.tls",
             \.tls.isOnPeer,
             "false",
-            "Whether nodes prove to each other who they are, both sides by certificates of tls.ca; the same on every node."
+            "Enables mutual TLS between nodes, with certificates signed by tls.ca. It must be the same on every node."
         ),
         .duration(
             "peer.connect_timeout",
@@ -234,21 +236,21 @@ enum Schema {
             \.peerLinks.idleTimeout,
             "2s",
             .milliseconds(100)...(.seconds(300)),
-            "A connection on which nothing arrived for this long is closed and opened anew; at least four heartbeats."
+            "How long a peer may be silent before the connection is reopened. At least four times raft.heartbeat."
         ),
         .bytes(
             "peer.queue_bytes_max",
             \.peerLinks.queueBytesMax,
             "64MiB",
             1 << 20...1 << 32,
-            "How much may wait for one other node before messages to it are dropped (they are sent again later)."
+            "The size of the send queue per peer. If the queue is full, messages are dropped and resent later."
         ),
         .bytes(
             "peer.bulk_bytes_per_second",
             \.peerLinks.bulkBytesPerSecond,
             "32MiB",
             64 << 10...1 << 36,
-            "How fast snapshots are sent to one other node."
+            "The rate limit for sending snapshots, per peer."
         ),
     ]
 
@@ -258,42 +260,49 @@ enum Schema {
             \.tls.certificate,
             .none("No TLS."),
             bytesMax: 4096,
-            "The file of this node's certificate and those between it and the authority's, in PEM."
+            "The PEM file with this node's certificate and any intermediate certificates."
         ),
-        .optionalText("tls.key", \.tls.key, .none("No TLS."), bytesMax: 4096, "The file of its private key, in PEM."),
+        .optionalText(
+            "tls.key",
+            \.tls.key,
+            .none("No TLS."),
+            bytesMax: 4096,
+            "The PEM file with this node's private key."
+        ),
         .optionalText(
             "tls.ca",
             \.tls.authority,
             .none("Needed for peer.tls only."),
             bytesMax: 4096,
-            "The file of the certificates by which other nodes are believed, in PEM: one authority for this purpose alone."
+            "The PEM file with the CA certificates that verify other nodes. Use a dedicated CA."
         ),
         .duration(
             "tls.reload_interval",
             \.tls.reloadInterval,
             "10s",
             .milliseconds(100)...(.seconds(3600)),
-            "How often the files are looked at; new connections use what is found if it is whole."
+            "How often the TLS files are checked for changes. If the new files are valid, new connections use them."
         ),
         .flag(
             "auth.required",
             \.authentication.isRequired,
             "false",
-            "Clients must prove who they are, even before 'kvctl auth enable'."
+            "Requires clients to log in, even before 'kvctl auth enable'."
         ),
         .optionalText(
             "auth.bootstrap_file",
             \.authentication.bootstrapFile,
             .none("None."),
             bytesMax: 4096,
-            "A file with the line name:password of the first administrator, made where the cluster has none yet."
+            "A file with one line, name:password. If the cluster has no administrator, this user is created as "
+                + "the first one."
         ),
         .optionalText(
             "auth.recovery_file",
             \.authentication.recoveryFile,
             .none("None."),
             bytesMax: 4096,
-            "The way back in: a file with the line name:password of an administrator, who is given that password at the start. "
+            "Resets an administrator's lost password when the node starts. The file has one line, name:password. "
                 + "Remove it afterwards."
         ),
     ]
@@ -304,94 +313,99 @@ enum Schema {
             \.raft.heartbeat,
             "50ms",
             .milliseconds(5)...(.seconds(10)),
-            "How often a leader is heard of; more than the time of a round trip between nodes."
+            "How often a leader sends heartbeats. Set it higher than the round-trip time between nodes."
         ),
         .duration(
             "raft.election_timeout",
             \.raft.electionTimeout,
             "250ms",
             .milliseconds(20)...(.seconds(60)),
-            "A follower that hears nothing for this long, up to twice as long, elects another leader; at least two heartbeats."
+            "How long a follower waits for a silent leader before starting an election. The actual wait is "
+                + "random, up to twice this time. At least two times raft.heartbeat."
         ),
         .bytes(
             "raft.batch_bytes_max",
             \.raft.batchBytesMax,
             "1MiB",
             4 << 10...16 << 20,
-            "How much goes into one message to a follower; one larger entry goes alone."
+            "The maximum size of a batch of entries sent to a follower. A larger entry is sent on its own."
         ),
         .count(
             "raft.inflight_messages",
             \.raft.inflightMessages,
             "64",
             1...4096,
-            "How many messages to one follower may be unanswered."
+            "The maximum number of unacknowledged messages per follower."
         ),
         .bytes(
             "raft.inflight_bytes",
             \.raft.inflightBytes,
             "16MiB",
             64 << 10...1 << 30,
-            "How much to one follower may be unanswered; at least raft.batch_bytes_max."
+            "The maximum size of all unacknowledged messages per follower. At least raft.batch_bytes_max."
         ),
         .bytes(
             "raft.uncommitted_bytes_max",
             \.raft.uncommittedBytesMax,
             "64MiB",
             1 << 20...1 << 32,
-            "How much a leader takes on that is not committed yet; what comes beyond is refused as overloaded. "
-                + "At least limits.value_bytes."
+            "The maximum size of a leader's uncommitted writes. Further writes are refused as overloaded. At "
+                + "least limits.value_bytes."
         ),
         .flag(
             "raft.leases",
             \.raft.leases,
             "false",
-            "Leaders answer reads with consistency=lease without asking a majority, while one has promised to elect nobody else. "
-                + "Right only where the clocks of nodes differ in speed by less than a fifth; leaders that die are replaced after "
-                + "raft.election_timeout, never sooner. The same on all nodes. To turn it off, or to lower raft.election_timeout while it "
-                + "is on, leave each node down for the old raft.election_timeout before it starts again."
+            "Enables leader leases: a leader answers consistency=lease reads without contacting a majority. This "
+                + "is safe only if the nodes' clock rates differ by less than 20%. With leases, replacing a dead leader "
+                + "always takes at least raft.election_timeout. The setting must be the same on every node. When you "
+                + "turn leases off, keep each node down for the old raft.election_timeout before restarting it. Do the "
+                + "same when you lower raft.election_timeout while leases are on."
         ),
         .optionalText(
             "log.dir",
             \.log.directory,
-            .none("The folder log in node.data_dir."),
+            .none("The subdirectory log of node.data_dir."),
             bytesMax: 4096,
-            "Puts the log elsewhere, such as on another disk."
+            "The directory of the log, for example on a separate disk."
         ),
         .bytes(
             "log.segment_bytes",
             \.log.segmentBytes,
             "64MiB",
             1 << 20...1 << 30,
-            "How large one file of the log is; files are made and filled with zeros ahead of use. On a full disk they are smaller."
+            "The size of one log file. Files are created in advance and filled with zeros. On a full disk they are smaller."
         ),
         .bytes(
             "log.retain.bytes",
             \.log.retainBytes,
             "512MiB",
             2 << 20...1 << 40,
-            "How much log is kept for slow followers, unless the disk is full; one that falls further behind is sent a snapshot. At least two segments."
+            "How much log is kept for slow followers, unless the disk is full. A follower that falls further "
+                + "behind gets a snapshot. At least two times log.segment_bytes."
         ),
         .count(
             "log.retain.entries",
             \.log.retainEntries,
             "0",
             0...1_000_000_000_000,
-            "How many entries of each group are enough for slow followers, whatever log.retain.bytes has room for; 0 for any number."
+            "Limits the log kept for slow followers to this many entries per group. log.retain.bytes also "
+                + "applies. 0 means no limit."
         ),
         .duration(
             "log.retain.time",
             \.log.retainTime,
             "0ms",
             .milliseconds(0)...(.seconds(31_536_000)),
-            "How long log is kept for slow followers, whatever log.retain.bytes has room for; 0ms for ever."
+            "Limits the age of the log kept for slow followers. log.retain.bytes also applies. 0ms means no limit."
         ),
         .bytes(
             "log.retained_max",
             \.log.retainedMax,
             "2GiB",
             4 << 20...1 << 42,
-            "How large the log may grow while a snapshot is sent: past it a newer one follows, of which only the rest is sent. At least log.retain.bytes."
+            "How large the log may grow while a snapshot is being sent. Beyond this size, the follower also gets "
+                + "a newer snapshot, without the tables that it already has. At least log.retain.bytes."
         ),
     ]
 
@@ -401,55 +415,58 @@ enum Schema {
             \.storage.memtableBytes,
             "16MiB",
             64 << 10...64 << 20,
-            "How much one tablet gathers in memory before it writes a table; the first time after a start less, so that not all write at once."
+            "The size at which a tablet's memtable is flushed to disk. The first flush after startup comes "
+                + "earlier, so that tablets do not all flush together."
         ),
         .bytes(
             "storage.memory_budget",
             \.storage.memoryBudgetBytes,
             "768MiB",
             8 << 20...1 << 44,
-            "How much memory the tables in memory of all tablets and the block cache take together; past it the largest are flushed."
+            "The total memory for all memtables and the block cache. If it is exceeded, the largest memtables are flushed."
         ),
         .bytes(
             "storage.block_cache_bytes",
             \.storage.blockCacheBytes,
             "256MiB",
             1 << 20...1 << 44,
-            "How much of the budget caches blocks of tables; below storage.memory_budget."
+            "The size of the block cache. Less than storage.memory_budget."
         ),
         .choice(
             "storage.compression",
             \.storage.compression,
             .zstd,
-            "How tables are compressed; applies to tables written from then on."
+            "The compression of tables. A change applies only to new tables."
         ),
         .count(
             "storage.l0.compact_at",
             \.storage.levelZeroCompactAt,
             "4",
             2...100,
-            "How many tables in level 0 start a compaction."
+            "The number of level-0 tables that triggers a compaction."
         ),
         .count(
             "storage.l0.slow_at",
             \.storage.levelZeroSlowAt,
             "8",
             3...200,
-            "From how many tables in level 0 on the pressure of storage rises (kv_storage_pressure); more than storage.l0.compact_at."
+            "The number of level-0 tables at which kv_storage_pressure starts to rise. More than storage.l0.compact_at."
         ),
         .count(
             "storage.l0.stop_at",
             \.storage.levelZeroStopAt,
             "20",
             4...400,
-            "From how many tables in level 0 on writes wait, and are refused as overloaded where that takes too long; more than storage.l0.slow_at."
+            "The number of level-0 tables at which writes stall. Writes that stall too long are refused as "
+                + "overloaded. More than storage.l0.slow_at."
         ),
         .bytes(
             "storage.check_bytes_per_second",
             \.storage.checkedBytesPerSecond,
             "4MiB",
             0...1 << 40,
-            "How fast tables are read in the background, a pass every few minutes, to find bytes that decayed on the disk; 0B for never."
+            "The read rate of the background check for corrupt tables, which runs every few minutes. 0B turns the "
+                + "check off."
         ),
         .count("storage.threads.read", \.storage.readThreads, "4", 1...256, "How many threads read blocks from disk."),
         .count(
@@ -457,7 +474,7 @@ enum Schema {
             \.storage.backgroundThreads,
             "2",
             1...64,
-            "How many threads compact, at lower priority; one more flushes."
+            "The number of compaction threads, which run at low priority. Flushes have their own thread."
         ),
     ]
 
@@ -467,28 +484,29 @@ enum Schema {
             \.limits.keyBytes,
             formatBytes(Limits.keyBytesDefault),
             1...Limits.keyBytesMax,
-            "The longest key."
+            "The maximum size of a key."
         ),
         .bytes(
             "limits.value_bytes",
             \.limits.valueBytes,
             formatBytes(Limits.valueBytesDefault),
             1...Limits.valueBytesMax,
-            "The longest value."
+            "The maximum size of a value."
         ),
         .count(
             "limits.connections",
             \.limits.connections,
             "10000",
             1...1_000_000,
-            "How many clients may be connected to one listener; one more is refused."
+            "The maximum number of connections per listener. Further connections are refused."
         ),
         .count(
             "limits.pipeline",
             \.limits.pipeline,
             "1024",
             1...65_536,
-            "How many requests of one connection may be unanswered before it is read no further."
+            "The maximum number of unanswered requests per connection. At the limit, the node pauses reading from "
+                + "the connection."
         ),
         .duration(
             "request.leader_wait",
@@ -502,40 +520,42 @@ enum Schema {
             \.request.timeout,
             "5s",
             .milliseconds(10)...(.seconds(600)),
-            "How long a request may take before its client hears that the outcome is unknown."
+            "How long a request may take before the client is told that the outcome is unknown."
         ),
         .count(
             "threads.loops",
             \.threads.loops,
             "0",
             0...256,
-            "How many threads serve clients; 0 takes half as many as there are processors, at least one."
+            "The number of threads that serve clients. 0 means half the number of processors, but at least one."
         ),
         .choice(
             "logging.level",
             \.logging.level,
             .info,
-            "From which level on is logged; kvctl log-level changes it while running."
+            "The lowest level that is logged. 'kvctl log-level' changes it on a running node."
         ),
-        .choice("logging.format", \.logging.format, .text, "Lines for people, or one JSON object a line."),
+        .choice("logging.format", \.logging.format, .text, "Plain text, or one JSON object per line."),
         .duration(
             "logging.slow_request",
             \.logging.slowRequest,
             "250ms",
             .milliseconds(0)...(.seconds(3600)),
-            "From which time on a request is kept in the slow log and logged with the time of each stage; 0ms for never."
+            "Requests that take at least this long go into the slow log, with the time spent in each stage. 0ms "
+                + "turns the slow log off."
         ),
         .optionalAddress(
             "metrics.listen",
             \.metrics.listen,
-            "Only http.listen serves them.",
-            "A listener of its own for /metrics, /livez, /readyz and /healthz, and nothing else; with http.tls and users as http.listen."
+            "Only http.listen serves these routes.",
+            "An extra listener that serves only /metrics, /livez, /readyz and /healthz. It uses the same TLS and "
+                + "authentication settings as http.listen."
         ),
         .flag(
             "metrics.requests",
             \.metrics.countsRequests,
             "true",
-            "Whether requests are counted and timed; without, /metrics shows the rest, and the node's slow log stays empty."
+            "Counts and times requests. If false, /metrics omits the request metrics and the slow log stays empty."
         ),
     ]
 
@@ -545,21 +565,23 @@ enum Schema {
             \.alarms.diskFreeBytes,
             "1GiB",
             0...1 << 50,
-            "Less room than this on the disk of the data or the log raises disk_low; a tenth of the disk where that is less."
+            "Raises disk_low if the data disk or log disk has less free space than this. The threshold is capped "
+                + "at 10% of the disk."
         ),
         .count(
             "alarms.memory_percent",
             \.alarms.memoryPercent,
             "90",
             1...100,
-            "A process that takes this share of the memory it may have raises memory_high."
+            "Raises memory_high when the process uses this percentage of its memory limit."
         ),
         .count(
             "alarms.descriptors_percent",
             \.alarms.descriptorsPercent,
             "80",
             1...100,
-            "A process that has this share of the file descriptors open that are not kept for its files raises descriptors_low."
+            "Raises descriptors_low when this percentage of file descriptors is in use. Descriptors reserved for "
+                + "data files are not counted."
         ),
     ]
 }

@@ -121,7 +121,7 @@ struct SettingGatherer {
         if items.isEmpty {
             report(
                 .file(file, node.position),
-                "\(setting.path): an empty list; expected at least this node, or no such key"
+                "\(setting.path): an empty list; expected at least this node (or remove the key)"
             )
         }
         guard problems.count == problemCount else {
@@ -206,7 +206,7 @@ struct SettingGatherer {
         guard let setting = Schema.byPath[path] else {
             report(
                 .flag(path),
-                "unknown key \(quoted(path)); expected a key of config/kvnode.yaml",
+                "unknown key \(quoted(path)); expected a key listed in config/kvnode.yaml",
                 nearest: nearestName(to: path, among: Schema.all.map(\.path))
             )
             return

@@ -55,7 +55,7 @@ enum SettingKind: Sendable {
             case "false", "False", "FALSE": return .right(.flag(false))
             default:
                 return .wrong(
-                    "\(quoted(text)) is no boolean; expected \(expectation)",
+                    "\(quoted(text)) is not a boolean; expected \(expectation)",
                     nearest: Self.boolean(like: text)
                 )
             }
@@ -80,7 +80,7 @@ enum SettingKind: Sendable {
         case .choice(let names):
             guard names.contains(text) else {
                 return .wrong(
-                    "\(quoted(text)) is no choice; expected \(expectation)",
+                    "\(quoted(text)) is not a valid choice; expected \(expectation)",
                     nearest: nearestName(to: text, among: names)
                 )
             }
@@ -102,7 +102,7 @@ enum SettingKind: Sendable {
 
     private func parseCount(_ text: String, _ range: ClosedRange<Int>) -> Parsed<SettingValue> {
         guard !text.isEmpty, text.utf8.allSatisfy(isDigit) else {
-            return .wrong("\(quoted(text)) is no whole number; expected \(expectation)", nearest: nil)
+            return .wrong("\(quoted(text)) is not a whole number; expected \(expectation)", nearest: nil)
         }
         guard let number = Int(text), range.contains(number) else {
             return .wrong("\(quoted(text)) is out of range; expected \(expectation)", nearest: nil)
@@ -122,13 +122,13 @@ enum SettingKind: Sendable {
         let names = units.map(\.name).joined(separator: ", ")
         guard !digits.isEmpty else {
             return .wrong(
-                "\(quoted(text)) is no \(noun); expected a whole number with a unit, such as \(example)",
+                "\(quoted(text)) is not a \(noun); expected a whole number with a unit, such as \(example)",
                 nearest: nil
             )
         }
         guard let unit = units.first(where: { $0.name == suffix }) else {
             let meant = unitLike(suffix, units).map { "\(digits)\($0)" }
-            let what = suffix.isEmpty ? "\(quoted(text)) has no unit" : "\(quoted(suffix)) is no unit of a \(noun)"
+            let what = suffix.isEmpty ? "\(quoted(text)) has no unit" : "\(quoted(suffix)) is not a \(noun) unit"
             return .wrong("\(what); expected one of \(names), such as \(example)", nearest: meant)
         }
         let (product, overflow) = (Int(digits) ?? .max).multipliedReportingOverflow(by: unit.factor)

@@ -3,7 +3,7 @@ enum YAMLMistake {
     /// What is wrong with a line that could not be read, and what to do; nil where it is none of the known mistakes.
     static func cause(in line: String) -> String? {
         if line.hasPrefix("```") {
-            return "a Markdown fence; expected the settings alone: delete the lines that begin with ```"
+            return "a Markdown fence; expected only settings, so delete the lines that begin with ```"
         }
         if line.prefix(while: \.isWhitespace).contains("\t") { return "a tab in the indentation; expected spaces" }
         guard let blank = line.unicodeScalars.first(where: { $0.value > 0x7f && $0.properties.isWhitespace }) else {
@@ -11,7 +11,7 @@ enum YAMLMistake {
         }
         let digits = String(blank.value, radix: 16, uppercase: true)
         return
-            "a blank that is no space (U+\(String(repeating: "0", count: 4 - digits.count))\(digits)), as word processors write it; "
+            "a special whitespace character (U+\(String(repeating: "0", count: 4 - digits.count))\(digits)), perhaps from a word processor; "
             + "expected a space"
     }
 }

@@ -29,7 +29,7 @@ struct YAMLReader {
         let bytes = SavedText.utf8(saved)
         guard check(bytes) else { return nil }
         guard let parser = YAMLParserHandle(bytes) else {
-            report(SourcePosition(line: 1, column: 1), "the file could not be read: no memory")
+            report(SourcePosition(line: 1, column: 1), "the file could not be read: out of memory")
             return nil
         }
         return readStream(parser)
@@ -88,7 +88,7 @@ struct YAMLReader {
                 return root
             case .documentStart:
                 documentCount += 1
-                if documentCount > 1 { report(event.position, "a second document; expected one document a file") }
+                if documentCount > 1 { report(event.position, "a second document; expected one document per file") }
                 if event.hasDirective { report(event.position, "a directive; expected none in a configuration") }
             default:
                 let node = readNode(event, parser, depth: 0)
@@ -101,9 +101,9 @@ struct YAMLReader {
     /// The node that begins with `event`, or nil where reading failed or the node is refused.
     private mutating func readNode(_ event: Event, _ parser: YAMLParserHandle, depth: Int) -> YAMLNode? {
         if event.hasAnchor {
-            report(event.position, "an anchor; expected the value itself (anchors and aliases are not taken)")
+            report(event.position, "an anchor; expected the value itself (anchors and aliases are not supported)")
         }
-        if event.hasTag { report(event.position, "a tag; expected the value itself (tags are not taken)") }
+        if event.hasTag { report(event.position, "a tag; expected the value itself (tags are not supported)") }
         guard depth <= Self.depthMax else {
             report(event.position, "nested deeper than \(Self.depthMax); expected at most four levels")
             hasFailed = true
@@ -117,10 +117,10 @@ struct YAMLReader {
         case .mappingStart:
             return readMapping(event, parser, depth: depth)
         case .alias:
-            report(event.position, "an alias; expected the value itself (anchors and aliases are not taken)")
+            report(event.position, "an alias; expected the value itself (anchors and aliases are not supported)")
             return nil
         case .streamStart, .streamEnd, .documentStart, .documentEnd, .sequenceEnd, .mappingEnd, .other:
-            report(event.position, "a structure that is no value; expected a mapping, a list or a scalar")
+            report(event.position, "an unsupported structure; expected a mapping, a list or a scalar")
             hasFailed = true
             return nil
         }
@@ -240,6 +240,6 @@ struct YAMLReader {
             report(position, "not valid YAML: \(cause)")
             return
         }
-        report(position, "not valid YAML: \(error.text); expected `key: value` lines with even indentation")
+        report(position, "not valid YAML: \(error.text); expected `key: value` lines with consistent indentation")
     }
 }

@@ -34,7 +34,7 @@ struct ConfigurationErrorTests {
         ),
         Case(
             least + "log: {segment_bytes: 64MB}",
-            "f.yaml:2:22: log.segment_bytes: \"MB\" is no unit of a size; expected one of B, KiB, MiB, GiB, TiB, such as 64MiB; "
+            "f.yaml:2:22: log.segment_bytes: \"MB\" is not a size unit; expected one of B, KiB, MiB, GiB, TiB, such as 64MiB; "
                 + "nearest: 64MiB"
         ),
         Case(
@@ -47,15 +47,15 @@ struct ConfigurationErrorTests {
         ),
         Case(
             least + "insecure: yes",
-            "f.yaml:2:11: insecure: \"yes\" is no boolean; expected true or false; nearest: true"
+            "f.yaml:2:11: insecure: \"yes\" is not a boolean; expected true or false; nearest: true"
         ),
         Case(
             least + "raft: {inflight_messages: \"seven\"}",
-            "f.yaml:2:27: raft.inflight_messages: \"seven\" is no whole number; expected a number from 1 to 4096"
+            "f.yaml:2:27: raft.inflight_messages: \"seven\" is not a whole number; expected a number from 1 to 4096"
         ),
         Case(
             least + "raft: {inflight_messages: -7}",
-            "f.yaml:2:27: raft.inflight_messages: \"-7\" is no whole number; expected a number from 1 to 4096"
+            "f.yaml:2:27: raft.inflight_messages: \"-7\" is not a whole number; expected a number from 1 to 4096"
         ),
         Case(
             least + "raft: 5",
@@ -64,7 +64,7 @@ struct ConfigurationErrorTests {
         ),
         Case(
             least + "storage: {compression: zst}",
-            "f.yaml:2:24: storage.compression: \"zst\" is no choice; expected one of zstd, none; nearest: zstd"
+            "f.yaml:2:24: storage.compression: \"zst\" is not a valid choice; expected one of zstd, none; nearest: zstd"
         ),
         Case(
             least + "resp: {listen: 127.0.0.1}",
@@ -72,7 +72,7 @@ struct ConfigurationErrorTests {
         ),
         Case(
             least + "resp: {listen: 127.0.0.1:70000}",
-            "f.yaml:2:16: resp.listen: \"70000\" is no port; expected a number from 0 to 65535"
+            "f.yaml:2:16: resp.listen: \"70000\" is not a port; expected a number from 0 to 65535"
         ),
         Case(
             least + "resp: {listen: \"::1:6400\"}",
@@ -81,7 +81,7 @@ struct ConfigurationErrorTests {
         ),
         Case(
             least + "resp: {listen: 300.0.0.1:1}",
-            "f.yaml:2:16: resp.listen: \"300.0.0.1\" is no host; expected a host name or an IP address"
+            "f.yaml:2:16: resp.listen: \"300.0.0.1\" is not a host; expected a host name or an IP address"
         ),
         Case(
             least + "resp: {listen: 127.0.0.1:7400}",
@@ -93,8 +93,8 @@ struct ConfigurationErrorTests {
         ),
         Case(
             least + "metrics: {listen: 0.0.0.0:9100}",
-            "f.yaml:2:19: metrics.listen: 0.0.0.0:9100 can be reached by other machines and does without http.tls; expected "
-                + "that, a loopback address, or `insecure: true` at the top of the file"
+            "f.yaml:2:19: metrics.listen: 0.0.0.0:9100 can be reached by other machines, but http.tls is off; expected "
+                + "http.tls to be true, a loopback address, or `insecure: true` at the top of the file"
         ),
         Case(
             "node: {id: 1}",
@@ -106,32 +106,32 @@ struct ConfigurationErrorTests {
         ),
         Case(
             least + "http: {listen: 0.0.0.0:8080}\ninsecure: true",
-            "f.yaml:2:16: http.listen: 0.0.0.0:8080 is no address to reach this node at; expected http.advertise beside it"
+            "f.yaml:2:16: http.listen: 0.0.0.0:8080 is a wildcard address, which others cannot connect to; expected http.advertise to be set"
         ),
         Case(
             least + "http: {listen: 10.0.0.1:8080}",
-            "f.yaml:2:16: http.listen: 10.0.0.1:8080 can be reached by other machines and does without http.tls; expected that, "
+            "f.yaml:2:16: http.listen: 10.0.0.1:8080 can be reached by other machines, but http.tls is off; expected http.tls to be true, "
                 + "a loopback address, or `insecure: true` at the top of the file"
         ),
         Case(
             least + "auth: {required: true}\nhttp: {listen: 10.0.0.1:8080}",
-            "f.yaml:3:16: http.listen: 10.0.0.1:8080 can be reached by other machines and does without http.tls; expected that, "
+            "f.yaml:3:16: http.listen: 10.0.0.1:8080 can be reached by other machines, but http.tls is off; expected http.tls to be true, "
                 + "a loopback address, or `insecure: true` at the top of the file"
         ),
         Case(
             least + "tls: {certificate: c, key: k}\nresp: {listen: 10.0.0.1:6400, tls: true}",
-            "f.yaml:3:16: resp.listen: 10.0.0.1:6400 can be reached by other machines and does without auth.required; expected that, "
+            "f.yaml:3:16: resp.listen: 10.0.0.1:6400 can be reached by other machines, but auth.required is off; expected auth.required to be true, "
                 + "a loopback address, or `insecure: true` at the top of the file"
         ),
         Case(
             least + "tls: {certificate: c, key: k, ca: a}\npeer: {listen: 10.0.0.1:7400}",
-            "f.yaml:3:16: peer.listen: 10.0.0.1:7400 can be reached by other machines and does without peer.tls; expected that, "
+            "f.yaml:3:16: peer.listen: 10.0.0.1:7400 can be reached by other machines, but peer.tls is off; expected peer.tls to be true, "
                 + "a loopback address, or `insecure: true` at the top of the file"
         ),
         Case(
             least + "tls: {certificate: c}\npeer: {tls: true}",
-            "f.yaml:3:13: peer.tls: expected tls.key beside it",
-            "f.yaml:3:13: peer.tls: expected tls.ca beside it"
+            "f.yaml:3:13: peer.tls: expected tls.key to be set too",
+            "f.yaml:3:13: peer.tls: expected tls.ca to be set too"
         ),
         Case(
             least + "cluster: {nodes: [{id: 2, peer: \"127.0.0.1:1\"}]}",
@@ -139,8 +139,8 @@ struct ConfigurationErrorTests {
         ),
         Case(
             least + "cluster: {nodes: [{id: 1, peer: \"h:1\"}, {id: 1, peer: \"h:1\"}]}",
-            "f.yaml:2:18: cluster.nodes: node 1 stands there twice; expected every id once",
-            "f.yaml:2:18: cluster.nodes: h:1 is the address of node 1 and of node 1; expected one each"
+            "f.yaml:2:18: cluster.nodes: node 1 is listed twice; expected unique ids",
+            "f.yaml:2:18: cluster.nodes: h:1 is the address of node 1 and of node 1; expected unique addresses"
         ),
         Case(
             least + "cluster: {nodes: [{id: 1, pear: \"h:1\"}, 5, {peer: \"h:1\"}]}",
@@ -151,7 +151,7 @@ struct ConfigurationErrorTests {
         Case(
             least
                 + "peer: {advertise: \"127.0.0.1:9\"}\ncluster: {nodes: [{id: 1, peer: \"127.0.0.1:1\"}, {id: 2, peer: \"h:1\"}]}",
-            "f.yaml:2:19: peer.advertise: 127.0.0.1:9 is not what cluster.nodes says of node 1; expected 127.0.0.1:1"
+            "f.yaml:2:19: peer.advertise: 127.0.0.1:9 differs from node 1's address in cluster.nodes; expected 127.0.0.1:1"
         ),
         Case(
             least + "raft: {heartbeat: 200ms}",
@@ -163,15 +163,15 @@ struct ConfigurationErrorTests {
         ),
         Case("", "f.yaml:1:1: the file is empty; expected a mapping of settings", missingID, missingDirectory),
         Case("- a", "f.yaml:1:1: the file holds a list; expected a mapping of settings", missingID, missingDirectory),
-        Case(least + "---\na: b\n", "f.yaml:2:1: a second document; expected one document a file"),
+        Case(least + "---\na: b\n", "f.yaml:2:1: a second document; expected one document per file"),
         Case(
             "node: {id: 1, data_dir: &a data}\ncluster: {name: *a}",
-            "f.yaml:1:25: an anchor; expected the value itself (anchors and aliases are not taken)",
-            "f.yaml:2:17: an alias; expected the value itself (anchors and aliases are not taken)"
+            "f.yaml:1:25: an anchor; expected the value itself (anchors and aliases are not supported)",
+            "f.yaml:2:17: an alias; expected the value itself (anchors and aliases are not supported)"
         ),
         Case(
             "node: {id: !!int 1, data_dir: data}",
-            "f.yaml:1:12: a tag; expected the value itself (tags are not taken)"
+            "f.yaml:1:12: a tag; expected the value itself (tags are not supported)"
         ),
         Case("%YAML 1.1\n---\n" + least, "f.yaml:1:1: a directive; expected none in a configuration"),
         Case(
@@ -211,18 +211,18 @@ struct ConfigurationErrorTests {
 
     @Test func `bad YAML is told with its place`() {
         #expect(problems(least + "raft: [").first?.hasPrefix("f.yaml:3:1: not valid YAML: ") == true)
-        #expect(problems(least + "raft: [").first?.contains("even indentation") == true)
+        #expect(problems(least + "raft: [").first?.contains("consistent indentation") == true)
     }
 
     @Test(arguments: [
         ("raft:\n\theartbeat: 5ms", "f.yaml:3:1: not valid YAML: a tab in the indentation; expected spaces"),
         (
             "```yaml\nraft: {heartbeat: 5ms}\n```",
-            "f.yaml:2:1: not valid YAML: a Markdown fence; expected the settings alone: delete the lines that begin with ```"
+            "f.yaml:2:1: not valid YAML: a Markdown fence; expected only settings, so delete the lines that begin with ```"
         ),
         (
             "raft:\u{a0}{heartbeat: 5ms}",
-            "f.yaml:2:1: not valid YAML: a blank that is no space (U+00A0), as word processors write it; expected a space"
+            "f.yaml:2:1: not valid YAML: a special whitespace character (U+00A0), perhaps from a word processor; expected a space"
         ),
     ])
     func `what people paste into a file is named`(text: String, problem: String) {

@@ -1,4 +1,4 @@
-# Node 1 of a cluster of three with everything closed: TLS everywhere, nodes that prove themselves to each other, users. Run
+# Node 1 of a secured three-node cluster: TLS on every listener, mutual TLS between nodes, and required login. Run
 # scripts/certificates first; see docs/operations/security.md. n1.yaml, n2.yaml and n3.yaml belong together.
 node:
   id: 1
@@ -12,7 +12,7 @@ cluster:
 resp:
   listen: 127.0.0.1:6401
   tls: true
-# For clients of Redis Cluster; speaks TLS as resp does.
+# The listener for Redis Cluster clients. resp.tls applies here too.
 resp_cluster:
   listen: 127.0.0.1:6411
 http:
