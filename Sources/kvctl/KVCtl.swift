@@ -10,7 +10,7 @@ import SystemPackage
 struct KVCtl: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "kvctl",
-        abstract: "Read and write keys of a cluster, and see how it stands.",
+        abstract: "Read and write keys, and administer a kv cluster.",
         discussion: """
             Exit codes: 0 ok, 1 error, 2 usage, 3 cannot connect, 4 outcome of a write unknown, 5 not found, 6 unhealthy, \
             7 partial, 8 not authorised, 9 corruption.

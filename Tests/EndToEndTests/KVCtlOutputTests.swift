@@ -117,7 +117,7 @@ extension EndToEnd {
                         within: 30
                     )
                     #expect(ran.code == code && ran.text.contains(said), "\(ran.everything)")
-                    #expect(ran.text.contains("cannot be removed again"), "\(ran.everything)")
+                    #expect(ran.text.contains("cannot be removed"), "\(ran.everything)")
                 }
             }
         }

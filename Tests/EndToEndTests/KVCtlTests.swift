@@ -53,7 +53,10 @@ extension EndToEnd {
                 #expect(try kvctl(folder, named).code == 0)
                 #expect(try String(contentsOf: file, encoding: .utf8).contains("secret-1") == false)
                 let refused = try kvctl(folder, ["get", "k"])
-                #expect(refused.code == 2 && refused.errors.contains("open to others"), "\(refused.everything)")
+                #expect(
+                    refused.code == 2 && refused.errors.contains("accessible to other users"),
+                    "\(refused.everything)"
+                )
                 // A context's password is for its own nodes: other addresses leave it aside.
                 let others = try kvctl(folder, ["get", "k", "--endpoints", "127.0.0.1:\(node.resp)"])
                 #expect(others.code == 0 && others.text == "v", "\(others.everything)")

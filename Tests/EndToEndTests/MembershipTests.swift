@@ -99,7 +99,10 @@ extension EndToEnd {
                 )
                 // Its endpoint is nobody's now.
                 let without = try cluster.kvctl("status")
-                #expect(without.code == 0 && without.text.contains("belongs to no member"), "\(without.everything)")
+                #expect(
+                    without.code == 0 && without.text.contains("is not a member's address"),
+                    "\(without.everything)"
+                )
             }
         }
 
@@ -153,7 +156,7 @@ extension EndToEnd {
                 try #require(other.code == 0, "\(other.everything)\n\(cluster.log(4))")
                 #expect(try voters(cluster) == ["1", "2", "4"])
                 let again = try cluster.kvctl("member", "replace", "3", "4", "--wait")
-                #expect(again.code == 0 && again.text.contains("it is so already"), "\(again.everything)")
+                #expect(again.code == 0 && again.text.contains("already done"), "\(again.everything)")
 
                 try cluster.script("kill", "2")
                 let same = try cluster.join(2)
@@ -164,7 +167,7 @@ extension EndToEnd {
                 #expect(try voters(cluster) == ["1", "2", "4"])
                 // Given again it throws nobody out, neither while the new life runs nor while it is started anew.
                 let twice = try cluster.kvctl("member", "replace", "2", "2", "--wait")
-                #expect(twice.code == 0 && twice.text.contains("it is so already"), "\(twice.everything)")
+                #expect(twice.code == 0 && twice.text.contains("already done"), "\(twice.everything)")
                 try cluster.script("kill", "2")
                 let third = try cluster.kvctl("member", "replace", "2", "2", "--timeout", "20s")
                 #expect(
@@ -265,9 +268,9 @@ extension EndToEnd {
                 #expect(try cluster.kvctl("member", "add", "7", "nowhere").code == 2)
                 #expect(try cluster.kvctl("member", "remove", "").code == 2)
                 let same = try cluster.kvctl("member", "add", "1", "127.0.0.1:\(cluster.node(1).peer)")
-                #expect(same.code == 0 && same.text.contains("it is so already"), "\(same.everything)")
+                #expect(same.code == 0 && same.text.contains("already done"), "\(same.everything)")
                 let voter = try cluster.kvctl("member", "promote", "1", "--wait")
-                #expect(voter.code == 0 && voter.text.contains("it is so already"), "\(voter.everything)")
+                #expect(voter.code == 0 && voter.text.contains("already done"), "\(voter.everything)")
                 let group = try cluster.kvctl("member", "transfer-leader", "--group", "77", "--to", "3")
                 #expect(group.code == 5 && group.everything.contains("groups are 0, 1"), "\(group.everything)")
 

@@ -79,7 +79,7 @@ extension EndToEnd {
                 #expect(try asked(["get", "app/1"], ["KVCTL_TOKEN": token]).text == "v")
                 let nobody = try asked(["get", "app/1", "--user", "app"])
                 #expect(
-                    nobody.code == 2 && nobody.errors.contains("user 'app' has no password"),
+                    nobody.code == 2 && nobody.errors.contains("no password was given for user 'app'"),
                     "\(nobody.everything)"
                 )
 

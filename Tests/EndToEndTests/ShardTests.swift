@@ -42,7 +42,7 @@ extension EndToEnd {
                     refused.code != 0 && refused.everything.contains("upgrade it to add groups"),
                     "\(refused.everything)"
                 )
-                #expect(try change(cluster, "shard", "rebalance").contains("it is so already"))
+                #expect(try change(cluster, "shard", "rebalance").contains("no shard needs to move"))
                 #expect(try counts(cluster) == ["1": 16])
             }
         }
@@ -53,7 +53,10 @@ extension EndToEnd {
                 let load = Load(ports: try [1, 2, 3].map { try cluster.node($0).resp })
                 #expect(try change(cluster, "group", "add").contains("group 2 is added"))
                 let plan = try change(cluster, "shard", "join", "2", "--dry-run")
-                #expect(plan.contains("nothing was done") && plan.contains("from group 1 to group 2"), "\(plan)")
+                #expect(
+                    plan.contains("dry run: nothing was changed") && plan.contains("from group 1 to group 2"),
+                    "\(plan)"
+                )
                 #expect(try counts(cluster) == ["1": 16])
                 try change(cluster, "shard", "join", "2", "--wait", "--wait-timeout", "60s")
                 #expect(try counts(cluster) == ["1": 8, "2": 8])
@@ -75,7 +78,7 @@ extension EndToEnd {
                 }
                 #expect(try cluster.kvctl("status").code == 0)
                 // What is so already is said to be, and what makes no sense is refused by name.
-                #expect(try change(cluster, "shard", "rebalance").contains("it is so already"))
+                #expect(try change(cluster, "shard", "rebalance").contains("no shard needs to move"))
                 let refused = try cluster.kvctl("shard", "move", "99", "--to", "2")
                 #expect(refused.code == 5, "\(refused.everything)")
                 #expect(refused.everything.contains("there is no shard 99"), "\(refused.everything)")

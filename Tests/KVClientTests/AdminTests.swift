@@ -75,7 +75,7 @@ struct AdminTests {
             elapsed: .zero
         )
         #expect(try reasons([], [Self.down, starting]).contains("h:3: unavailable: no user yet"))
-        #expect(try reasons([], [Self.down, starting]).first == "no node serves yet")
+        #expect(try reasons([], [Self.down, starting]).first == "no node is serving yet")
     }
 
     @Test func `a dead node costs one deadline and the others answer`() async throws {
@@ -177,7 +177,7 @@ struct AdminTests {
         #expect(same.areEqual && same.keys == 11 && same.keysByNode == [11, 11])
         #expect(
             DigestComparison([first, try answer(2, [("0", 5, 10, "ab"), ("1", 6, 1, "bb")])]).differences
-                == ["shard 0: h:1 has 10 keys aa, h:2 10 keys ab", "shard 1: h:1 is at 5, h:2 at 6"]
+                == ["shard 0: h:1 has 10 keys aa, h:2 10 keys ab", "shard 1: h:1 is at index 5, h:2 at 6"]
         )
         #expect(
             DigestComparison([first, try answer(2, [("0", 5, 10, "aa")])]).differences == [

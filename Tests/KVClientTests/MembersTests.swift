@@ -178,7 +178,7 @@ struct MembersTests {
         for target in [nil, "1"] {
             await #expect(
                 throws: ClientError.unavailable(
-                    "group 1 has no leader that could hand over: 1 of 1 members answer; see 'kvctl status'"
+                    "group 1 has no leader to transfer from: 1 of 1 members answer; see 'kvctl status'"
                 )
             ) { try await client.transferLeadership(to: target) }
         }
@@ -260,7 +260,7 @@ extension MembersTests {
         let verdict = ClusterVerdict(answers + [try Self.answer(3, removed), try Self.answer(4, nil)])
         #expect(verdict.isHealthy, "\(verdict.reasons)")
         #expect(verdict.notes.count == 2)
-        #expect(verdict.notes.last == "h:4 does not answer and belongs to no member: leave it out of the endpoints")
+        #expect(verdict.notes.last == "h:4 does not answer and is not a member's address; remove it from the endpoints")
     }
 
     @Test func `what a node that lost its data takes for members does not count`() throws {
@@ -272,7 +272,7 @@ extension MembersTests {
         ]
         let verdict = ClusterVerdict(answers)
         #expect(verdict.reasons == ["node 2 is not ready", "node 2: refused"])
-        #expect(verdict.notes == ["h:3 does not answer and belongs to no member: leave it out of the endpoints"])
+        #expect(verdict.notes == ["h:3 does not answer and is not a member's address; remove it from the endpoints"])
     }
 
     @Test func `a member that does not answer decides`() throws {

@@ -90,23 +90,23 @@ struct OrdinaryFileTests {
 
     private static let refused: [(RecordSpecification, String, String)] = [
         (people, "People 2024,,\n,,\nid,name,city\n1,Ada,London\n", "if it is a title"),
-        (people, "People 2024\n\nid,name,city\n1,Ada,London\n", "a single text stands above rows of 3"),
+        (people, "People 2024\n\nid,name,city\n1,Ada,London\n", "one value, but the table has 3 columns"),
         (
             RecordSpecification(format: .csv, keyColumns: [.number(1)], valueColumn: .number(2), hasHeader: true),
             "People 2024,,\nid,name,city\n1,Ada,London\n", "only 1 of 3 columns have a name"
         ),
         (people, "id,height,weight\n-,cm,kg\n1,180,80\n", "row of units"),
         (people, "id,height,weight\n,cm,kg\n1,180,80\n", "row of units"),
-        (people, "id,name\n1,Ada\n,Eva\n", "line 3: the column of the key is empty"),
-        (people, "```csv\nid,name\n1,Ada\n```\n", "code fence of a Markdown text"),
-        (jsonl, "```json\n{\"key\":\"a\",\"value\":1}\n```\n", "code fence of a Markdown text"),
+        (people, "id,name\n1,Ada\n,Eva\n", "line 3: the key column is empty"),
+        (people, "```csv\nid,name\n1,Ada\n```\n", "Markdown code fence"),
+        (jsonl, "```json\n{\"key\":\"a\",\"value\":1}\n```\n", "Markdown code fence"),
         (names, "id,city\n1,London\n", "the header has no column 'name'; it has: id, city"),
         (names, "# from the shop\nid,name\n1,Ada\n", "--comment '#'"),
-        (csv, "u1;3,5\nu2;4,5\n", "separated by ',' or ';'; say by which (--separator)"),
-        (pairs, "shop report\t\t\n\t\t\nu1\tEva\t3\n", "a single text stands above rows of 3"),
+        (csv, "u1;3,5\nu2;4,5\n", "separated by ',' or ';'; choose one with --separator"),
+        (pairs, "shop report\t\t\n\t\t\nu1\tEva\t3\n", "one value, but the table has 3 columns"),
         (pairs, "# from the shop\n# today\nu1\tEva\n", "--comment '#'"),
         (pairs, "u1\tEva\nu2\t\"two\nlines\"\n", "line 2: a quote opens a column"),
-        (csv, "PK\u{3}\u{4}\n", "save the table of a workbook as CSV"),
+        (csv, "PK\u{3}\u{4}\n", "if it is a spreadsheet, save it as CSV"),
     ]
 
     @Test(arguments: refused)

@@ -23,11 +23,11 @@ import Testing
             """
         #expect(
             try line(snapshots: snapshot)
-                == "node 4 catches up (group 1 learner, has 20 GiB of 40 GiB of its snapshot, 32 MiB/s)"
+                == "node 4 is catching up (group 1 learner, has 20 GiB of 40 GiB of its snapshot, 32 MiB/s)"
         )
         #expect(
             try line(state: "steady", role: "learner", snapshots: snapshot)
-                == "learner 4 catches up (group 1: has 20 GiB of 40 GiB of its snapshot, 32 MiB/s)"
+                == "learner 4 is catching up (group 1: has 20 GiB of 40 GiB of its snapshot, 32 MiB/s)"
         )
     }
 
@@ -38,16 +38,16 @@ import Testing
         #expect(try line(snapshots: snapshot).contains("of its snapshot (10 GiB from an earlier try), 0 B/s"))
     }
 
-    @Test func `names the reason if no snapshot is sent`() throws {
+    @Test func `names the reason if cannot send a snapshot`() throws {
         let snapshot = #"{"group":"1","node":"4","problem":"its disk has 5 bytes free"}"#
         #expect(
             try line(snapshots: snapshot)
-                == "node 4 catches up (group 1 learner, no snapshot is sent: its disk has 5 bytes free)"
+                == "node 4 is catching up (group 1 learner, cannot send a snapshot: its disk has 5 bytes free)"
         )
     }
 
     @Test func `names how far the log is where no snapshot is needed`() throws {
         let other = #"{"group":"2","node":"4","totalBytes":5},{"group":"1","node":"5","totalBytes":5}"#
-        #expect(try line(snapshots: other) == "node 4 catches up (group 1 learner, 120 behind)")
+        #expect(try line(snapshots: other) == "node 4 is catching up (group 1 learner, 120 behind)")
     }
 }

@@ -26,7 +26,7 @@ public struct ClusterVerdict: Sendable, Equatable {
             case .success(let status): statuses.append(status)
             case .failure where strangers.contains(answer.endpoint):
                 notes.append(
-                    "\(answer.endpoint) does not answer and belongs to no member: leave it out of the endpoints"
+                    "\(answer.endpoint) does not answer and is not a member's address; remove it from the endpoints"
                 )
             // It runs, and says itself what it waits for.
             case .failure(.httpStatus(503, let text)):
@@ -37,9 +37,9 @@ public struct ClusterVerdict: Sendable, Equatable {
         }
         if answers.isEmpty { reasons.append("no node was asked") }
         if statuses.isEmpty && isStarting {
-            reasons.append("no node serves yet")
+            reasons.append("no node is serving yet")
         } else if statuses.isEmpty && !answers.isEmpty {
-            reasons.append(notes.isEmpty ? "no node answers" : "no node that is a member answers")
+            reasons.append(notes.isEmpty ? "no node answers" : "no member answers")
         }
 
         let clusters = Set(statuses.map(\.cluster))

@@ -47,7 +47,7 @@ public struct DigestComparison: Sendable, Equatable {
             for (endpoint, digest) in digests.dropFirst() {
                 if digest.appliedIndex != expected.appliedIndex {
                     differences.append(
-                        "shard \(place.shard): \(first) is at \(expected.appliedIndex), \(endpoint) at \(digest.appliedIndex)"
+                        "shard \(place.shard): \(first) is at index \(expected.appliedIndex), \(endpoint) at \(digest.appliedIndex)"
                     )
                 } else if digest.keys != expected.keys || digest.hash != expected.hash {
                     differences.append(

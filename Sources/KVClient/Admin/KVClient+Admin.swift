@@ -90,7 +90,7 @@ extension KVClient {
         do {
             return try JSONDecoder().decode(Value.self, from: Data(answer.body))
         } catch {
-            throw .protocolViolation("\(endpoint): the JSON is not as expected: \(error)")
+            throw .protocolViolation("\(endpoint): unexpected JSON: \(error)")
         }
     }
 }

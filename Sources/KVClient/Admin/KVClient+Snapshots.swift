@@ -115,7 +115,9 @@ extension KVClient {
         within limit: Duration
     ) async throws(ClientError) -> LogPiece {
         let bytes = try await checked("/admin/v1/log?group=\(group)&from=\(index)", endpoint, limit)
-        guard bytes.count >= 16 else { throw .protocolViolation("\(endpoint): a piece of log of \(bytes.count) bytes") }
+        guard bytes.count >= 16 else {
+            throw .protocolViolation("\(endpoint): the log response is too short (\(bytes.count) bytes)")
+        }
         func number(_ offset: Int) -> UInt64 {
             bytes[offset..<(offset + 8)].reversed().reduce(0) { $0 << 8 | UInt64($1) }
         }
@@ -131,11 +133,13 @@ extension KVClient {
         guard answer.status == 200 else {
             throw .httpStatus(answer.status, message: HTTPAccess.message(answer))
         }
-        guard answer.body.count >= 4 else { throw .protocolViolation("\(endpoint)\(path): no checksum came") }
+        guard answer.body.count >= 4 else {
+            throw .protocolViolation("\(endpoint)\(path): the response has no checksum")
+        }
         let bytes = Array(answer.body[4...])
         let expected = answer.body[..<4].reversed().reduce(UInt32(0)) { $0 << 8 | UInt32($1) }
         guard CRC32C.checksum(bytes) == expected else {
-            throw .protocolViolation("\(endpoint)\(path): the bytes do not fit their checksum")
+            throw .protocolViolation("\(endpoint)\(path): checksum mismatch in the response")
         }
         return bytes
     }

@@ -115,7 +115,7 @@ extension KVClient {
         do {
             return try JSONDecoder().decode(Value.self, from: Data(answer.body))
         } catch {
-            throw .protocolViolation("the JSON is not as expected: \(error)")
+            throw .protocolViolation("unexpected JSON: \(error)")
         }
     }
 

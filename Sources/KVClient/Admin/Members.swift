@@ -179,8 +179,8 @@ extension KVClient {
         throw .httpStatus(
             404,
             message: found.isEmpty
-                ? "not_found: node \(text) is no member; members are \(names)"
-                : "not_found: '\(text)' may be any of the nodes \(names)"
+                ? "not_found: node \(text) is not a member; members are \(names)"
+                : "not_found: '\(text)' is ambiguous; it matches nodes \(names)"
         )
     }
 
@@ -277,7 +277,7 @@ extension KVClient {
         where !present.contains(where: { $0.groups.contains { $0.id == id && $0.role == "leader" } }) {
             let members = Set(present.flatMap { [$0.node] + $0.peers.map(\.id) })
             throw .unavailable(
-                "group \(id) has no leader that could hand over: \(present.count) of \(members.count) members answer; see 'kvctl status'"
+                "group \(id) has no leader to transfer from: \(present.count) of \(members.count) members answer; see 'kvctl status'"
             )
         }
     }
@@ -287,10 +287,10 @@ extension KVClient {
     public func stopNode(_ id: String, force: Bool = false) async throws(ClientError) {
         let known = try await members()
         guard let member = known.members.first(where: { $0.id == id }) else {
-            throw .httpStatus(404, message: "not_found: node \(id) is no member")
+            throw .httpStatus(404, message: "not_found: node \(id) is not a member")
         }
         guard let endpoint = member.addresses["http"].flatMap({ Endpoint($0) }) else {
-            throw .unavailable("node \(id) has announced no HTTP address")
+            throw .unavailable("node \(id) has not advertised an HTTP address")
         }
         let answer = try await http.send(
             "POST",

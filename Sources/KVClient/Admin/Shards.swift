@@ -104,7 +104,7 @@ extension KVClient {
             let moves = try JSONDecoder().decode(Outcome.self, from: Data(answer)).moves
             return (moves, !isDryRun && (mayHaveBeenDone || !moves.isEmpty))
         } catch {
-            throw .unavailable("a node's answer to a change of shards cannot be read: \(error)")
+            throw .unavailable("cannot parse the node's response to the shard change: \(error)")
         }
     }
 

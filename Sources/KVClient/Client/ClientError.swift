@@ -34,7 +34,7 @@ public enum ClientError: Error, Equatable, Sendable {
 
 extension ClientError {
     static let noHTTPEndpoint = ClientError.invalidArgument(
-        "this goes over HTTP, and no HTTP endpoint was given (httpEndpoints; with kvctl: --http-endpoints)"
+        "this request needs HTTP, but no HTTP endpoint was given; set httpEndpoints (kvctl: --http-endpoints)"
     )
 }
 
@@ -48,7 +48,7 @@ extension ClientError: CustomStringConvertible {
         case .unknownOutcome(let text): "outcome unknown, the write may or may not have taken effect: \(text)"
         case .timedOut(let text): "timed out: \(text)"
         case .connectionLost(let text): "connection lost: \(text)"
-        case .protocolViolation(let text): "the node broke the protocol: \(text)"
+        case .protocolViolation(let text): "invalid response from the node: \(text)"
         case .httpStatus(let status, let message): message.isEmpty ? "HTTP \(status)" : "HTTP \(status): \(message)"
         case .invalidArgument(let text): text
         case .tooManyInFlight(let bound): "\(bound) requests are already in flight on this connection"

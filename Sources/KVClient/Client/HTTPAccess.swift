@@ -125,16 +125,16 @@ final class HTTPAccess: Sendable {
             return try await exchange(request, within: limit)
         } catch let error as HTTPClientError {
             switch error {
-            case .connectTimeout: throw .cannotConnect("\(endpoint): no connection in time")
+            case .connectTimeout: throw .cannotConnect("\(endpoint): the connection attempt timed out")
             case .deadlineExceeded: throw .timedOut("\(endpoint)\(path): no answer within \(limit)")
             case .remoteConnectionClosed:
                 let remedy =
-                    scheme == "http" ? "; where the node speaks TLS, name its authority (kvctl: --ca FILE)" : ""
+                    scheme == "http" ? "; if the node uses TLS, give its CA certificate (kvctl: --ca FILE)" : ""
                 throw .connectionLost("\(endpoint): closed before the answer\(remedy)")
             default: throw .protocolViolation("\(endpoint): \(error.shortDescription)")
             }
         } catch let error as NIOTooManyBytesError {
-            throw .protocolViolation("\(endpoint)\(path): the answer is over \(error.maxBytes ?? 0) bytes")
+            throw .protocolViolation("\(endpoint)\(path): the response exceeds \(error.maxBytes ?? 0) bytes")
         } catch let error as ClientError {
             throw error
         } catch is CancellationError {

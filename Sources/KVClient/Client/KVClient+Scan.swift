@@ -78,7 +78,7 @@ extension KVClient {
     /// - Throws: `ClientError`.
     public func scan(_ query: ScanQuery, cursor: String? = nil) async throws(ClientError) -> ScanPage {
         guard (1...10_000).contains(query.pageSize) else {
-            throw .invalidArgument("a page of \(query.pageSize) keys; 1 to 10000 can be had")
+            throw .invalidArgument("invalid page size \(query.pageSize); expected 1 to 10000 keys")
         }
         var path = "/v1/kv?limit=\(query.pageSize)"
         func add(_ name: String, _ bytes: [UInt8]) { path += "&\(name)=\(HTTPAccess.percentEncoded(bytes))" }
@@ -94,7 +94,7 @@ extension KVClient {
         do {
             return try JSONDecoder().decode(ListingBody.self, from: Data(answer.body)).page
         } catch {
-            throw .protocolViolation("the listing is not as expected: \(error)")
+            throw .protocolViolation("cannot parse the scan response: \(error)")
         }
     }
 }

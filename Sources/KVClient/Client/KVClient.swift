@@ -152,7 +152,9 @@ public final class KVClient: Sendable {
         var words = [Array("SET".utf8), key, value]
         if let timeToLive {
             let milliseconds = timeToLive.milliseconds
-            guard milliseconds > 0 else { throw .invalidArgument("a time to live of \(timeToLive) is none") }
+            guard milliseconds > 0 else {
+                throw .invalidArgument("the time to live must be at least 1 ms, not \(timeToLive)")
+            }
             words += [Array("PX".utf8), Array(String(milliseconds).utf8)]
         }
         let reply = try await write(words, key: key)

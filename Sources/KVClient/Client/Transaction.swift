@@ -152,7 +152,7 @@ extension KVClient {
                 let answer = try await batch(Array(body), idempotencyKey: name, isRead: transaction.isRead)
                 guard let decoded = try? JSONDecoder().decode(Answer.self, from: Data(answer)),
                     decoded.results.count == transaction.operationCount
-                else { throw .protocolViolation("an answer without a result for each operation") }
+                else { throw .protocolViolation("the response does not have a result for each operation") }
                 return decoded.results
             } catch {
                 mayBeDone = mayBeDone || error.isOutcomeUnknown
@@ -168,7 +168,7 @@ extension KVClient {
                     throw error.isOutcomeUnknown || !mayBeDone ? error : .unknownOutcome("sent, then: \(error)")
                 }
                 do { try await Task.sleep(for: backOff.next()) } catch {
-                    throw mayBeDone ? .unknownOutcome("cancelled while it was repeated") : .closed
+                    throw mayBeDone ? .unknownOutcome("cancelled during a retry") : .closed
                 }
             }
         }

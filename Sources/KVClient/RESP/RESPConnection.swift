@@ -174,7 +174,7 @@ public final class RESPConnection: Sendable {
         switch error {
         case let error as NIOConnectionError:
             if let first = error.connectionErrors.first { return reason(first.error) }
-            return "the name does not resolve"
+            return "the host name does not resolve"
         case let error as IOError: return String(cString: strerror(error.errnoCode))
         case let error as ChannelError:
             if case .connectTimeout(let time) = error {
@@ -185,10 +185,10 @@ public final class RESPConnection: Sendable {
             let text = "\(error)"
             if text.contains("CERTIFICATE_VERIFY_FAILED") {
                 return
-                    "its certificate is not of an authority that the client trusts (kvctl: --ca FILE), or for another name, or not valid now (compare the clocks)"
+                    "the node's certificate is from an untrusted CA (kvctl: --ca FILE), is for another host name, or is not valid now (compare the clocks)"
             }
             if text.contains("WRONG_VERSION_NUMBER") {
-                return "it speaks no TLS there: connect without (kvctl: no --ca)"
+                return "this port does not use TLS; connect without TLS (kvctl: omit --ca and --tls)"
             }
             return "the TLS handshake failed: \(text)"
         default: return "\(error)"

@@ -68,14 +68,14 @@ extension RESPError: CustomStringConvertible {
     public var description: String {
         switch self {
         // An alert of TLS: a node that is spoken to in the clear.
-        case .unknownType(0x15): "the node speaks TLS, the client does not: name its authority (kvctl: --ca FILE)"
+        case .unknownType(0x15): "the node uses TLS but the client does not; give its CA certificate (kvctl: --ca FILE)"
         case .unknownType(let byte):
-            "a reply begins with the byte \(byte), which the Redis protocol does not know: does something else listen on this port?"
-        case .badNumber(let text): "'\(text)' stands where a number is expected"
-        case .missingTerminator: "a string does not end where it said"
+            "a reply begins with the byte \(byte), which is invalid in the Redis protocol; is this the node's RESP port?"
+        case .badNumber(let text): "expected a number, found '\(text)'"
+        case .missingTerminator: "a string or line is not terminated by CRLF"
         case .tooLong(let what): "too long: \(what)"
         case .tooDeep(let depth): "replies are nested deeper than \(depth)"
-        case .unexpectedReply: "a reply came that nobody asked for"
+        case .unexpectedReply: "received a reply without a request"
         }
     }
 }

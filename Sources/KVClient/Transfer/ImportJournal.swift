@@ -24,7 +24,7 @@ struct ImportJournal: Codable, Equatable {
                 from: Data(contentsOf: URL(fileURLWithPath: path))
             )
             guard journal.version == 1, journal.refused.allSatisfy({ $0 < journal.records })
-            else { throw ImportError.badState(path: path, what: "it is of another version or contradicts itself") }
+            else { throw ImportError.badState(path: path, what: "unsupported version or inconsistent contents") }
             return journal
         } catch let error as ImportError {
             throw error

@@ -117,9 +117,10 @@ extension ImportError: CustomStringConvertible {
     /// One sentence.
     public var description: String {
         switch self {
-        case .badState(let path, let what): "\(path) is no state of an import (\(what)); remove it to start anew"
+        case .badState(let path, let what):
+            "\(path) is not a valid import state file (\(what)); remove it to start over"
         case .otherInput(let path, let records):
-            "\(path) belongs to another input or other columns: the first \(records) records differ; remove it to start anew"
+            "\(path) was saved for a different file or different columns: the first \(records) records differ; remove it to start over"
         case .cannotWrite(let path, let what): "cannot write \(path): \(what)"
         case .cannotConnect(let text): "cannot connect: \(text)"
         case .badRecord(let error): error.description

@@ -7,25 +7,30 @@ import SystemPackage
 struct RecoverCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "recover",
-        abstract: "Offline: go on from one node's data where a majority of the cluster is lost for good.",
+        abstract: "Rebuild a cluster from one stopped node after a majority is permanently lost.",
         discussion: """
-            Without --accept-data-loss it shows what the directory holds and changes nothing: run it on every host that is left, and take \
-            the one with the highest term, then the highest end of the log. With it the node becomes the only member of a new cluster. \
-            What others confirmed beyond its log is lost; what stands in it unconfirmed becomes valid. Make a new backup afterwards: the log of the new \
-            cluster cannot be added to older ones. The node must be stopped; this runs \
-            'kvnode --recover' with its configuration.
+            First run this command without --accept-data-loss on every surviving host. It shows what the data \
+            directory holds and changes nothing. Choose the node with the highest term; on a tie, choose the highest \
+            last log index.
+
+            With --accept-data-loss, the node becomes the only member of a new cluster. Acknowledged writes that are \
+            missing from its log are lost. Unacknowledged writes in its log take effect. Make a new backup afterwards, \
+            because the new cluster's log cannot be added to older backups.
+
+            The node must be stopped. This command runs 'kvnode --recover' with the node's configuration.
             """
     )
 
-    @Option(name: .long, help: "The configuration file of the node.") var config: String
-    @Option(name: .long, help: "Its data, instead of node.data_dir.") var dataDir: String?
-    @Flag(name: .long, help: "Make it a cluster of its own with what it holds.") var acceptDataLoss = false
+    @Option(name: .long, help: "Read the node's configuration from this file.") var config: String
+    @Option(name: .long, help: "Use this data directory instead of node.data_dir.") var dataDir: String?
+    @Flag(name: .long, help: "Make the node the only member of a new cluster. Writes that it lacks are lost.")
+    var acceptDataLoss = false
     @Option(
         name: .long,
-        help: ArgumentHelp("Sets any setting, as the node is started with it.", valueName: "path=value")
+        help: ArgumentHelp("Override a setting, as 'kvnode --set' does.", valueName: "path=value")
     )
     var set: [String] = []
-    @Option(name: .long, help: "The program kvnode. Default: beside this one.") var kvnode: String?
+    @Option(name: .long, help: "Run this kvnode program. Default: the one next to kvctl.") var kvnode: String?
 
     func run() throws {
         let program = kvnode ?? Self.beside
@@ -36,7 +41,7 @@ struct RecoverCommand: ParsableCommand {
         var arguments = words.map { strdup($0) } + [nil]
         execv(program, &arguments)
         write(
-            "kvctl: \(program) cannot be started (\(String(cString: strerror(errno)))); name it with --kvnode\n",
+            "kvctl: cannot start \(program) (\(String(cString: strerror(errno)))); give its path with --kvnode\n",
             to: .standardError
         )
         throw ExitCode(CtlExit.error.rawValue)

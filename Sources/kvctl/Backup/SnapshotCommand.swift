@@ -14,8 +14,9 @@ struct SnapshotCommand: AsyncParsableCommand {
         commandName: "snapshot",
         abstract: "Save, check and restore backups of the cluster.",
         discussion: """
-            A backup has every shard at one index. With the log behind it ('snapshot log') it can be restored to any later index or \
-            time. A restored cluster has an identity of its own: members of the old one can never join it.
+            A backup holds every shard as of one log index. If you add the later log entries with 'snapshot log', you \
+            can restore to any later index or time. A restored cluster gets a new id, so members of the old cluster \
+            can never join it.
             """,
         subcommands: [
             SnapshotSaveCommand.self, SnapshotLogCommand.self, SnapshotListCommand.self, SnapshotInspectCommand.self,
@@ -36,7 +37,7 @@ extension CtlFailure {
 
 /// What commands that ask no node take.
 struct LocalOutput: ParsableArguments {
-    @Option(name: [.customShort("o"), .customLong("output")], help: "table, json or yaml.")
+    @Option(name: [.customShort("o"), .customLong("output")], help: "Set the output format. Default: table.")
     var choice: OutputChoice?
 
     var outputChoice: OutputChoice { choice ?? Session.inherited?.output ?? .table }
@@ -69,11 +70,11 @@ struct LocalOutput: ParsableArguments {
 struct SnapshotListCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "list",
-        abstract: "The backups in a repository."
+        abstract: "List the backups in a repository."
     )
 
     @OptionGroup var local: LocalOutput
-    @Argument(help: "The repository: the folder that backups are saved into.") var repository: String
+    @Argument(help: "List the backups in this directory.") var repository: String
 
     private struct Row: Encodable {
         let name: String
@@ -116,11 +117,11 @@ struct SnapshotListCommand: ParsableCommand {
 struct SnapshotInspectCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "inspect",
-        abstract: "What a backup holds, shard by shard."
+        abstract: "Show the contents of a backup, shard by shard."
     )
 
     @OptionGroup var local: LocalOutput
-    @Argument(help: "The backup's folder.") var backup: String
+    @Argument(help: "Inspect the backup in this directory.") var backup: String
 
     private struct Payload: Encodable {
         struct Log: Encodable {
@@ -154,15 +155,15 @@ struct SnapshotInspectCommand: ParsableCommand {
             )
             write(
                 oneMoment
-                    ? "all shards are at one moment of the cluster\n"
-                    : "each group is at an index of its own: keys of shards in different groups may differ in time (--fence avoids that)\n"
+                    ? "all shards were saved at the same moment\n"
+                    : "the groups may have been saved at different moments; 'snapshot save --fence' saves them together\n"
             )
             for (group, log) in zip(manifest.groups, logs) {
                 write("group \(group.group): index \(group.index), term \(group.term)\n")
                 write(
                     log.last > group.index
                         ? "  log through index \(log.last), \(timeText(log.timeMs))\n"
-                        : "  no log behind it: it can be restored as it is; 'kvctl snapshot log' adds to it\n"
+                        : "  no later log entries; the backup can be restored as it is, or extended with 'kvctl snapshot log'\n"
                 )
                 for tablet in group.tablets {
                     let bytes = tablet.files.reduce(0) { $0 + $1.size }
@@ -180,11 +181,11 @@ struct SnapshotInspectCommand: ParsableCommand {
 struct SnapshotVerifyCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "verify",
-        abstract: "Check every byte of a backup; exit 9 where one is wrong."
+        abstract: "Check every byte of a backup. Exit with 9 if it is damaged."
     )
 
     @OptionGroup var local: LocalOutput
-    @Argument(help: "The backup's folder.") var backup: String
+    @Argument(help: "Verify the backup in this directory.") var backup: String
 
     func run() throws {
         try local.perform {
@@ -200,17 +201,20 @@ struct SnapshotVerifyCommand: ParsableCommand {
             line.end()
             switch local.output {
             case .json:
-                let failure = Envelope<[String]>.Failure(code: "corruption", message: "\(findings.count) findings")
+                let failure = Envelope<[String]>.Failure(
+                    code: "corruption",
+                    message: "\(findings.count) problems found"
+                )
                 try writeJSON(findings, ok: findings.isEmpty, error: findings.isEmpty ? nil : failure)
             case .table:
                 let files = try findings.isEmpty ? folder.logIndex()?.files ?? [] : []
                 let logs = manifest.groups.compactMap { group in files.last { $0.group == group.group }?.last }
                 let log =
                     logs.isEmpty
-                    ? "no log behind it" : "log through index " + logs.map(String.init).joined(separator: ",")
+                    ? "no later log entries" : "log through index " + logs.map(String.init).joined(separator: ",")
                 write(
                     findings.isEmpty
-                        ? "\(backup): whole, \(total) bytes, \(log)\n" : findings.map { "\($0)\n" }.joined()
+                        ? "\(backup): intact, \(total) bytes, \(log)\n" : findings.map { "\($0)\n" }.joined()
                 )
             }
             return findings.isEmpty ? .ok : .corruption
@@ -221,10 +225,10 @@ struct SnapshotVerifyCommand: ParsableCommand {
 struct SnapshotPlanCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "plan",
-        abstract: "Write the plan of a new cluster, with an id that no other ever has."
+        abstract: "Print a restore plan with the members and the unique id of a new cluster."
     )
 
-    @Argument(help: ArgumentHelp("Each member of the new cluster.", valueName: "N=host:port=data-directory"))
+    @Argument(help: ArgumentHelp("List the members of the new cluster.", valueName: "N=host:port=data-directory"))
     var members: [String]
 
     func run() throws {
@@ -233,7 +237,7 @@ struct SnapshotPlanCommand: ParsableCommand {
             let parts = text.split(separator: "=", maxSplits: 2).map(String.init)
             guard parts.count == 3, let node = UInt64(parts[0]), node > 0, Endpoint(parts[1]) != nil,
                 !parts[2].contains(where: \.isWhitespace)
-            else { throw ValidationError("'\(text)' is no member; expected N=HOST:PORT=DATA-DIRECTORY") }
+            else { throw ValidationError("invalid member '\(text)'; expected N=HOST:PORT=DATA-DIRECTORY") }
             guard found.updateValue(.init(peer: parts[1], directory: parts[2]), forKey: NodeID(node)) == nil else {
                 throw ValidationError("member \(node) is named twice")
             }
@@ -248,7 +252,7 @@ struct SnapshotPlanCommand: ParsableCommand {
         // What is written must read the same.
         do { _ = try RestorePlan(parsing: plan.text) } catch { throw ValidationError("\(error)") }
         write(
-            "# kvctl snapshot restore BACKUP --plan THIS: cluster.nodes of the members' configuration must name the same.\n"
+            "# Plan for 'kvctl snapshot restore BACKUP --plan FILE'. Each member's cluster.nodes must list these members.\n"
         )
         write(plan.text)
     }
@@ -257,18 +261,19 @@ struct SnapshotPlanCommand: ParsableCommand {
 struct SnapshotRestoreCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "restore",
-        abstract: "Make the data directories of a new cluster from a backup.",
+        abstract: "Create the data directories of a new cluster from a backup.",
         discussion: """
-            Without --member all members of the plan are made here; with it one, so that the same plan and backup serve on every host. An \
-            interrupted restore is begun again by the same command. Start the nodes when all are made.
+            By default, the directories of all members are created on this host. To restore onto several hosts, run \
+            the command on each with --member and the same plan and backup. If a restore is interrupted, run the same \
+            command again. Start all nodes after the directories are restored.
             """
     )
 
     @OptionGroup var local: LocalOutput
-    @Argument(help: "The backup's folder.") var backup: String
-    @Option(help: "The plan of the new cluster (kvctl snapshot plan).") var plan: String
-    @Option(help: "Only this member.") var member: UInt64?
-    @Option(help: "A point in time behind the backup: an index, time:MILLISECONDS, 2026-03-01T12:00:00Z, or end.")
+    @Argument(help: "Restore the backup in this directory.") var backup: String
+    @Option(help: "Read the plan from this file; 'kvctl snapshot plan' prints one.") var plan: String
+    @Option(help: "Restore only the member with this id.") var member: UInt64?
+    @Option(help: "Replay the saved log up to this point: an index, time:MILLISECONDS, 2026-03-01T12:00:00Z, or end.")
     var until: String?
 
     private struct Row: Encodable {
@@ -284,7 +289,7 @@ struct SnapshotRestoreCommand: ParsableCommand {
             if text == "end" { return .committed }
             guard let end = WALReplay.ReplayEnd(text) else {
                 throw ValidationError(
-                    "--until '\(text)' is no point in time: expected an index (1234), a time in UTC (2026-03-01T12:00:00Z), "
+                    "--until '\(text)' is not a point in time: expected an index (1234), a time in UTC (2026-03-01T12:00:00Z), "
                         + "time:MILLISECONDS since 1970, or end"
                 )
             }
@@ -330,7 +335,7 @@ struct SnapshotRestoreCommand: ParsableCommand {
                 }
                 write("new cluster \(plan.cluster): start its members with cluster.nodes as in the plan\n")
                 write(
-                    "users and their rights are not in a backup: make them again before clients may connect (kvctl user)\n"
+                    "users and their rights are not in a backup: recreate them with 'kvctl user' before clients connect\n"
                 )
             }
             return .ok

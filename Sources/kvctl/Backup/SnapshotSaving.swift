@@ -11,19 +11,20 @@ struct SnapshotSaveCommand: AsyncParsableCommand {
         commandName: "save",
         abstract: "Save a backup of all shards into a repository.",
         discussion: """
-            It is read from a follower where there is one. Tables that the newest backup from the same node has are linked instead of \
-            fetched; each backup stands by itself all the same.
+            The backup is read from a follower if one is available. Tables that are already in the newest backup from \
+            the same node are hard-linked instead of downloaded. Each backup is still complete on its own.
             """
     )
 
     @OptionGroup var global: GlobalOptions
-    @Argument(help: "The repository: a folder for backups.") var repository: String
-    @Option(help: "The backup's name; by default the time in UTC.") var name: String?
-    @Option(help: "The node to read from.") var from: String?
-    @Flag(help: "One moment of the whole cluster, read from its leader.") var fence = false
-    @Flag(help: "What the node has, however old: where too few are left to ask.") var stale = false
-    @Flag(help: "Fetch every table.") var full = false
-    @Option(help: ArgumentHelp("At most so many MiB a second.", valueName: "MiB")) var rate: Double?
+    @Argument(help: "Save the backup in this repository directory.") var repository: String
+    @Option(help: "Name the backup. Default: the current time in UTC.") var name: String?
+    @Option(help: "Read from the node with this id.") var from: String?
+    @Flag(help: "Save all groups at the same moment, reading from the leader.") var fence = false
+    @Flag(help: "Save a node's data even if it may be out of date. Use this if the cluster has no majority.")
+    var stale = false
+    @Flag(help: "Download every table, even if an earlier backup has it.") var full = false
+    @Option(help: ArgumentHelp("Limit the download to this many MiB per second.", valueName: "MiB")) var rate: Double?
 
     private struct Payload: Encodable {
         let path: String
@@ -32,7 +33,7 @@ struct SnapshotSaveCommand: AsyncParsableCommand {
 
     func validate() throws {
         guard (rate ?? 1) > 0 else { throw ValidationError("--rate must be positive") }
-        guard !fence || !stale else { throw ValidationError("--fence and --stale exclude each other") }
+        guard !fence || !stale else { throw ValidationError("--fence and --stale cannot be used together") }
     }
 
     func run() async throws {
@@ -224,13 +225,13 @@ struct Pacer {
 struct SnapshotLogCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "log",
-        abstract: "Add the log behind a backup to it, for restoring to a later index or time.",
+        abstract: "Add newer log entries to a backup, for point-in-time restore.",
         discussion:
-            "Run it again and again: it goes on where it stopped, as long as a node still keeps that part of its log."
+            "Run this command regularly. Each run resumes after the last saved entry, as long as a node still has that part of the log."
     )
 
     @OptionGroup var global: GlobalOptions
-    @Argument(help: "The backup's folder.") var backup: String
+    @Argument(help: "Extend the backup in this directory.") var backup: String
 
     private struct Row: Encodable {
         let group: UInt32
@@ -284,8 +285,8 @@ struct SnapshotLogCommand: AsyncParsableCommand {
                 throw CtlFailure(
                     .error,
                     "bad_request",
-                    "the backup is of cluster \(manifest.cluster), \(answer.endpoint) is of \(status.cluster), as after 'kvctl recover' or a restore: make a"
-                        + " new backup with 'kvctl snapshot save'"
+                    "the backup is of cluster \(manifest.cluster), but \(answer.endpoint) belongs to cluster \(status.cluster);"
+                        + " after 'kvctl recover' or a restore, make a new backup with 'kvctl snapshot save'"
                 )
             }
             let applied = status.groups.first { $0.id == "\(group.group)" }?.appliedIndex ?? 0

@@ -4,14 +4,15 @@ import KVClient
 struct CompactCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "compact",
-        abstract: "Have the nodes rewrite their tables without what deletions and older versions take.",
+        abstract: "Compact all tables now, to free the space of deleted and overwritten values.",
         discussion: """
-            Nodes do so by themselves; this does it now, all of it. It reads and writes all data of a node once, shard by shard, beside \
-            what clients do. All nodes work at the same time unless single ones are named with --http-endpoints.
+            Nodes compact automatically; this command forces a full compaction. Each node rewrites all its data once, \
+            shard by shard, while it keeps serving clients. All nodes compact at the same time unless you select some \
+            with --http-endpoints.
             """
     )
     @OptionGroup var global: GlobalOptions
-    @Option(help: "Only this shard.") var shard: String?
+    @Option(help: "Compact only this shard.") var shard: String?
 
     func run() async throws {
         try await global.perform(changing: .administration) { session in

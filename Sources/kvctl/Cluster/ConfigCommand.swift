@@ -6,7 +6,7 @@ import KVConfiguration
 struct ConfigCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "config",
-        abstract: "The settings of running nodes, and whether a file of kvnode is right.",
+        abstract: "Show or change the settings of running nodes, or validate a configuration file.",
         subcommands: [ConfigShow.self, ConfigSet.self, ConfigValidate.self]
     )
 }
@@ -14,13 +14,13 @@ struct ConfigCommand: AsyncParsableCommand {
 private struct ConfigShow: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "show",
-        abstract: "Every setting of each node with where it comes from; none is a secret.",
+        abstract: "Show each node's settings and their sources. Settings contain no secrets.",
         discussion:
-            "As a table it has what somebody set, and with --all the defaults too; * marks what 'config set' changes."
+            "The table omits defaults unless you pass --all. A * marks the settings that 'config set' can change."
     )
     @OptionGroup var global: GlobalOptions
-    @Flag(help: "Defaults too.") var all = false
-    @Argument(help: "Only settings that start with this, such as raft.") var prefix: String?
+    @Flag(help: "Include settings that have their default value.") var all = false
+    @Argument(help: "Show only settings with this prefix, such as raft.") var prefix: String?
 
     func run() async throws {
         try await global.perform { session in
@@ -48,13 +48,13 @@ private struct ConfigShow: AsyncParsableCommand {
 private struct ConfigSet: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "set",
-        abstract: "Change a setting of all nodes that can change while they run, until they end.",
+        abstract: "Change a setting on all running nodes. The change lasts until a node restarts.",
         discussion:
-            "For what is to stay, change the nodes' files too. Name single nodes with --http-endpoints to change only theirs."
+            "To make the change permanent, also edit the configuration files. To change only some nodes, select them with --http-endpoints."
     )
     @OptionGroup var global: GlobalOptions
-    @Argument(help: "Such as logging.level.") var name: String
-    @Argument var value: String
+    @Argument(help: "Change this setting, such as logging.level.") var name: String
+    @Argument(help: "Use this as the new value.") var value: String
 
     func run() async throws {
         try await global.perform(changing: .administration) { session in
@@ -70,10 +70,10 @@ private struct ConfigSet: AsyncParsableCommand {
 private struct ConfigValidate: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "validate",
-        abstract: "Check a configuration file of kvnode, as 'kvnode --check-config' does; exit 2 where it is wrong."
+        abstract: "Check a configuration file, as 'kvnode --check-config' does. Exit with 2 if it is invalid."
     )
     @OptionGroup var local: LocalOutput
-    @Argument(completion: .file(extensions: ["yaml", "yml"])) var file: String
+    @Argument(help: "Check this file.", completion: .file(extensions: ["yaml", "yml"])) var file: String
 
     private struct Payload: Encodable {
         let problems: [String]

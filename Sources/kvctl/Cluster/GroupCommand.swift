@@ -6,7 +6,7 @@ import SystemPackage
 struct GroupCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "group",
-        abstract: "The Raft groups: who leads, who follows, how far each is.",
+        abstract: "Show or add Raft groups.",
         subcommands: [GroupList.self, GroupShow.self, GroupAdd.self],
         defaultSubcommand: GroupList.self
     )
@@ -72,7 +72,7 @@ private struct GroupView: Encodable {
 }
 
 private struct GroupList: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(commandName: "list", abstract: "All groups.")
+    static let configuration = CommandConfiguration(commandName: "list", abstract: "List all groups and their leaders.")
     @OptionGroup var global: GlobalOptions
 
     func run() async throws {
@@ -100,16 +100,19 @@ private struct GroupList: AsyncParsableCommand {
 }
 
 private struct GroupShow: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(commandName: "show", abstract: "One group, replica by replica.")
+    static let configuration = CommandConfiguration(
+        commandName: "show",
+        abstract: "Show the role and progress of each replica in a group."
+    )
     @OptionGroup var global: GlobalOptions
-    @Argument(help: "Its number; 0 is the cluster's own.") var group: String
+    @Argument(help: "Show the group with this number. Group 0 holds the cluster's metadata.") var group: String
 
     func run() async throws {
         try await global.perform { session in
             let (groups, missing) = try await GroupView.ask(session)
             guard let found = groups.first(where: { $0.id == group }) else {
                 let known = groups.map(\.id).joined(separator: ", ")
-                throw CtlFailure(.notFound, "not_found", "there is no group \(group); there are \(known)")
+                throw CtlFailure(.notFound, "not_found", "there is no group \(group); the groups are \(known)")
             }
             switch global.output {
             case .json:
@@ -132,17 +135,20 @@ private struct GroupShow: AsyncParsableCommand {
 private struct GroupAdd: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "add",
-        abstract: "Add a group with a replica on every node. It cannot be removed again, and it restricts MULTI.",
+        abstract: "Add a group with a replica on every node. This cannot be undone, and it restricts MULTI.",
         discussion: """
-            From the first 'group add' on, MULTI … EXEC takes keys of one shard only, as in Redis Cluster, and no earlier version can open the \
-            nodes' data. Some clients wrap every pipeline in MULTI; docs/operations/shards.md says what to look at before. On a terminal it \
-            asks first.
+            A group cannot be removed. After the first 'group add', all keys in MULTI/EXEC must be in one shard, as in \
+            Redis Cluster. Some clients wrap every pipeline in MULTI, so read docs/operations/shards.md first. On a \
+            terminal, the command asks for confirmation.
 
-            The group owns no shard yet: 'kvctl shard join' gives it its share. All nodes must run a version that knows groups.
+            All nodes must run a version that supports multiple groups. Older versions can no longer open the nodes' \
+            data.
+
+            The new group owns no shards until you run 'kvctl shard join'.
             """
     )
     @OptionGroup var global: GlobalOptions
-    @Flag(name: .long, help: "Add it without asking first.") var yes = false
+    @Flag(name: .long, help: "Add the group without asking for confirmation.") var yes = false
 
     func run() async throws {
         try await global.perform(changing: .administration) { session in
@@ -150,8 +156,8 @@ private struct GroupAdd: AsyncParsableCommand {
             guard
                 yes
                     || Confirmation.isGiven(
-                        "Add a group to \(session.clusterText(.administration))? It cannot be removed again, and from then on MULTI … EXEC"
-                            + " takes keys of one shard only."
+                        "Add a group to \(session.clusterText(.administration))? It cannot be removed, and from then on"
+                            + " all keys in MULTI/EXEC must be in one shard."
                     )
             else { throw CtlFailure(.error, "not_confirmed", "nothing was changed") }
             let group = try await session.client.addGroup()
@@ -159,7 +165,7 @@ private struct GroupAdd: AsyncParsableCommand {
             case .json: try writeJSON(["group": group])
             case .table:
                 write("group \(group) is added; 'kvctl shard join \(group)' gives it shards\n")
-                write("it cannot be removed again, and MULTI … EXEC takes keys of one shard only from now on\n")
+                write("the group cannot be removed; from now on, all keys in MULTI/EXEC must be in one shard\n")
             }
             return .ok
         }
@@ -169,7 +175,7 @@ private struct GroupAdd: AsyncParsableCommand {
 struct ShardCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "shard",
-        abstract: "The shards and the groups that own them.",
+        abstract: "Show shards, or move them between groups.",
         subcommands: [
             ShardList.self, ShardShow.self, ShardMoveCommand.self, ShardRebalanceCommand.self, ShardJoinCommand.self,
             ShardLeaveCommand.self,
@@ -215,7 +221,7 @@ private struct ShardView: Encodable {
 }
 
 private struct ShardList: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(commandName: "list", abstract: "All shards.")
+    static let configuration = CommandConfiguration(commandName: "list", abstract: "List all shards and their groups.")
     @OptionGroup var global: GlobalOptions
 
     func run() async throws {
@@ -236,9 +242,12 @@ private struct ShardList: AsyncParsableCommand {
 }
 
 private struct ShardShow: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(commandName: "show", abstract: "One shard.")
+    static let configuration = CommandConfiguration(
+        commandName: "show",
+        abstract: "Show a shard's group, leader and nodes."
+    )
     @OptionGroup var global: GlobalOptions
-    @Argument var shard: String
+    @Argument(help: "Show the shard with this number.") var shard: String
 
     func run() async throws {
         try await global.perform { session in

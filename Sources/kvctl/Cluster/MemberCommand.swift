@@ -7,10 +7,11 @@ import SystemPackage
 struct MemberCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "member",
-        abstract: "Show and change who belongs to the cluster.",
+        abstract: "Show or change the members of the cluster.",
         discussion: """
-            A change acts on the node in every group. It is written down first and pursued by the cluster itself: a command that was \
-            interrupted can be given again and goes on. A new node is a learner until it has caught up. What would lose a majority is refused.
+            A change applies to the node's replicas in all groups. The cluster records the change and then carries it \
+            out automatically. If a command is interrupted, you can safely run it again. A new node is a learner, \
+            which does not vote, until it has caught up. A change that would lose the majority is refused.
             """,
         subcommands: [
             MemberListCommand.self, MemberAddCommand.self, MemberPromoteCommand.self, MemberRemoveCommand.self,
@@ -22,12 +23,12 @@ struct MemberCommand: AsyncParsableCommand {
 
 /// Waiting for a change to be carried out.
 struct WaitOptions: ParsableArguments {
-    @Flag(name: .long, help: "Wait until the change is carried out.")
+    @Flag(name: .long, help: "Wait until the change is complete.")
     var wait = false
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "How long --wait waits, then the exit code is 7. Default: --timeout where that is given, else 600s.",
+            "Stop waiting after this time and exit with 7. Default: --timeout if given, otherwise 600s.",
             valueName: "duration"
         )
     )
@@ -67,10 +68,10 @@ enum MemberChanges {
             case .json: try writeJSON(try await session.client.members())
             case .table:
                 guard isChanged else {
-                    write("\(what): it is so already, nothing was changed\n")
+                    write("\(what): already done, nothing was changed\n")
                     break
                 }
-                write(options.wait ? "\(what): done\n" : "\(what): accepted; 'kvctl member list' shows how far it is\n")
+                write(options.wait ? "\(what): done\n" : "\(what): accepted; 'kvctl member list' shows the progress\n")
             }
             return .ok
         }
@@ -114,7 +115,7 @@ enum MemberChanges {
         throw CtlFailure(
             .partial,
             "timeout",
-            "\(what): not done within \(limit): \(last); it goes on, give the same command again to wait"
+            "\(what): not done within \(limit): \(last); the change continues; run the same command again to keep waiting"
         )
     }
 
@@ -128,7 +129,7 @@ enum MemberChanges {
 struct MemberListCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "list",
-        abstract: "Show the members, their part in each group, and what is under way."
+        abstract: "List the members, their roles in each group, and any change in progress."
     )
 
     @OptionGroup var global: GlobalOptions
@@ -164,16 +165,17 @@ struct MemberListCommand: AsyncParsableCommand {
 struct MemberAddCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "add",
-        abstract: "Add a host: a learner first, a voter once it has caught up.",
+        abstract: "Add a node. It starts as a learner and becomes a voter once it has caught up.",
         discussion:
-            "Start the host with 'kvnode --config FILE --join HOST:PORT', before or after; HOST:PORT is a member's peer address."
+            "Before or after this command, start the node with 'kvnode --config FILE --join HOST:PORT'. HOST:PORT is the peer address of any member."
     )
 
     @OptionGroup var global: GlobalOptions
     @OptionGroup var waiting: WaitOptions
-    @Argument(help: "The new host's node.id, which no other host has or had.") var node: String
-    @Argument(help: ArgumentHelp("The new host's peer address.", valueName: "host:port")) var peer: String
-    @Flag(name: .long, help: "It stays a learner, until 'kvctl member promote'.") var learner = false
+    @Argument(help: "Add the node with this node.id. The id must never have been used in this cluster.") var node:
+        String
+    @Argument(help: ArgumentHelp("Reach the new node at this peer address.", valueName: "host:port")) var peer: String
+    @Flag(name: .long, help: "Keep the node a learner until you run 'kvctl member promote'.") var learner = false
 
     func validate() throws { try MemberChanges.check(node) }
 
@@ -193,11 +195,11 @@ struct MemberAddCommand: AsyncParsableCommand {
 }
 
 struct MemberPromoteCommand: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(commandName: "promote", abstract: "Make a learner a voter.")
+    static let configuration = CommandConfiguration(commandName: "promote", abstract: "Promote a learner to a voter.")
 
     @OptionGroup var global: GlobalOptions
     @OptionGroup var waiting: WaitOptions
-    @Argument(help: "The learner's id, or how its address or incarnation begins.") var node: String
+    @Argument(help: "Select the learner by its id, or by a prefix of its address or incarnation.") var node: String
 
     func validate() throws { try MemberChanges.check(node) }
 
@@ -215,12 +217,12 @@ struct MemberPromoteCommand: AsyncParsableCommand {
 struct MemberRemoveCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "remove",
-        abstract: "Take a host out of every group and of the cluster; its data directory is refused from then on."
+        abstract: "Remove a node from the cluster. Its data directory can never rejoin."
     )
 
     @OptionGroup var global: GlobalOptions
     @OptionGroup var waiting: WaitOptions
-    @Argument(help: "The member's id, or how its address or incarnation begins.") var node: String
+    @Argument(help: "Select the member by its id, or by a prefix of its address or incarnation.") var node: String
 
     func validate() throws { try MemberChanges.check(node) }
 
@@ -238,19 +240,23 @@ struct MemberRemoveCommand: AsyncParsableCommand {
 struct MemberReplaceCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "replace",
-        abstract: "Put a host in another's place, in one step once it has caught up.",
+        abstract: "Replace a member with a new node, atomically once the new node has caught up.",
         discussion: """
-            For a host that is gone: 'replace 2 6 HOST:PORT', and start node 6 with --join. For one that lost its data: start node 2 with an \
-            empty data directory and --join, then 'replace 2 2'. The peer address may be left out where it stays the same.
+            If host 2 is gone, run 'replace 2 6 HOST:PORT' and start node 6 with --join. If host 2 only lost its data, \
+            start it with an empty data directory and --join, then run 'replace 2 2'. You can omit the peer address if \
+            it does not change.
             """
     )
 
     @OptionGroup var global: GlobalOptions
     @OptionGroup var waiting: WaitOptions
-    @Argument(help: "The member that goes.") var old: String
-    @Argument(help: "The host that comes; the same id where it lost its data.") var new: String
-    @Argument(help: ArgumentHelp("The coming host's peer address.", valueName: "host:port")) var peer: String?
-    @Flag(name: .long, help: "By itself: its data is lost for certain, though no new host asks for its place yet.")
+    @Argument(help: "Replace this member.") var old: String
+    @Argument(help: "Give the id of the new node. For a host that lost its data, repeat the old id.") var new: String
+    @Argument(help: ArgumentHelp("Reach the new node at this peer address.", valueName: "host:port")) var peer: String?
+    @Flag(
+        name: .long,
+        help: "Replace a node under the same id before it has asked to rejoin. Use this only if its data is lost."
+    )
     var force = false
 
     func validate() throws { try MemberChanges.check(old, new) }
@@ -265,7 +271,7 @@ struct MemberReplaceCommand: AsyncParsableCommand {
                 let all = try await client.members().members
                 address = (all.first { $0.id == old } ?? all.first { $0.id == new })?.addresses["peer"]
             }
-            guard let address else { throw .httpStatus(404, message: "not_found: node \(old) is no member") }
+            guard let address else { throw .httpStatus(404, message: "not_found: node \(old) is not a member") }
             return try await client.replaceMember(old, by: new, peerAddress: address, force: force)
         } isDone: { members, old, _ in
             let isGone = old == new || !members.members.contains { $0.id == old }
@@ -277,12 +283,12 @@ struct MemberReplaceCommand: AsyncParsableCommand {
 struct MemberTransferCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "transfer-leader",
-        abstract: "Hand over the leadership of one group, or of all, to a node or to who is best placed."
+        abstract: "Transfer the leadership of one group, or of all groups, to another node."
     )
 
     @OptionGroup var global: GlobalOptions
-    @Option(name: .long, help: "The group; all unless given.") var group: String?
-    @Option(name: .long, help: "The node that is to lead.") var to: String?
+    @Option(name: .long, help: "Transfer only this group. Default: all groups.") var group: String?
+    @Option(name: .long, help: "Make this node the leader. Default: chosen automatically.") var to: String?
 
     func run() async throws {
         try await global.perform(changing: .administration) { session in
@@ -296,7 +302,7 @@ struct MemberTransferCommand: AsyncParsableCommand {
                     transfers,
                     ok: failed.isEmpty,
                     error: failed.isEmpty
-                        ? nil : .init(code: "not_transferred", message: "leadership stayed, try again")
+                        ? nil : .init(code: "not_transferred", message: "leadership was not transferred; try again")
                 )
             case .table:
                 for transfer in transfers {
@@ -304,7 +310,7 @@ struct MemberTransferCommand: AsyncParsableCommand {
                         "group \(transfer.group): asked node \(transfer.target), now led by node \(transfer.leader ?? "?")\n"
                     )
                 }
-                if transfers.isEmpty { write("nothing to hand over: it is so already\n") }
+                if transfers.isEmpty { write("nothing to hand over: no leader needs to change\n") }
             }
             return failed.isEmpty ? .ok : .partial
         }
@@ -314,12 +320,12 @@ struct MemberTransferCommand: AsyncParsableCommand {
 struct MemberStopCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "stop",
-        abstract: "Stop a node gracefully: it hands leadership over, finishes its requests and ends."
+        abstract: "Stop a node gracefully: it transfers leadership, finishes its requests and exits."
     )
 
     @OptionGroup var global: GlobalOptions
-    @Argument(help: "The member's id, or how its address or incarnation begins.") var node: String
-    @Flag(name: .long, help: "Also where the others are no majority.") var force = false
+    @Argument(help: "Select the member by its id, or by a prefix of its address or incarnation.") var node: String
+    @Flag(name: .long, help: "Stop the node even if the remaining nodes are not a majority.") var force = false
 
     /// How long a node may take to hand over, finish its requests and end.
     private static let endsWithin = Duration.seconds(15)

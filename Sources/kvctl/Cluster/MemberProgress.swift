@@ -23,7 +23,7 @@ struct MemberProgress: Equatable {
                     "group \(replica.group): \($0)"
                 }
             }
-            return "learner \(member.id) catches up" + (parts.isEmpty ? "" : " (\(parts.joined(separator: "; ")))")
+            return "learner \(member.id) is catching up" + (parts.isEmpty ? "" : " (\(parts.joined(separator: "; ")))")
         }
         let shown = open.isEmpty ? learners : open
         line = shown.isEmpty ? "about to begin" : shown.joined(separator: ", ")
@@ -31,12 +31,12 @@ struct MemberProgress: Equatable {
 
     private static func describe(_ member: ClusterMembers.Member, _ snapshots: [NodeStatus.Snapshot]) -> String {
         switch member.state {
-        case "awaited": return "node \(member.id) is awaited: start it with --join"
+        case "awaited": return "waiting for node \(member.id): start it with --join"
         case "catching_up":
             if !member.isReachable {
                 return
-                    "node \(member.id) joined and is not connected: if that lasts, start it with the same data directory; where that is"
-                    + " lost, start it with --join and a new one, then give this command again"
+                    "node \(member.id) joined but is not connected; if it is down, start it with the same data directory. If the data is"
+                    + " lost, start it with --join and an empty directory, then run this command again"
             }
             let parts = member.replicas.filter { $0.role != "voter" }.map { replica in
                 let snapshot = snapshots.first { $0.node == member.id && $0.group == replica.group }
@@ -46,15 +46,15 @@ struct MemberProgress: Equatable {
             }
             // One that votes and is not done waits for the one whose place it takes.
             return parts.isEmpty
-                ? "node \(member.id) votes, the one that it replaces is about to leave"
-                : "node \(member.id) catches up (\(parts.joined(separator: "; ")))"
+                ? "node \(member.id) is a voter; the node that it replaces is about to leave"
+                : "node \(member.id) is catching up (\(parts.joined(separator: "; ")))"
         default: return "node \(member.id) is \(member.state)"
         }
     }
 
     private static func describe(_ snapshot: NodeStatus.Snapshot?) -> String? {
         guard let snapshot else { return nil }
-        guard snapshot.problem.isEmpty else { return "no snapshot is sent: \(snapshot.problem)" }
+        guard snapshot.problem.isEmpty else { return "cannot send a snapshot: \(snapshot.problem)" }
         guard snapshot.totalBytes > 0 else { return "its snapshot is being made" }
         let kept = snapshot.reusedBytes > 0 ? " (\(sizeText(snapshot.reusedBytes)) from an earlier try)" : ""
         return "has \(sizeText(snapshot.arrivedBytes)) of \(sizeText(snapshot.totalBytes)) of its snapshot\(kept), "

@@ -25,11 +25,11 @@ private enum ShardMoves {
             case .table:
                 for move in moves { write("shard \(move.shard): from group \(move.from) to group \(move.to)\n") }
                 if moves.isEmpty, !isChanged {
-                    write("it is so already, nothing moves\n")
+                    write("no shard needs to move\n")
                 } else if isDryRun {
-                    write("nothing was done: this is what would be\n")
+                    write("dry run: nothing was changed\n")
                 } else {
-                    write(isWaiting ? "done\n" : "accepted; 'kvctl shard list' shows how far it is\n")
+                    write(isWaiting ? "done\n" : "accepted; 'kvctl shard list' shows the progress\n")
                 }
             }
             return .ok
@@ -65,7 +65,7 @@ private enum ShardMoves {
                     throw CtlFailure(
                         .partial,
                         "given_up",
-                        "the move of shard \(stays.shard) was given up and it stays where it was: 'kvctl alarm list' says why; try again"
+                        "the move of shard \(stays.shard) was aborted, and the shard stays in its group; check 'kvctl alarm list', then try again"
                     )
                 }
                 left = (open.isEmpty ? moves : open).map(\.shard)
@@ -75,7 +75,7 @@ private enum ShardMoves {
         throw CtlFailure(
             .partial,
             "timeout",
-            "shards \(left.joined(separator: ", ")) have not moved within \(limit); it goes on, 'kvctl shard list' shows how far it is"
+            "shards \(left.joined(separator: ", ")) have not moved within \(limit); the moves continue, and 'kvctl shard list' shows the progress"
         )
     }
 }
@@ -83,14 +83,14 @@ private enum ShardMoves {
 struct ShardMoveCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "move",
-        abstract: "Have a shard go to another group.",
-        discussion: "While it moves, naming the group that has it still gives the move up."
+        abstract: "Move a shard to another group.",
+        discussion: "To cancel a move in progress, pass the shard's current group to --to."
     )
     @OptionGroup var global: GlobalOptions
     @OptionGroup var waiting: WaitOptions
-    @Argument(help: "The shard's number.") var shard: String
-    @Option(name: .long, help: ArgumentHelp("The group that is to own it.", valueName: "group")) var to: String
-    @Flag(name: .long, help: "Only say what would move.") var dryRun = false
+    @Argument(help: "Move the shard with this number.") var shard: String
+    @Option(name: .long, help: ArgumentHelp("Move the shard to this group.", valueName: "group")) var to: String
+    @Flag(name: .long, help: "Show the planned moves without making them.") var dryRun = false
 
     func run() async throws {
         try await ShardMoves.carryOut(global, waiting, .move(shard: shard, to: to), isDryRun: dryRun)
@@ -100,11 +100,11 @@ struct ShardMoveCommand: AsyncParsableCommand {
 struct ShardRebalanceCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "rebalance",
-        abstract: "Have the groups that own shards own equally many, with as few moves as there can be."
+        abstract: "Spread the shards evenly over the groups that own shards, with as few moves as possible."
     )
     @OptionGroup var global: GlobalOptions
     @OptionGroup var waiting: WaitOptions
-    @Flag(name: .long, help: "Only say what would move.") var plan = false
+    @Flag(name: .long, help: "Show the planned moves without making them.") var plan = false
 
     func run() async throws {
         try await ShardMoves.carryOut(global, waiting, .rebalance, isDryRun: plan)
@@ -118,8 +118,8 @@ struct ShardJoinCommand: AsyncParsableCommand {
     )
     @OptionGroup var global: GlobalOptions
     @OptionGroup var waiting: WaitOptions
-    @Argument(help: "The group's number.") var group: String
-    @Flag(name: .long, help: "Only say what would move.") var dryRun = false
+    @Argument(help: "Move shards to the group with this number.") var group: String
+    @Flag(name: .long, help: "Show the planned moves without making them.") var dryRun = false
 
     func run() async throws {
         try await ShardMoves.carryOut(global, waiting, .join(group: group), isDryRun: dryRun)
@@ -129,12 +129,12 @@ struct ShardJoinCommand: AsyncParsableCommand {
 struct ShardLeaveCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "leave",
-        abstract: "Have a group give all its shards to the others."
+        abstract: "Move all of a group's shards to the other groups."
     )
     @OptionGroup var global: GlobalOptions
     @OptionGroup var waiting: WaitOptions
-    @Argument(help: "The group's number.") var group: String
-    @Flag(name: .long, help: "Only say what would move.") var dryRun = false
+    @Argument(help: "Empty the group with this number.") var group: String
+    @Flag(name: .long, help: "Show the planned moves without making them.") var dryRun = false
 
     func run() async throws {
         try await ShardMoves.carryOut(global, waiting, .leave(group: group), isDryRun: dryRun)

@@ -6,9 +6,9 @@ import SystemPackage
 struct UserCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "user",
-        abstract: "Who may do what.",
+        abstract: "Manage users and their permissions.",
         discussion:
-            "A change counts within milliseconds, also for connections that are open. See docs/operations/security.md.",
+            "Changes take effect within milliseconds, even on open connections. See docs/operations/security.md.",
         subcommands: [
             UserList.self, UserAdd.self, UserPassword.self, UserGrant.self, UserRevoke.self, UserAdmin.self,
             UserRemove.self, UserToken.self,
@@ -27,7 +27,10 @@ private func change(_ global: GlobalOptions, _ body: (KVClient) async throws -> 
 }
 
 private struct UserList: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(commandName: "list", abstract: "All users, without secrets.")
+    static let configuration = CommandConfiguration(
+        commandName: "list",
+        abstract: "List all users and their permissions."
+    )
     @OptionGroup var global: GlobalOptions
 
     func run() async throws {
@@ -55,17 +58,20 @@ private struct UserList: AsyncParsableCommand {
 private struct UserAdd: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "add",
-        abstract: "Make a user. Its password is asked for, or read from a file or standard input."
+        abstract: "Create a user. The password is read from a prompt, a file or standard input."
     )
     @OptionGroup var global: GlobalOptions
-    @Argument(help: "Letters, digits, '-', '.', '_', '@'.") var name: String
-    @Flag(help: "It may do everything.") var admin = false
-    @Flag(help: "Without a password; make it a token.") var noPassword = false
+    @Argument(help: "Name the new user with letters, digits, '-', '.', '_' and '@'.") var name: String
+    @Flag(help: "Make the user an administrator, with all permissions.") var admin = false
+    @Flag(help: "Create the user without a password, to log in with tokens only.") var noPassword = false
     @Option(
-        help: ArgumentHelp("What it may do, such as rw:app/; may be given more than once.", valueName: "r|w|rw:prefix")
+        help: ArgumentHelp(
+            "Grant access to a key prefix, such as rw:app/. Repeat the option for more prefixes.",
+            valueName: "r|w|rw:prefix"
+        )
     )
     var grant: [String] = []
-    @Option(help: ArgumentHelp("The file whose first line is its password.", valueName: "file"))
+    @Option(help: ArgumentHelp("Read the new password from the first line of this file.", valueName: "file"))
     var newPasswordFile: String?
 
     func run() async throws {
@@ -77,7 +83,7 @@ private struct UserAdd: AsyncParsableCommand {
             return (permissions: String(text[..<colon]), prefix: prefix)
         }
         guard Set(grants.map(\.prefix)).count == grants.count else {
-            throw ValidationError("a prefix is granted twice: give its rights together, as in rw:app/")
+            throw ValidationError("a prefix is granted twice: combine its permissions, as in rw:app/")
         }
         let password = noPassword ? nil : try newPassword(newPasswordFile)
         try await change(global) { client in
@@ -90,11 +96,11 @@ private struct UserAdd: AsyncParsableCommand {
 private struct UserPassword: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "passwd",
-        abstract: "Change a password, your own or as an administrator anybody's."
+        abstract: "Change your password. Administrators can change any user's password."
     )
     @OptionGroup var global: GlobalOptions
-    @Argument var name: String
-    @Option(help: ArgumentHelp("The file whose first line is the new one.", valueName: "file"))
+    @Argument(help: "Select the user by name.") var name: String
+    @Option(help: ArgumentHelp("Read the new password from the first line of this file.", valueName: "file"))
     var newPasswordFile: String?
 
     func run() async throws {
@@ -106,12 +112,12 @@ private struct UserPassword: AsyncParsableCommand {
 private struct UserGrant: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "grant",
-        abstract: "Let a user read or write keys; for a prefix that it has already, this takes the old right's place."
+        abstract: "Let a user read or write keys with a prefix. This replaces an earlier grant for the same prefix."
     )
     @OptionGroup var global: GlobalOptions
-    @Argument var name: String
-    @Argument(help: "r, w or rw.") var permissions: String
-    @Argument(help: "What the keys start with; '' is all keys.") var prefix: String
+    @Argument(help: "Select the user by name.") var name: String
+    @Argument(help: "Grant read access (r), write access (w) or both (rw).") var permissions: String
+    @Argument(help: "Grant access to keys with this prefix; '' means all keys.") var prefix: String
 
     func run() async throws {
         let prefix = try global.keyFormat.parse(prefix)
@@ -122,11 +128,11 @@ private struct UserGrant: AsyncParsableCommand {
 private struct UserRevoke: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "revoke",
-        abstract: "Take what was granted for exactly this prefix."
+        abstract: "Revoke a user's grant for a key prefix."
     )
     @OptionGroup var global: GlobalOptions
-    @Argument var name: String
-    @Argument var prefix: String
+    @Argument(help: "Select the user by name.") var name: String
+    @Argument(help: "Revoke the grant for exactly this prefix.") var prefix: String
 
     func run() async throws {
         let prefix = try global.keyFormat.parse(prefix)
@@ -137,11 +143,11 @@ private struct UserRevoke: AsyncParsableCommand {
 private struct UserAdmin: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "admin",
-        abstract: "Make a user an administrator, or no longer."
+        abstract: "Give or take away a user's administrator role."
     )
     @OptionGroup var global: GlobalOptions
-    @Argument var name: String
-    @Argument(help: "on or off.") var state: String
+    @Argument(help: "Select the user by name.") var name: String
+    @Argument(help: "Turn the administrator role on or off.") var state: String
 
     func validate() throws {
         guard ["on", "off"].contains(state) else { throw ValidationError("'\(state)': expected on or off") }
@@ -151,9 +157,12 @@ private struct UserAdmin: AsyncParsableCommand {
 }
 
 private struct UserRemove: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(commandName: "remove", abstract: "Remove a user with its tokens.")
+    static let configuration = CommandConfiguration(
+        commandName: "remove",
+        abstract: "Remove a user and the user's tokens."
+    )
     @OptionGroup var global: GlobalOptions
-    @Argument var name: String
+    @Argument(help: "Select the user by name.") var name: String
 
     func run() async throws { try await change(global) { try await $0.removeUser(name) } }
 }
@@ -161,11 +170,11 @@ private struct UserRemove: AsyncParsableCommand {
 private struct UserToken: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "token",
-        abstract: "Make a token for programs, which is shown this once, or remove one."
+        abstract: "Create or remove an access token. A new token is shown only once."
     )
     @OptionGroup var global: GlobalOptions
-    @Argument var name: String
-    @Option(help: ArgumentHelp("The id of a token to remove.", valueName: "id")) var remove: String?
+    @Argument(help: "Select the user by name.") var name: String
+    @Option(help: ArgumentHelp("Remove the token with this id.", valueName: "id")) var remove: String?
 
     func run() async throws {
         if let remove { return try await change(global) { try await $0.removeToken(remove, of: name) } }
@@ -181,10 +190,10 @@ private struct UserToken: AsyncParsableCommand {
 struct AuthCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "auth",
-        abstract: "Whether clients must prove who they are."
+        abstract: "Enable or disable authentication, or show its status."
     )
     @OptionGroup var global: GlobalOptions
-    @Argument(help: "enable, disable or status.") var action = "status"
+    @Argument(help: "Choose the action: enable, disable or status.") var action = "status"
 
     func validate() throws {
         guard ["enable", "disable", "status"].contains(action) else {
@@ -210,7 +219,7 @@ struct AuthCommand: AsyncParsableCommand {
             }
             guard action == "disable", status.requiredByConfiguration else { return .ok }
             write(
-                "kvctl: the nodes' configuration still asks for it: take auth.required out of it\n",
+                "kvctl: authentication stays on; remove auth.required from the nodes' configuration\n",
                 to: .standardError
             )
             return .partial

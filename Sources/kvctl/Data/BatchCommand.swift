@@ -6,16 +6,23 @@ struct BatchCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "batch",
         abstract:
-            "Do operations of one slot together or not at all: JSON from a file or standard input; see docs/http.md.",
+            "Run several operations atomically. All keys must be in one hash slot.",
         discussion: """
-            {"conditions":[{"keyUtf8":"a","ifVersion":"3"}],"operations":[{"op":"put","keyUtf8":"a","valueUtf8":"v"}]} and the like; exit 5 \
-            where a condition does not hold. With --idempotency-key the same command may be given again and is done once.
+            The batch is a JSON document, described in docs/http.md. If a condition does not hold, nothing changes and \
+            the exit code is 5. For example:
+
+            {"conditions":[{"keyUtf8":"a","ifVersion":"3"}],"operations":[{"op":"put","keyUtf8":"a","valueUtf8":"v"}]}
             """
     )
     @OptionGroup var global: GlobalOptions
-    @Option(help: ArgumentHelp("Whoever sends the same again within a day gets the first answer.", valueName: "text"))
+    @Option(
+        help: ArgumentHelp(
+            "Make retries safe: for one day, repeating the batch with this key only returns the first result.",
+            valueName: "text"
+        )
+    )
     var idempotencyKey: String?
-    @Argument(help: "The file, or - for standard input.", completion: .file()) var file: String
+    @Argument(help: "Read the batch from this file; - means standard input.", completion: .file()) var file: String
 
     func run() async throws {
         try await global.perform(changing: .administration) { session in

@@ -6,13 +6,13 @@ import SystemPackage
 struct GetCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "get",
-        abstract: "Write a key's value to standard output, byte for byte; exit 5 where it has none."
+        abstract: "Print a key's value, byte for byte. Exit with 5 if the key does not exist."
     )
 
     @OptionGroup var global: GlobalOptions
-    @Option(help: "linearizable, lease or stale (stale: what the first node that answers holds itself).")
+    @Option(help: "Set the read consistency. A stale read returns the local data of the first node that answers.")
     var consistency = KVClient.Consistency.linearizable
-    @Argument var key: String
+    @Argument(help: "Give the key, encoded as set by --key-format.") var key: String
 
     private struct Payload: Encodable {
         let key: JSONBytes
@@ -37,21 +37,21 @@ struct GetCommand: AsyncParsableCommand {
 struct PutCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "put",
-        abstract: "Set a key to a value given as an argument, from standard input (-), or from a file."
+        abstract: "Store a value from an argument, standard input or a file."
     )
 
     @OptionGroup var global: GlobalOptions
     @Option(help: ArgumentHelp("Read the value from this file.", valueName: "path"))
     var file: String?
-    @Option(help: ArgumentHelp("Let the key expire after this time.", valueName: "30s|5m|1h"))
+    @Option(help: ArgumentHelp("Expire the key after this time.", valueName: "30s|5m|1h"))
     var ttl: TimeSpan?
-    @Argument var key: String
-    @Argument(help: "The value, or - for standard input.") var value: String?
+    @Argument(help: "Give the key, encoded as set by --key-format.") var key: String
+    @Argument(help: "Store this value; - reads the value from standard input.") var value: String?
 
     func validate() throws {
         guard (file == nil) != (value == nil) else {
             throw ValidationError(
-                "give either a value, - or --file; a value like -5 stands behind --, as in: put KEY -- -5"
+                "give exactly one of a value, - or --file; if the value starts with a dash, put -- before it: put KEY -- -5"
             )
         }
     }
@@ -75,9 +75,9 @@ struct DeleteCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(commandName: "delete", abstract: "Delete keys.")
 
     @OptionGroup var global: GlobalOptions
-    @Flag(help: "Exit 5 where a key was not there.")
+    @Flag(help: "Exit with 5 if a key does not exist.")
     var mustExist = false
-    @Argument var keys: [String]
+    @Argument(help: "Delete these keys.") var keys: [String]
 
     func run() async throws {
         let keys = try self.keys.map(global.keyFormat.parse)
@@ -92,7 +92,7 @@ struct DeleteCommand: AsyncParsableCommand {
                     throw CtlFailure(
                         .partial,
                         "partial",
-                        "\(place) of \(keys.count) keys were seen to, then: \(failure.message)"
+                        "stopped after \(place) of \(keys.count) keys: \(failure.message)"
                     )
                 }
             }
@@ -108,12 +108,12 @@ struct DeleteCommand: AsyncParsableCommand {
 struct IncrementCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "incr",
-        abstract: "Add to the number that a key holds, and write the sum."
+        abstract: "Increment the integer stored at a key and print the result."
     )
 
     @OptionGroup var global: GlobalOptions
-    @Option(parsing: .unconditional, help: "How much to add; may be negative.") var by: Int64 = 1
-    @Argument var key: String
+    @Option(parsing: .unconditional, help: "Add this amount, which may be negative.") var by: Int64 = 1
+    @Argument(help: "Give the key, encoded as set by --key-format.") var key: String
 
     func run() async throws {
         let key = try global.keyFormat.parse(key)

@@ -7,21 +7,26 @@ import SystemPackage
 struct ExportCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "export",
-        abstract: "Write keys and values as lines that import reads back.",
+        abstract: "Export keys and values in a format that 'kvctl import' can read.",
         discussion: """
-            jsonl: {"key":…,"value":…}; bytes that are no UTF-8 come in base64 as key64 and value64. tsv: key and value; what is no plain \
-            text comes as base64:… (import it with --decode-base64). Pages are read one after the other: each is linearizable within \
-            a shard at its own moment, and there is no snapshot over all. When keys expire stands in jsonl only, and import keeps it.
+            The jsonl format has one {"key":…,"value":…} object per line and preserves expiry times. Data that is not \
+            UTF-8 is written in base64, as key64 or value64.
+
+            The tsv format has a key column and a value column, and no expiry times. Data that is not plain text is \
+            written as base64:…, so import the file with --decode-base64.
+
+            An export is not a snapshot. Keys are read page by page, and each page is linearizable only within a \
+            shard.
             """
     )
 
     @OptionGroup var global: GlobalOptions
-    @Option(help: "jsonl or tsv. Default: by the file's name, else jsonl.") var format: LineFormat?
-    @Option(help: "linearizable, lease or stale.") var consistency = KVClient.Consistency.linearizable
-    @Option(help: "Only keys that start with this.") var prefix: String?
-    @Option(help: "The first key, inclusive.") var start: String?
-    @Option(help: "The end, exclusive.") var end: String?
-    @Argument(help: "The file to write, or - for standard output.") var file = "-"
+    @Option(help: "Set the file format. Default: the file's extension, otherwise jsonl.") var format: LineFormat?
+    @Option(help: "Set the read consistency.") var consistency = KVClient.Consistency.linearizable
+    @Option(help: "Export only keys with this prefix.") var prefix: String?
+    @Option(help: "Start at this key (inclusive).") var start: String?
+    @Option(help: "Stop at this key (exclusive).") var end: String?
+    @Argument(help: "Write to this file; - means standard output.") var file = "-"
 
     enum LineFormat: String, CaseIterable, ExpressibleByArgument {
         case jsonl, tsv
@@ -36,11 +41,11 @@ struct ExportCommand: AsyncParsableCommand {
 
     func validate() throws {
         guard global.output == .table || file != "-" else {
-            throw ValidationError("-o json describes the export, so the records need a file")
+            throw ValidationError("-o json and -o yaml print a summary on standard output; name a file for the records")
         }
         // Import would take it for what its name says.
         guard format != nil || fileExtension != "csv" else {
-            throw ValidationError("export writes no CSV, which cannot hold any bytes: name the file .jsonl or .tsv")
+            throw ValidationError("cannot export CSV, because it cannot hold binary data; name the file .jsonl or .tsv")
         }
     }
 

@@ -9,65 +9,72 @@ import SystemPackage
 struct ImportCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "import",
-        abstract: "Store the records of a TSV, CSV or JSON-lines file, many in flight, over all endpoints.",
+        abstract: "Import records from a TSV, CSV or JSON file, using all endpoints in parallel.",
         discussion: """
-            A record is counted as acknowledged only when a node said so. Records whose answer is lost, or that no node can serve \
-            for now, are sent again: storing the same value under the same key twice does no harm, as long as nobody else writes \
-            these keys meanwhile. Records with one key keep the file's order. What is not acknowledged at the end is reported \
-            by line, on standard error and in FILE.unacknowledged, with exit 7; FILE.kvimport keeps how far it came, and \
-            --resume goes on from there (it checks that the file is the same).
+            Separators, line endings, UTF-8, UTF-16 and JSON arrays are detected automatically. If a file is \
+            ambiguous, the import stops and tells you which option to pass. In TSV, quotes are ordinary text; to read \
+            quoted columns, pass --format csv --separator tab.
 
-            Files are read as spreadsheets and editors save them: columns between commas, semicolons or tabs, lines that end in any way, \
-            UTF-8 or UTF-16, a JSON array in place of lines. If a file can be read in more than one way, nothing is stored and the \
-            message says which option decides. In TSV quotes are text; --format csv --separator tab reads them as quotes.
+            Records are resent until a node acknowledges them, so a record may be stored twice. Do not write the same \
+            keys from elsewhere during the import. Records with the same key are sent in file order. If a node freezes \
+            during an import, read docs/kvctl.md before you let it resume.
 
-              kvctl import Unihan_Readings.txt --comment '#' --key-column 1,2 --value-column 3
+            If records remain unacknowledged, the exit code is 7. Their lines are listed on standard error and in \
+            FILE.unacknowledged. Progress is saved in FILE.kvimport, so you can continue with --resume. For example:
+
+            kvctl import Unihan_Readings.txt --comment '#' --key-column 1,2 --value-column 3
             """
     )
 
     @OptionGroup var global: GlobalOptions
-    @Option(help: "tsv, csv or jsonl. Default: by the file's name, else by how it begins.") var format: RecordFormat?
+    @Option(help: "Set the file format. Default: detected from the file's extension or first bytes.") var format:
+        RecordFormat?
     @Option(
         help: ArgumentHelp(
-            "What stands between columns: a character, or tab. Default: found out.",
+            "Split columns at this character; write tab for a tab. Default: detected.",
             valueName: "character"
         )
     )
     var separator: String?
-    @Option(help: "utf-8, utf-16le, utf-16be, windows-1252, or bytes for no text. Default: found out.")
+    @Option(help: "Set the file's encoding; bytes stores the data unchanged. Default: detected.")
     var encoding: InputEncoding?
     @Option(
         help: ArgumentHelp(
-            "The columns of the key: numbers from 1, or names of the header or of JSON members. Default: 1; key for jsonl.",
+            "Build the key from these columns, given by number (from 1) or by name. Default: 1, or key for jsonl.",
             valueName: "a,b"
         )
     )
     var keyColumn: String?
-    @Option(help: "What comes between the columns of a key.") var keySeparator = "/"
-    @Option(help: "The column of the value, * for the whole record. Default: the one that is left; value for jsonl.")
+    @Option(help: "Join the key columns with this text.") var keySeparator = "/"
+    @Option(
+        help:
+            "Store this column as the value; * stores the whole record. Default: the remaining column, or value for jsonl."
+    )
     var valueColumn: String?
-    @Flag(help: "The first record names the columns; letter case and spaces around a name do not matter.")
+    @Flag(help: "Read column names from the first row, ignoring letter case and surrounding spaces.")
     var header = false
-    @Option(help: "Pass over lines that start with this character.") var comment: String?
-    @Flag(help: "Decode columns that start with base64:, as export to tsv writes them.") var decodeBase64 = false
-    @Option(help: "The most records sent and not yet acknowledged.") var inFlight = 1024
+    @Option(help: "Skip lines that start with this character.") var comment: String?
+    @Flag(help: "Decode columns that start with 'base64:', as written by a TSV export.") var decodeBase64 = false
+    @Option(help: "Limit the number of records that are waiting for an acknowledgement.") var inFlight = 1024
     @Option(help: ArgumentHelp("Give up after this long without an acknowledgement.", valueName: "duration"))
     var giveUpAfter = TimeSpan(.seconds(30))
-    @Option(help: ArgumentHelp("Write the line and key of each acknowledged record here.", valueName: "path"))
+    @Option(
+        help: ArgumentHelp("Write the line number and key of each acknowledged record to this file.", valueName: "path")
+    )
     var acknowledged: String?
     @Option(
-        help: ArgumentHelp("Keep the number of acknowledged records here, renewed every 100 ms.", valueName: "path")
+        help: ArgumentHelp("Write the number of acknowledged records to this file every 100 ms.", valueName: "path")
     )
     var progressFile: String?
     @Option(
         help: ArgumentHelp(
-            "Where how far it came is kept. Default: FILE.kvimport; none for standard input.",
+            "Save the progress for --resume in this file. Default: FILE.kvimport; none for standard input.",
             valueName: "path"
         )
     )
     var stateFile: String?
-    @Flag(help: "Go on where an earlier import of this file ended.") var resume = false
-    @Argument(help: "The file, or - for standard input.") var file: String
+    @Flag(help: "Resume an interrupted import of the same file.") var resume = false
+    @Argument(help: "Import this file; - means standard input.") var file: String
 
     func validate() throws {
         guard (1...1_000_000).contains(inFlight) else { throw ValidationError("--in-flight takes 1 to 1000000") }
@@ -175,8 +182,8 @@ struct ImportCommand: AsyncParsableCommand {
             if summary.unacknowledged > summary.examples.count { why += "  …\n" }
         }
         if let line = summary.firstUnsentLine { why += "kvctl: line \(line) and all that follow were not sent\n" }
-        why += "kvctl: all of them are in \(options.unacknowledgedFile ?? "")"
-        if options.stateFile != nil { why += "; --resume goes on from here" }
+        why += "kvctl: the full list is in \(options.unacknowledgedFile ?? "")"
+        if options.stateFile != nil { why += "; continue with --resume" }
         write(why + "\n", to: .standardError)
     }
 }

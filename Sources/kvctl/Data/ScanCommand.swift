@@ -10,14 +10,14 @@ struct ScanCommand: AsyncParsableCommand {
     )
 
     @OptionGroup var global: GlobalOptions
-    @Option(help: "linearizable, lease or stale.") var consistency = KVClient.Consistency.linearizable
-    @Option(help: "The first key, inclusive.") var start: String?
-    @Option(help: "The end, exclusive.") var end: String?
-    @Option(help: "The most keys to list.") var limit = 100
-    @Option(help: "Go on from the cursor of an earlier page.") var cursor: String?
-    @Flag(help: "Leave out values.") var keysOnly = false
-    @Flag(help: "From the end to the start.") var reverse = false
-    @Argument(help: "Only keys that start with this.") var prefix: String?
+    @Option(help: "Set the read consistency.") var consistency = KVClient.Consistency.linearizable
+    @Option(help: "Start at this key (inclusive).") var start: String?
+    @Option(help: "Stop at this key (exclusive).") var end: String?
+    @Option(help: "List at most this many keys.") var limit = 100
+    @Option(help: "Continue from the cursor of an earlier page.") var cursor: String?
+    @Flag(help: "List keys without their values.") var keysOnly = false
+    @Flag(help: "List keys in descending order.") var reverse = false
+    @Argument(help: "List only keys with this prefix.") var prefix: String?
 
     private struct Payload: Encodable {
         struct Row: Encodable {

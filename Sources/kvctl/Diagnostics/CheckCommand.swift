@@ -7,7 +7,7 @@ import SystemPackage
 struct CheckCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "check",
-        abstract: "Whether a cluster or a disk is fast enough.",
+        abstract: "Check whether a cluster or a disk is fast enough.",
         subcommands: [CheckPerf.self, CheckDisk.self]
     )
 }
@@ -79,16 +79,19 @@ private struct CheckPerf: AsyncParsableCommand {
 
     static let configuration = CommandConfiguration(
         commandName: "perf",
-        abstract: "Offer the cluster writes at a rate and see whether it keeps up; exit 6 where it does not.",
+        abstract: "Check whether the cluster sustains a write rate. Exit with 6 if it does not.",
         discussion: """
-            Loads of 150, 1000, 8000 and 15000 writes a second of 256 bytes (s, m, l, xl). Passes where 90% of the rate is reached, nothing \
-            fails, 99% are below 50 ms and none takes 500 ms. Writes only keys under --prefix and removes them afterwards.
+            The loads s, m, l and xl send 150, 1000, 8000 and 15000 writes per second, each of 256 bytes. To pass, the \
+            cluster must reach 90% of the rate without errors. Also, 99% of the writes must finish within 50 ms, and \
+            all within 500 ms. The check writes only keys under --prefix and deletes them afterwards.
             """
     )
     @OptionGroup var global: GlobalOptions
-    @Option(help: "s, m, l or xl.") var load = Load.s
-    @Option(help: ArgumentHelp("For how long.", valueName: "duration")) var duration = TimeSpan(.seconds(10))
-    @Option(help: "What the keys it writes start with.") var prefix = "kvctl-check-perf/"
+    @Option(help: "Choose the write rate.") var load = Load.s
+    @Option(help: ArgumentHelp("Run the load for this long.", valueName: "duration")) var duration = TimeSpan(
+        .seconds(10)
+    )
+    @Option(help: "Write the test keys under this prefix.") var prefix = "kvctl-check-perf/"
 
     private struct Payload: Encodable {
         let findings: [CheckFinding]
@@ -104,8 +107,10 @@ private struct CheckPerf: AsyncParsableCommand {
     }
 
     func validate() throws {
-        guard !prefix.isEmpty else { throw ValidationError("--prefix must not be empty: its keys are removed") }
-        guard duration.duration <= .seconds(600) else { throw ValidationError("--duration is at most 10m") }
+        guard !prefix.isEmpty else {
+            throw ValidationError("--prefix must not be empty: the check overwrites and deletes keys under it")
+        }
+        guard duration.duration <= .seconds(600) else { throw ValidationError("--duration must be at most 10m") }
     }
 
     func run() async throws {
@@ -128,8 +133,8 @@ private struct CheckPerf: AsyncParsableCommand {
                     rate >= Double(load.rate) * 0.9,
                     "\(Int(rate)) of \(load.rate) writes a second"
                 ),
-                CheckFinding("99% of writes", latency.p99Ms < 50, "\(latency.p99Ms) ms; below 50 ms is asked"),
-                CheckFinding("longest write", latency.maxMs < 500, "\(latency.maxMs) ms; below 500 ms is asked"),
+                CheckFinding("99% of writes", latency.p99Ms < 50, "\(latency.p99Ms) ms; must be below 50 ms"),
+                CheckFinding("longest write", latency.maxMs < 500, "\(latency.maxMs) ms; must be below 500 ms"),
                 CheckFinding(
                     "failures",
                     failed == 0,
@@ -206,14 +211,17 @@ private struct CheckDisk: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "disk",
         abstract:
-            "Whether disks are fast and empty enough: the nodes' own, or with --dir one of this machine; exit 6 where not.",
+            "Check the sync latency and free space of the nodes' disks. Exit with 6 if a check fails.",
         discussion: """
-            Nodes are asked how long their log's syncs took since they started and how much room is left: 99% below 10 ms and a tenth free \
-            pass. With --dir a file there is written and synced 1,000 times in blocks of 4 KiB, and removed.
+            A node passes if 10% of its disk is free and 99% of its log syncs since startup took less than 10 ms. With \
+            --dir, kvctl tests a local disk instead: it writes and syncs 1,000 blocks of 4 KiB in a temporary file.
             """
     )
     @OptionGroup var global: GlobalOptions
-    @Option(help: ArgumentHelp("A folder on the disk.", valueName: "folder"), completion: .directory) var dir: String?
+    @Option(
+        help: ArgumentHelp("Test the local disk that holds this directory.", valueName: "folder"),
+        completion: .directory
+    ) var dir: String?
 
     private struct Node: Encodable {
         let endpoint: String
@@ -277,7 +285,7 @@ private struct CheckDisk: AsyncParsableCommand {
                 write("kvctl: \(failure.message)\n", to: .standardError)
                 throw ExitCode(failure.exit.rawValue)
             }
-            let finding = CheckFinding("99% of syncs", sync.p99Ms < 10, "\(sync.p99Ms) ms; below 10 ms is asked")
+            let finding = CheckFinding("99% of syncs", sync.p99Ms < 10, "\(sync.p99Ms) ms; must be below 10 ms")
             switch local.output {
             case .json:
                 try writeJSON(
@@ -337,8 +345,9 @@ struct DiskMetrics {
     var findings: [CheckFinding] {
         var found: [CheckFinding] = []
         if let bound = quantile("kv_log_sync_seconds", 0.99) {
-            let text = bound.isFinite ? "below \(Latencies.round(bound * 1_000)) ms" : "longer than any bound"
-            found.append(CheckFinding("99% of the log's syncs", bound <= 0.010, "\(text); 10 ms is asked"))
+            let text =
+                bound.isFinite ? "below \(Latencies.round(bound * 1_000)) ms" : "above the largest histogram bucket"
+            found.append(CheckFinding("99% of the log's syncs", bound <= 0.010, "\(text); the limit is 10 ms"))
         }
         for (series, free) in samples where series.hasPrefix("kv_disk_free_bytes{") {
             let labels = series.dropFirst("kv_disk_free_bytes".count)
@@ -346,11 +355,11 @@ struct DiskMetrics {
                 let (freeBytes, sizeBytes) = Self.whole(free, size)
             else { continue }
             let name = labels.split(separator: "\"").dropFirst().first.map(String.init) ?? "disk"
-            let text = "\(sizeText(freeBytes)) of \(sizeText(sizeBytes)) are free; a tenth is asked"
+            let text = "\(sizeText(freeBytes)) of \(sizeText(sizeBytes)) are free; at least 10% must be free"
             found.append(CheckFinding("room for the \(name)", free >= size / 10, text))
         }
         if found.isEmpty {
-            found.append(CheckFinding("figures", false, "the node's metrics tell nothing of its log and its disks"))
+            found.append(CheckFinding("figures", false, "the node reports no log or disk metrics"))
         }
         return found
     }

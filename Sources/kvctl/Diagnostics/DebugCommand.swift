@@ -6,7 +6,7 @@ import SystemPackage
 struct DebugCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "debug",
-        abstract: "What to hand on where something is wrong.",
+        abstract: "Collect diagnostics for a bug report.",
         subcommands: [DebugBundle.self]
     )
 }
@@ -14,23 +14,23 @@ struct DebugCommand: AsyncParsableCommand {
 private struct DebugBundle: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "bundle",
-        abstract: "Gather from all nodes how they stand into one tar file, without secrets and without values.",
+        abstract: "Save diagnostics from all nodes in a tar file, without secrets or stored values.",
         discussion: """
-            For each node: status, readiness, metrics, settings, members, slow requests, log level. Of slow requests the keys are left out \
-            unless --with-keys is given. Users and tokens are not asked for. A node's log is where its service manager puts it; --log \
-            adds files of it, in which whatever looks like a password or token is blotted out.
+            The bundle holds each node's status, readiness, metrics, settings, members, slow requests and log level. \
+            It holds no users or tokens, and no keys unless you pass --with-keys. Log files are included only if you \
+            add them with --log. Anything in them that looks like a password or token is redacted.
             """
     )
     @OptionGroup var global: GlobalOptions
     @Option(
         name: .customLong("to"),
-        help: ArgumentHelp("The file to write.", valueName: "file.tar"),
+        help: ArgumentHelp("Write the bundle to this file.", valueName: "file.tar"),
         completion: .file()
     )
     var path: String?
-    @Option(help: ArgumentHelp("A log file of a node to put in.", valueName: "file"), completion: .file())
+    @Option(help: ArgumentHelp("Add this log file to the bundle.", valueName: "file"), completion: .file())
     var log: [String] = []
-    @Flag(help: "Keep the keys of slow requests.") var withKeys = false
+    @Flag(help: "Include the keys of slow requests.") var withKeys = false
 
     private static let pages: [(name: String, path: String)] = [
         ("status.json", "/status"), ("readyz.json", "/readyz"), ("metrics.txt", "/metrics"),
@@ -113,7 +113,7 @@ private struct DebugBundle: AsyncParsableCommand {
     private static func withoutKeys(_ bytes: [UInt8]) -> [UInt8] {
         guard case .object(var root)? = try? JSONDecoder().decode(DataNode.self, from: Data(bytes)),
             case .list(let requests)? = root["slowRequests"]
-        else { return Array("not understood, left out\n".utf8) }
+        else { return Array("omitted: the node's response could not be parsed\n".utf8) }
         root["slowRequests"] = .list(
             requests.map { request in
                 guard case .object(var members) = request else { return .null }

@@ -6,10 +6,11 @@ struct DigestCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "digest",
         abstract:
-            "Compare what each node's own tablets hold: keys and content hash, shard by shard; exit 7 where they differ.",
+            "Compare each shard's key count and content hash across nodes. Exit with 7 if they differ.",
         discussion: """
-            Reads all data of all nodes. Shards are compared where the nodes read them at the same applied index; while there are writes, \
-            they may have read at different ones, which is shown as such and exits 7 too.
+            Every node reads all its data. A shard can be compared only if all nodes read it at the same applied \
+            index. While clients are writing, the indexes may differ; the command then reports them and also exits \
+            with 7.
             """
     )
 

@@ -22,7 +22,7 @@ extension Session {
     func requireHTTP() throws {
         guard httpEndpoints.isEmpty else { return }
         throw ValidationError(
-            "the HTTP addresses do not follow from the RESP addresses; name them with --http-endpoints"
+            "cannot derive the HTTP addresses from the RESP addresses; pass --http-endpoints"
         )
     }
 }
@@ -73,15 +73,15 @@ func showAnswers<Value: Encodable & Sendable>(
 struct AlarmCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "alarm",
-        abstract: "The alarms of all nodes; exit 6 where there is one.",
+        abstract: "List the alarms of all nodes. Exit with 6 if any alarm is active.",
         discussion: """
-            Every alarm clears itself when its cause is gone, so none can be cleared away. 'clear' looks again for up to --timeout \
-            whether they have; docs/operations/alarms.md says what to do about each.
+            Alarms clear automatically when their cause is gone. 'clear' only waits for that, for up to --timeout. \
+            docs/operations/alarms.md explains what to do about each alarm.
             """
     )
 
     @OptionGroup var global: GlobalOptions
-    @Argument(help: "list or clear.", completion: .list(["list", "clear"])) var action = "list"
+    @Argument(help: "Choose the action: list or clear.", completion: .list(["list", "clear"])) var action = "list"
 
     func validate() throws {
         guard ["list", "clear"].contains(action) else { throw ValidationError("'\(action)': expected list or clear") }
@@ -125,12 +125,14 @@ struct AlarmCommand: AsyncParsableCommand {
 struct LogLevelCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "log-level",
-        abstract: "Show from which level on the nodes log, or change it until they end.",
-        discussion: "Name single nodes with --http-endpoints to change only theirs."
+        abstract: "Show or change the nodes' log level. A change lasts until the node restarts.",
+        discussion: "To change only some nodes, select them with --http-endpoints."
     )
 
     @OptionGroup var global: GlobalOptions
-    @Argument(help: "trace, debug, info, notice, warning, error or critical; shows the level where none is given.")
+    @Argument(
+        help: "Set the level to trace, debug, info, notice, warning, error or critical. Omit it to show the level."
+    )
     var level: String?
 
     func run() async throws {
@@ -144,14 +146,14 @@ struct LogLevelCommand: AsyncParsableCommand {
 struct SlowCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "slow",
-        abstract: "The newest slow requests of each node (logging.slow_request), with the time of each stage."
+        abstract: "Show recent requests that exceeded logging.slow_request, with the time spent in each stage."
     )
 
     @OptionGroup var global: GlobalOptions
-    @Option(name: .long, help: "How many of each node, up to 128.") var limit = 10
+    @Option(name: .long, help: "Show this many requests per node, up to 128.") var limit = 10
 
     func validate() throws {
-        guard (1...128).contains(limit) else { throw ValidationError("--limit is a number from 1 to 128") }
+        guard (1...128).contains(limit) else { throw ValidationError("--limit must be a number from 1 to 128") }
     }
 
     func run() async throws {

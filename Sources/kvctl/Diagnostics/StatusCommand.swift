@@ -6,7 +6,7 @@ struct StatusCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "status",
         abstract:
-            "One screen: nodes, roles, terms, commit and applied index, lag, alarms, and a verdict; exit 6 if unhealthy."
+            "Show the cluster's health, with each node's roles, lag and alarms. Exit with 6 if unhealthy."
     )
 
     @OptionGroup var global: GlobalOptions

@@ -4,10 +4,11 @@ import FoundationEssentials
 struct ContextCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "context",
-        abstract: "Clusters by name, for --context.",
+        abstract: "Manage contexts: named connection settings for clusters.",
         discussion: """
-            They are kept in $KVCTL_CONFIG, else ~/.config/kvctl/config.json, which only its owner may read. Passwords are not in it: \
-            a context names the file or the variable that has one.
+            Contexts are stored in $KVCTL_CONFIG, by default ~/.config/kvctl/config.json. Only the file's owner may \
+            have access to it. A context stores no password, only the name of the file or environment variable that \
+            holds the password.
             """,
         subcommands: [
             ContextList.self, ContextShow.self, ContextSet.self, ContextUse.self, ContextRemove.self,
@@ -19,7 +20,7 @@ struct ContextCommand: AsyncParsableCommand {
 private struct ContextList: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "list",
-        abstract: "All contexts; * is the current one."
+        abstract: "List all contexts; * marks the current one."
     )
     @OptionGroup var local: LocalOutput
 
@@ -43,10 +44,10 @@ private struct ContextList: ParsableCommand {
 private struct ContextShow: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "show",
-        abstract: "One context, the current unless named."
+        abstract: "Show a context, by default the current one."
     )
     @OptionGroup var local: LocalOutput
-    @Argument var name: String?
+    @Argument(help: "Give the name of the context.") var name: String?
 
     func run() throws {
         try local.perform {
@@ -74,23 +75,24 @@ private struct ContextShow: ParsableCommand {
 private struct ContextSet: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "set",
-        abstract: "Make a context, or change what is named here of it; the first one becomes the current."
+        abstract: "Create or update a context. The first context becomes the current one."
     )
     @OptionGroup var local: LocalOutput
-    @Argument var name: String
-    @Option(help: ArgumentHelp("RESP addresses.", valueName: "host:port,…")) var endpoints: String?
-    @Option(help: ArgumentHelp("HTTP addresses.", valueName: "host:port,…")) var httpEndpoints: String?
+    @Argument(help: "Give the name of the context.") var name: String
+    @Option(help: ArgumentHelp("Set the nodes' Redis protocol (RESP) addresses.", valueName: "host:port,…"))
+    var endpoints: String?
+    @Option(help: ArgumentHelp("Set the nodes' HTTP addresses.", valueName: "host:port,…")) var httpEndpoints: String?
     @Option(
-        help: ArgumentHelp("The file of the authorities that are believed.", valueName: "file"),
+        help: ArgumentHelp("Use TLS and trust the CA certificates in this file.", valueName: "file"),
         completion: .file()
     ) var ca: String?
-    @Flag(inversion: .prefixedNo, help: "Speak TLS and believe the system's authorities.") var tls: Bool?
-    @Option(help: ArgumentHelp("Who you are.", valueName: "name")) var user: String?
+    @Flag(inversion: .prefixedNo, help: "Use TLS and trust the system's CA certificates.") var tls: Bool?
+    @Option(help: ArgumentHelp("Log in as this user.", valueName: "name")) var user: String?
     @Option(
-        help: ArgumentHelp("The file whose first line is the password, or a token.", valueName: "file"),
+        help: ArgumentHelp("Read the password or token from the first line of this file.", valueName: "file"),
         completion: .file()
     ) var passwordFile: String?
-    @Option(help: ArgumentHelp("The variable that has the password, or a token.", valueName: "NAME"))
+    @Option(help: ArgumentHelp("Read the password or token from this environment variable.", valueName: "NAME"))
     var passwordVariable: String?
 
     func run() throws {
@@ -99,7 +101,7 @@ private struct ContextSet: ParsableCommand {
             var context = all.contexts[name] ?? Contexts.Context()
             for text in [endpoints, httpEndpoints].compactMap({ $0 }) { _ = try Session.parse(text) }
             guard !name.isEmpty, name.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7f }) else {
-                throw ValidationError("'\(name)' is no name of a context")
+                throw ValidationError("invalid context name '\(name)'; use printable ASCII without spaces")
             }
             context.endpoints = endpoints ?? context.endpoints
             context.httpEndpoints = httpEndpoints ?? context.httpEndpoints
@@ -131,7 +133,7 @@ private struct ContextSet: ParsableCommand {
 private struct ContextUse: ParsableCommand {
     static let configuration = CommandConfiguration(commandName: "use", abstract: "Make a context the current one.")
     @OptionGroup var local: LocalOutput
-    @Argument var name: String
+    @Argument(help: "Give the name of the context.") var name: String
 
     func run() throws {
         try local.perform {
@@ -151,9 +153,9 @@ private struct ContextUse: ParsableCommand {
 }
 
 private struct ContextRemove: ParsableCommand {
-    static let configuration = CommandConfiguration(commandName: "remove", abstract: "Forget a context.")
+    static let configuration = CommandConfiguration(commandName: "remove", abstract: "Remove a context.")
     @OptionGroup var local: LocalOutput
-    @Argument var name: String
+    @Argument(help: "Give the name of the context.") var name: String
 
     func run() throws {
         try local.perform {

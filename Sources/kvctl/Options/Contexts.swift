@@ -50,7 +50,7 @@ struct Contexts: Codable, Equatable {
         } catch let error as ValidationError {
             throw ValidationError("\(path): \(error.message)")
         } catch {
-            throw ValidationError("\(path) is no configuration of kvctl: \(error)")
+            throw ValidationError("\(path) is not a valid kvctl configuration: \(error)")
         }
     }
 
@@ -90,7 +90,9 @@ struct Contexts: Codable, Equatable {
             "endpoints", "httpEndpoints", "ca", "tls", "user", "passwordFile", "passwordVariable",
         ]
         for (name, context) in contexts {
-            guard case .object(let members) = context else { throw ValidationError("context '\(name)' is no object") }
+            guard case .object(let members) = context else {
+                throw ValidationError("context '\(name)' is not a JSON object")
+            }
             try check(members.keys, against: known, in: "context '\(name)'")
         }
     }
@@ -101,7 +103,9 @@ struct Contexts: Codable, Equatable {
         in place: String
     ) throws {
         guard let stranger = names.sorted().first(where: { !known.contains($0) }) else { return }
-        throw ValidationError("\(place) has '\(stranger)'; known are \(known.sorted().joined(separator: ", "))")
+        throw ValidationError(
+            "\(place) has the unknown field '\(stranger)'; expected one of \(known.sorted().joined(separator: ", "))"
+        )
     }
 
     /// Refuses a file that others may read or write.
@@ -110,7 +114,7 @@ struct Contexts: Codable, Equatable {
         guard stat(path, &status) == 0 else { throw ValidationError("\(path): \(String(cString: strerror(errno)))") }
         guard status.st_mode & 0o077 == 0 else {
             let mode = String(status.st_mode & 0o777, radix: 8)
-            throw ValidationError("\(path) is open to others (mode \(mode)): type chmod 600 \(path)")
+            throw ValidationError("\(path) is accessible to other users (mode \(mode)); run chmod 600 \(path)")
         }
     }
 
@@ -125,7 +129,7 @@ struct Contexts: Codable, Equatable {
         guard let context = all.contexts[name] else {
             let known = all.contexts.keys.sorted().joined(separator: ", ")
             throw ValidationError(
-                "there is no context '\(name)' in \(path)\(known.isEmpty ? "" : "; there are \(known)")"
+                "there is no context '\(name)' in \(path)\(known.isEmpty ? "" : "; the contexts are \(known)")"
             )
         }
         return (name, context)

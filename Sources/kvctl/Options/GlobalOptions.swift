@@ -7,14 +7,14 @@ import SystemPackage
 /// What every command takes.
 struct GlobalOptions: ParsableArguments {
     @Option(
-        help: ArgumentHelp("The cluster of this name; see 'kvctl context'. Default: $KVCTL_CONTEXT.", valueName: "name")
+        help: ArgumentHelp("Use this context; see 'kvctl context'. Default: $KVCTL_CONTEXT.", valueName: "name")
     )
     var context: String?
 
     @Option(
         help: ArgumentHelp(
-            "RESP addresses, comma-separated; a bare port belongs to the host before it. Default: $KVCTL_ENDPOINTS, else the local cluster "
-                + "(127.0.0.1:6401,6402,6403), else the local single node (127.0.0.1:6400).",
+            "Connect to these Redis protocol (RESP) addresses. A bare port uses the previous host. Default: $KVCTL_ENDPOINTS, "
+                + "then the context, the local cluster (127.0.0.1:6401,6402,6403) or the local node (127.0.0.1:6400).",
             valueName: "host:port,…"
         )
     )
@@ -22,13 +22,13 @@ struct GlobalOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "HTTP addresses. Default: $KVCTL_HTTP_ENDPOINTS; else, for RESP ports 6400 to 6409, the port 8080 to 8089 of the same host.",
+            "Connect to these HTTP addresses. Default: $KVCTL_HTTP_ENDPOINTS or the context. Otherwise RESP ports 6400-6409 imply HTTP ports 8080-8089.",
             valueName: "host:port,…"
         )
     )
     var httpEndpoints: String?
 
-    @Option(name: [.customShort("o"), .customLong("output")], help: "table, json or yaml.")
+    @Option(name: [.customShort("o"), .customLong("output")], help: "Set the output format. Default: table.")
     var choice: OutputChoice?
 
     var outputChoice: OutputChoice { choice ?? Session.inherited?.output ?? .table }
@@ -36,13 +36,13 @@ struct GlobalOptions: ParsableArguments {
 
     @Option(
         name: .customLong("timeout"),
-        help: ArgumentHelp("How long a request may take, such as 500ms, 5s, 1m. Default: 5s.", valueName: "duration")
+        help: ArgumentHelp("Limit the time per request, such as 500ms, 5s or 1m. Default: 5s.", valueName: "duration")
     )
     var givenTimeout: TimeSpan?
 
     var timeout: TimeSpan { givenTimeout ?? TimeSpan(.seconds(5)) }
 
-    @Option(help: "How keys are typed and shown: utf8, hex or base64.")
+    @Option(help: "Set the encoding of keys in arguments and output.")
     var keyFormat = KeyFormat.utf8
 
     @OptionGroup(title: "Security") var security: SecurityOptions
@@ -183,7 +183,7 @@ struct Session {
             } else if let endpoint = Endpoint(word) {
                 endpoints.append(endpoint)
             } else {
-                throw ValidationError("'\(word)' is no address; expected host:port, [ipv6]:port or a port")
+                throw ValidationError("'\(word)' is not an address; expected host:port, [ipv6]:port or a port")
             }
         }
         guard !endpoints.isEmpty else { throw ValidationError("no address in '\(text)'") }

@@ -22,7 +22,7 @@ enum KeyFormat: String, ExpressibleByArgument, CaseIterable {
                 let pair = String(decoding: digits[index..<min(index + 2, digits.count)], as: UTF8.self)
                 guard pair.utf8.count == 2, pair.utf8.first != UInt8(ascii: "+"), pair.utf8.first != UInt8(ascii: "-"),
                     let byte = UInt8(pair, radix: 16)
-                else { throw ValidationError("'\(text)' is not hexadecimal: two digits a byte") }
+                else { throw ValidationError("'\(text)' is not hexadecimal; expected two digits per byte") }
                 bytes.append(byte)
             }
             return bytes

@@ -31,7 +31,7 @@ func unknownCommand(_ words: [String]) -> String? {
     let known = KVCtl.configuration.subcommands.map { $0.configuration.commandName ?? "" } + ["help"]
     guard let word = words.first, !word.hasPrefix("-"), !known.contains(word) else { return nil }
     let hint = otherNames[word].map { "did you mean '\($0)'? " } ?? ""
-    return "unknown command '\(word)'; \(hint)'kvctl --help' lists them all"
+    return "unknown command '\(word)'; \(hint)'kvctl --help' lists the commands"
 }
 
 /// What users of other stores type.

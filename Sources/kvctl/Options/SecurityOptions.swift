@@ -5,23 +5,23 @@ import KVClient
 
 /// Who is asking, and whom it believes.
 struct SecurityOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("Who you are. Default: $KVCTL_USER.", valueName: "name"))
+    @Option(help: ArgumentHelp("Log in as this user. Default: $KVCTL_USER.", valueName: "name"))
     var user: String?
 
     @Option(
         help: ArgumentHelp(
-            "The file whose first line is your password; where no user is named, a token or name:password. Default: $KVCTL_PASSWORD, $KVCTL_TOKEN.",
+            "Read the password from this file's first line. Without a user, the line is a token or name:password. Default: $KVCTL_PASSWORD or $KVCTL_TOKEN.",
             valueName: "file"
         )
     )
     var passwordFile: String?
 
-    @Flag(help: "Speak TLS, and believe the system's authorities. Default: whether $KVCTL_TLS is 1.")
+    @Flag(help: "Use TLS and trust the system's CA certificates. Default: on if $KVCTL_TLS is 1.")
     var tls = false
 
     @Option(
         help: ArgumentHelp(
-            "Speak TLS, and believe the authorities in this file. Default: $KVCTL_CA.",
+            "Use TLS and trust the CA certificates in this file. Default: $KVCTL_CA.",
             valueName: "file"
         )
     )
@@ -50,7 +50,9 @@ struct SecurityOptions: ParsableArguments {
             return context.user.map { .password(user: $0, password: secret) } ?? .token(secret)
         }
         if let name = name ?? context?.user {
-            throw ValidationError("user '\(name)' has no password: --password-file or $KVCTL_PASSWORD")
+            throw ValidationError(
+                "no password was given for user '\(name)'; pass --password-file or set $KVCTL_PASSWORD"
+            )
         }
         return nil
     }
@@ -80,7 +82,9 @@ func firstLine(of path: String) throws -> String {
     let text = try givenText(path)
     let line = text.prefix { !$0.isNewline }
     // An empty secret would only be refused as a wrong one.
-    guard !line.isEmpty else { throw ValidationError("the first line of \(path) is empty; the secret belongs there") }
+    guard !line.isEmpty else {
+        throw ValidationError("the first line of \(path) is empty; put the password or token on that line")
+    }
     return String(line)
 }
 
@@ -97,6 +101,6 @@ private func givenPassword(_ file: String?) throws -> String {
     guard isatty(STDIN_FILENO) == 1 else { return readLine() ?? "" }
     guard let typed = getpass("New password: ").map({ String(cString: $0) }),
         let again = getpass("Again: ").map({ String(cString: $0) }), typed == again
-    else { throw ValidationError("the two differ") }
+    else { throw ValidationError("the passwords do not match") }
     return typed
 }

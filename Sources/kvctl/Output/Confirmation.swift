@@ -5,7 +5,7 @@ enum Confirmation {
     /// Whether the person at the terminal says yes; also true where there is none, so that scripts go on.
     static func isGiven(_ question: String) -> Bool {
         guard isatty(STDIN_FILENO) == 1, isatty(STDERR_FILENO) == 1 else { return true }
-        write("\(question)\nType yes to go on: ", to: .standardError)
+        write("\(question)\nType yes to continue: ", to: .standardError)
         return isYes(readLine())
     }
 

@@ -82,10 +82,10 @@ struct CtlFailure: Error {
     }
 
     /// What whoever has no node to talk to may do.
-    static let connectRemedy = "start a node there, or name others by --endpoints and --http-endpoints"
+    static let connectRemedy = "start a node there, or pass other addresses with --endpoints and --http-endpoints"
 
     /// What whoever did not say who it is may do.
-    private static let credentialsRemedy = "say who you are by --user and --password-file, or by a context"
+    private static let credentialsRemedy = "log in with --user and --password-file, or use a context"
 
     private init(client error: ClientError) {
         switch error {

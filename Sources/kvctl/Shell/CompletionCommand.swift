@@ -3,7 +3,7 @@ import ArgumentParser
 struct CompletionCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "completion",
-        abstract: "The script by which a shell completes kvctl's commands.",
+        abstract: "Print a shell completion script for kvctl.",
         discussion: """
             bash: kvctl completion bash > /etc/bash_completion.d/kvctl
             zsh: kvctl completion zsh > ~/.zfunc/_kvctl, with ~/.zfunc in fpath
@@ -17,7 +17,7 @@ struct CompletionCommand: ParsableCommand {
         case fish
     }
 
-    @Argument(help: "bash, zsh or fish.") var shell: Shell
+    @Argument(help: "Print the script for this shell.") var shell: Shell
 
     func run() throws {
         let kind: CompletionShell =

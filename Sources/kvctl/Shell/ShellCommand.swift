@@ -7,10 +7,11 @@ import SystemPackage
 struct ShellCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "shell",
-        abstract: "Type commands one after the other, over one connection; with history and completion.",
+        abstract: "Run commands interactively over one connection, with history and tab completion.",
         discussion: """
-            Commands are those of kvctl without its name; quotes and backslashes as in other shells. 'exit' or Ctrl-D ends it. Where \
-            standard input is no terminal its lines are run as they come, and the exit code is that of the last command that failed.
+            Type commands without the leading 'kvctl'. Quotes and backslashes work as in other shells. Quit with \
+            'exit' or Ctrl-D. If standard input is not a terminal, each line is run as a command. The shell then exits \
+            with the code of the last command that failed.
             """
     )
     @OptionGroup var global: GlobalOptions
@@ -32,7 +33,9 @@ private struct Shell {
     /// Greets a person with the cluster's name, and runs.
     func begin() async throws -> Int32 {
         let isInteractive = isatty(STDIN_FILENO) == 1 && isTerminal
-        if isInteractive { write("kvctl, at \(session.clusterText(.keys)); 'help' lists the commands, Ctrl-D ends\n") }
+        if isInteractive {
+            write("kvctl shell for \(session.clusterText(.keys)); 'help' lists the commands, Ctrl-D quits\n")
+        }
         return try await Session.$isNamed.withValue(isInteractive) { try await run(isInteractive) }
     }
 
@@ -71,7 +74,7 @@ private struct Shell {
 
     private func run(_ words: [String]) async -> Int32 {
         guard words[0] != "shell" else {
-            write("kvctl: this is a shell already\n", to: .standardError)
+            write("kvctl: already in a shell\n", to: .standardError)
             return CtlExit.usage.rawValue
         }
         do {

@@ -52,7 +52,7 @@ struct InputLayout: Equatable, Sendable {
         if let first = lines.first, first.text.starts(with: Array("```".utf8)),
             specification.format != .tsv || first.count(of: tab) == 0
         {
-            let why = "``` is the code fence of a Markdown text; remove that line and the one at the end"
+            let why = "``` is a Markdown code fence; remove this line and the closing fence"
             return .refused(line: first.line, why: why)
         }
         var finding: Finding

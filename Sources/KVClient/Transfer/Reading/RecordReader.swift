@@ -80,7 +80,7 @@ public struct RecordReader {
             return refuse(.badJSON(line: 1, what: name), "line 1: this is a \(name) file; \(remedy)")
         }
         guard let found = InputEncoding.detect(bytes) else {
-            let why = "line 1: this is UTF-32, which is not read; save it as UTF-8"
+            let why = "line 1: UTF-32 is not supported; save the file as UTF-8"
             return refuse(.badJSON(line: 1, what: "UTF-32"), why)
         }
         let encoding = specification.encoding ?? found.encoding
@@ -120,8 +120,8 @@ public struct RecordReader {
 
     /// Files that hold a table and are no text.
     private static func container(_ head: [UInt8]) -> (name: String, remedy: String)? {
-        if head.starts(with: [0x50, 0x4b, 3, 4]) { return ("ZIP", "save the table of a workbook as CSV") }
-        if head.starts(with: [0x1f, 0x8b]) { return ("gzip", "unpack it on the way: zcat FILE | kvctl import -") }
+        if head.starts(with: [0x50, 0x4b, 3, 4]) { return ("ZIP", "if it is a spreadsheet, save it as CSV") }
+        if head.starts(with: [0x1f, 0x8b]) { return ("gzip", "decompress it first: zcat FILE | kvctl import -") }
         return nil
     }
 
@@ -160,7 +160,7 @@ public struct RecordReader {
         let name = decoder?.encoding.rawValue ?? ""
         refuse(
             .badJSON(line: parser.line, what: "not \(name)"),
-            "line \(parser.line): from here on the input is not \(name), as it began; save it as UTF-8, or say what it is (--encoding)"
+            "line \(parser.line): the input is not valid \(name) from here on; save it as UTF-8, or pass --encoding"
         )
     }
 
@@ -230,8 +230,8 @@ public struct RecordReader {
         let place = bytes.firstIndex { $0 >= 0x80 } ?? 0
         let shown = escapedText(Array(bytes[max(0, place - 10)..<min(bytes.count, place + 10)]))
         explanation =
-            "line \(parser.line): '\(shown)' is not UTF-8; say what it is, such as --encoding windows-1252, "
-            + "or --encoding bytes to store it as it is"
+            "line \(parser.line): '\(shown)' is not UTF-8; name the encoding, such as --encoding windows-1252, "
+            + "or pass --encoding bytes to store the data unchanged"
         throw .badJSON(line: parser.line, what: "invalid UTF-8")
     }
 
@@ -245,8 +245,8 @@ public struct RecordReader {
         }
         guard isOpen else { return }
         explanation =
-            "line \(line): a quote opens a column and is not closed in it; if quotes enclose columns, give --format csv "
-            + "--separator tab; if they are text, --separator tab"
+            "line \(line): a quote opens a column but does not close it. If quotes enclose columns, pass --format csv "
+            + "--separator tab. If quotes are ordinary text, pass --separator tab"
         throw .unclosedQuote(line: line)
     }
 
@@ -259,7 +259,7 @@ public struct RecordReader {
         guard specification.namedColumns.isEmpty, names.looksLikeTitle else { return }
         explanation =
             "line \(line): only \(names.all.count { !$0.isEmpty }) of \(names.all.count) columns have a name here; "
-            + "if this is a title or a row of group names, remove what is above the column names"
+            + "if this is a title or a row of group names, remove the lines above the column names"
         throw .missingColumn(line: line, column: keyName, columns: parser.count)
     }
 
@@ -284,22 +284,22 @@ public struct RecordReader {
 
     private mutating func explainComment() {
         guard parser.column(0).first == UInt8(ascii: "#"), specification.comment == nil else { return }
-        explanation = "line \(line): this looks like a comment; --comment '#' passes over lines that start so"
+        explanation = "line \(line): this looks like a comment; to skip comment lines, pass --comment '#'"
     }
 
     private mutating func explainMissing(_ name: String) {
         guard specification.hasHeader else {
             explanation =
-                "line \(line): a column is named '\(name)', but nothing says that the first line is a header (--header)"
+                "line \(line): cannot find column '\(name)' without a header; if the first row names the columns, pass --header"
             return
         }
         guard names[name] == nil else { return }
         let first = names.all.first ?? ""
         let remedy =
             first.hasPrefix("#")
-            ? "; --comment '#' passes over lines that start so"
+            ? "; to skip comment lines, pass --comment '#'"
             : names.all.count == 1 || names.looksLikeTitle
-                ? "; if this is a title or a row of group names, remove what is above the column names" : ""
+                ? "; if this is a title or a row of group names, remove the lines above the column names" : ""
         explanation = "line \(line): the header has no column '\(name)'; it has: \(names.listed)\(remedy)"
     }
 
@@ -336,7 +336,7 @@ public struct RecordReader {
         let isDash = nextOrdinal == 0 && keyPlaces.allSatisfy { Array(parser.column($0)) == [UInt8(ascii: "-")] }
         guard isEmpty || isDash else { return }
         explanation =
-            "line \(line): the column of the key is \(isEmpty ? "empty" : "'-'"); "
+            "line \(line): the key column is \(isEmpty ? "empty" : "'-'"); "
             + (nextOrdinal == 0
                 ? "if this is a row of units below the header, remove it" : "give the row a key, or remove it")
         throw .missingColumn(line: line, column: keyName, columns: parser.count)
@@ -404,7 +404,7 @@ public struct RecordReader {
         record.value = try bytes(specification.valueColumn ?? .name("value"), members, text)
         guard specification.isExported, case .raw(let text)? = members["expiresAt"] else { return }
         guard let time = UInt64(String(decoding: text, as: UTF8.self)) else {
-            throw .badJSON(line: line, what: "expiresAt is no time in milliseconds since 1970")
+            throw .badJSON(line: line, what: "expiresAt is not a time in milliseconds since 1970")
         }
         record.expiresAt = time
     }

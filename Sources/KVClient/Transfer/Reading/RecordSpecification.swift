@@ -149,11 +149,12 @@ extension RecordError: CustomStringConvertible {
         case .missingColumn(let line, let column, let columns):
             "line \(line): no column \(column); the record has \(columns) column\(columns == 1 ? "" : "s")"
         case .ambiguousValue(let line, 0):
-            "line \(line): no column is left for the value beside the key's; is this another format? (--format tsv, csv or jsonl)"
+            "line \(line): no column is left for the value; check the file's format (--format tsv, csv or jsonl)"
         case .ambiguousValue(let line, let columns):
-            "line \(line): \(columns) columns are not in the key, so name the one that is the value (--value-column)"
+            "line \(line): \(columns) columns are not in the key; choose the value with --value-column"
         case .unclosedQuote(let line): "line \(line): the quote that opens here is never closed"
-        case .textAfterQuote(let line): "line \(line): text after a closing quote; double a quote that is meant (\"\")"
+        case .textAfterQuote(let line):
+            "line \(line): text after a closing quote; write a literal quote as two quotes (\"\")"
         case .tooLong(let line, let bytesMax): "line \(line): the record is over \(bytesMax) bytes"
         case .badJSON(let line, "invalid UTF-8"): "line \(line): the text is not UTF-8"
         case .badJSON(let line, let what): "line \(line): not a JSON object: \(what)"

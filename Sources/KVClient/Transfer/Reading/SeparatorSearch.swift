@@ -86,7 +86,7 @@ struct SeparatorSearch {
         let names = present.map { $0 == tab ? "a tab" : "'\(Character(Unicode.Scalar($0)))'" }
         return .refused(
             line: first.line,
-            why: "its columns may be separated by \(names.joined(separator: " or ")); say by which (--separator)"
+            why: "the columns may be separated by \(names.joined(separator: " or ")); choose one with --separator"
         )
     }
 
@@ -105,8 +105,11 @@ struct SeparatorSearch {
     private func title(_ first: InputSample.Row, columns: Int) -> InputLayout.Finding {
         let remedy =
             first.text.first == UInt8(ascii: "#")
-            ? "--comment '#' passes over lines that start so"
-            : "if it is a title, remove what is above the column names"
-        return .refused(line: first.line, why: "a single text stands above rows of \(columns) columns: \(remedy)")
+            ? "to skip comment lines, pass --comment '#'"
+            : "if it is a title, remove the lines above the table"
+        return .refused(
+            line: first.line,
+            why: "this row has one value, but the table has \(columns) columns; \(remedy)"
+        )
     }
 }
