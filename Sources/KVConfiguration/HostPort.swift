@@ -95,12 +95,12 @@ private func isIPv6(_ text: Substring) -> Bool {
     // Empty pieces come from one "::" only: one in the middle, or two at an end.
     var groups = 0
     var gaps = 0
-    for (place, piece) in pieces.enumerated() {
-        let isLast = place == pieces.count - 1
+    for (index, piece) in pieces.enumerated() {
+        let isLast = index == pieces.count - 1
         if piece.isEmpty {
-            let isEdge = (place == 0 && pieces[1].isEmpty) || (isLast && pieces[place - 1].isEmpty)
+            let isEdge = (index == 0 && pieces[1].isEmpty) || (isLast && pieces[index - 1].isEmpty)
             if !isEdge { gaps += 1 }
-            if (place == 0 && !pieces[1].isEmpty) || (isLast && !pieces[place - 1].isEmpty) { return false }
+            if (index == 0 && !pieces[1].isEmpty) || (isLast && !pieces[index - 1].isEmpty) { return false }
         } else if isLast && isIPv4(piece) {
             groups += 2
         } else if piece.utf8.count <= 4 && piece.utf8.allSatisfy(isHexadecimal) {

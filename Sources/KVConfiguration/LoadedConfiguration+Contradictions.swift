@@ -19,11 +19,11 @@ extension LoadedConfiguration {
         if nodes.count > Member.countMax {
             problems.append(problem("cluster.nodes", "\(nodes.count) nodes; expected at most \(Member.countMax)"))
         }
-        for (place, node) in nodes.enumerated() {
-            if nodes[..<place].contains(where: { $0.id == node.id }) {
+        for (index, node) in nodes.enumerated() {
+            if nodes[..<index].contains(where: { $0.id == node.id }) {
                 problems.append(problem("cluster.nodes", "node \(node.id) is listed twice; expected unique ids"))
             }
-            if let other = nodes[..<place].first(where: { $0.peer == node.peer }) {
+            if let other = nodes[..<index].first(where: { $0.peer == node.peer }) {
                 problems.append(
                     problem(
                         "cluster.nodes",
@@ -68,8 +68,8 @@ extension LoadedConfiguration {
         // Nobody is told of it, so it may listen on all addresses.
         let metrics = configuration.metrics.listen.map { NodeConfiguration.Listener(listen: $0) }
         if let metrics { listeners.append(("metrics", metrics)) }
-        for (place, (name, listener)) in listeners.enumerated() {
-            for (otherName, other) in listeners[..<place] where collide(listener.listen, other.listen) {
+        for (index, (name, listener)) in listeners.enumerated() {
+            for (otherName, other) in listeners[..<index] where collide(listener.listen, other.listen) {
                 problems.append(
                     problem(
                         "\(name).listen",

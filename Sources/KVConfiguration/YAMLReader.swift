@@ -43,22 +43,22 @@ struct YAMLReader {
             )
             return false
         }
-        if let place = bytes.firstIndex(of: 0) {
-            report(position(of: place, in: bytes), "a NUL byte; expected text in UTF-8")
+        if let offset = bytes.firstIndex(of: 0) {
+            report(position(of: offset, in: bytes), "a NUL byte; expected text in UTF-8")
             return false
         }
         guard String(validating: bytes, as: UTF8.self) == nil else { return true }
         // The longest valid prefix ends where decoding first has to repair.
-        var place = 0
+        var offset = 0
         var decoder = UTF8()
         var iterator = bytes.makeIterator()
         decoding: while true {
             switch decoder.decode(&iterator) {
-            case .scalarValue(let scalar): place += UTF8.width(scalar)
+            case .scalarValue(let scalar): offset += UTF8.width(scalar)
             case .emptyInput, .error: break decoding
             }
         }
-        report(position(of: place, in: bytes), "bytes that are not UTF-8; expected text in UTF-8")
+        report(position(of: offset, in: bytes), "bytes that are not UTF-8; expected text in UTF-8")
         return false
     }
 

@@ -17,7 +17,7 @@ struct MetricFamily {
     let metric: Metric
     /// By label values, ascending.
     private(set) var series: [Series] = []
-    private var places: [[String]: Instrument] = [:]
+    private var instruments: [[String]: Instrument] = [:]
     /// `le="…"` of each bucket, the one without a bound last; empty where the metric is no histogram.
     let bounds: [[UInt8]]
     let bucketName: [UInt8]
@@ -37,20 +37,20 @@ struct MetricFamily {
     }
 
     /// The instrument with these label values, if there is one.
-    func instrument(_ values: [String]) -> Instrument? { places[values] }
+    func instrument(_ values: [String]) -> Instrument? { instruments[values] }
 
     /// Adds an instrument whose label values are new.
     mutating func add(_ instrument: Instrument, _ values: [String]) {
         let labels = zip(metric.labels, values).map { "\($0.rawValue)=\"\(escaped($1, quotes: true))\"" }
         let one = Series(instrument: instrument, values: values, labels: Array(labels.joined(separator: ",").utf8))
-        var place = 0
+        var index = 0
         var end = series.count
-        while place < end {
-            let middle = (place + end) / 2
-            if series[middle].values.lexicographicallyPrecedes(values) { place = middle + 1 } else { end = middle }
+        while index < end {
+            let middle = (index + end) / 2
+            if series[middle].values.lexicographicallyPrecedes(values) { index = middle + 1 } else { end = middle }
         }
-        series.insert(one, at: place)
-        places[values] = instrument
+        series.insert(one, at: index)
+        instruments[values] = instrument
     }
 }
 

@@ -10,7 +10,7 @@ public struct DigestComparison: Sendable, Equatable {
     /// How many keys the first node that answered holds.
     public var keys: UInt64 { keysByNode.lazy.compactMap { $0 }.first ?? 0 }
 
-    private struct Place: Hashable {
+    private struct ShardKey: Hashable {
         let group: String
         let shard: String
     }
@@ -18,7 +18,7 @@ public struct DigestComparison: Sendable, Equatable {
     /// Compares the answers shard by shard.
     public init(_ answers: [NodeAnswer<[ShardDigest]>]) {
         var differences: [String] = []
-        var byShard: [Place: [(Endpoint, ShardDigest)]] = [:]
+        var byShard: [ShardKey: [(Endpoint, ShardDigest)]] = [:]
         var keysByNode: [UInt64?] = []
         var answered = 0
         for answer in answers {
@@ -30,7 +30,7 @@ public struct DigestComparison: Sendable, Equatable {
                 answered += 1
                 keysByNode.append(digests.reduce(0) { $0 &+ $1.keys })
                 for digest in digests {
-                    byShard[Place(group: digest.group, shard: digest.shard), default: []].append(
+                    byShard[ShardKey(group: digest.group, shard: digest.shard), default: []].append(
                         (answer.endpoint, digest)
                     )
                 }
@@ -38,20 +38,20 @@ public struct DigestComparison: Sendable, Equatable {
         }
         if answered > 0, byShard.isEmpty { differences.append("no node holds a shard") }
         let order = byShard.keys.sorted { (UInt64($0.shard) ?? .max, $0.group) < (UInt64($1.shard) ?? .max, $1.group) }
-        for place in order {
-            let digests = byShard[place] ?? []
+        for key in order {
+            let digests = byShard[key] ?? []
             guard let (first, expected) = digests.first else { continue }
             if digests.count < answered {
-                differences.append("shard \(place.shard): only \(digests.count) of \(answered) nodes hold it")
+                differences.append("shard \(key.shard): only \(digests.count) of \(answered) nodes hold it")
             }
             for (endpoint, digest) in digests.dropFirst() {
                 if digest.appliedIndex != expected.appliedIndex {
                     differences.append(
-                        "shard \(place.shard): \(first) is at index \(expected.appliedIndex), \(endpoint) at \(digest.appliedIndex)"
+                        "shard \(key.shard): \(first) is at index \(expected.appliedIndex), \(endpoint) at \(digest.appliedIndex)"
                     )
                 } else if digest.keys != expected.keys || digest.hash != expected.hash {
                     differences.append(
-                        "shard \(place.shard): \(first) has \(expected.keys) keys \(expected.hash), "
+                        "shard \(key.shard): \(first) has \(expected.keys) keys \(expected.hash), "
                             + "\(endpoint) \(digest.keys) keys \(digest.hash)"
                     )
                 }

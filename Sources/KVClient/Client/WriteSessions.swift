@@ -41,12 +41,12 @@ final class WriteSessions: Sendable {
                 session.outstanding.count < Self.outstandingMax
                     && session.next - (session.outstanding.min() ?? session.next) < Self.spanMax
             }
-            guard let place = open else { return nil }
-            let sequence = sessions[place].next
-            sessions[place].next += 1
-            sessions[place].outstanding.insert(sequence)
-            let lowest = sessions[place].outstanding.min() ?? sequence
-            return Stamp(session: sessions[place].number, sequence: sequence, lowest: lowest)
+            guard let index = open else { return nil }
+            let sequence = sessions[index].next
+            sessions[index].next += 1
+            sessions[index].outstanding.insert(sequence)
+            let lowest = sessions[index].outstanding.min() ?? sequence
+            return Stamp(session: sessions[index].number, sequence: sequence, lowest: lowest)
         }
     }
 
@@ -60,9 +60,9 @@ final class WriteSessions: Sendable {
     /// Where it is not known, the session ends with it: a result that came late would otherwise be taken for another's.
     func finish(_ stamp: Stamp, isKnown: Bool) {
         sessions.withLock { sessions in
-            guard let place = sessions.firstIndex(where: { $0.number == stamp.session }) else { return }
-            sessions[place].outstanding.remove(stamp.sequence)
-            if !isKnown { sessions.remove(at: place) }
+            guard let index = sessions.firstIndex(where: { $0.number == stamp.session }) else { return }
+            sessions[index].outstanding.remove(stamp.sequence)
+            if !isKnown { sessions.remove(at: index) }
         }
     }
 }

@@ -25,9 +25,6 @@ package struct RESPDecoder {
     /// A decoder at the start of a reply.
     package init() {}
 
-    /// Whether a reply has begun and is not whole.
-    package var isInsideReply: Bool { !open.isEmpty }
-
     /// The next whole reply, or nil until more bytes come.
     ///
     /// Takes what it has understood out of `buffer`.

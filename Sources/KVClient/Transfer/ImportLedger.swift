@@ -100,7 +100,7 @@ struct ImportLedger {
         let sequence = base + UInt64(entries.count)
         var state = State.ready
         if let previous = lastOfKey[record.key] {
-            entries[place(previous)].successor = sequence
+            entries[index(previous)].successor = sequence
             state = .waiting
         } else {
             ready.append(sequence)
@@ -114,7 +114,7 @@ struct ImportLedger {
     mutating func wake(at now: ContinuousClock.Instant) {
         while let first = delayed.first, first.due <= now {
             delayed.removeFirst()
-            entries[place(first.sequence)].state = .ready
+            entries[index(first.sequence)].state = .ready
             ready.append(first.sequence)
         }
     }
@@ -122,11 +122,11 @@ struct ImportLedger {
     /// The next record to send, now in flight.
     mutating func take() -> (sequence: UInt64, record: Record)? {
         guard let sequence = ready.popFirst() else { return nil }
-        let place = place(sequence)
-        entries[place].state = .inFlight
-        if entries[place].attempts > 0 { retried += 1 }
-        entries[place].attempts += 1
-        return (sequence, entries[place].record)
+        let index = index(sequence)
+        entries[index].state = .inFlight
+        if entries[index].attempts > 0 { retried += 1 }
+        entries[index].attempts += 1
+        return (sequence, entries[index].record)
     }
 
     /// The record was stored.
@@ -154,9 +154,9 @@ struct ImportLedger {
     /// The longer nothing has succeeded, the longer the while, up to a second. Sending the same key and value twice does no harm, since the
     /// import owns its keys while it runs.
     mutating func fail(_ sequence: UInt64, at now: ContinuousClock.Instant, idleFor idle: Duration = .zero) {
-        let place = place(sequence)
-        precondition(entries[place].state == .inFlight, "record \(sequence) is \(entries[place].state)")
-        entries[place].state = .delayed
+        let index = index(sequence)
+        precondition(entries[index].state == .inFlight, "record \(sequence) is \(entries[index].state)")
+        entries[index].state = .delayed
         delayed.append((due: now + max(retryDelay, min(idle / 8, Self.retryDelayMax)), sequence: sequence))
     }
 
@@ -165,22 +165,22 @@ struct ImportLedger {
         entries.lazy.filter { $0.state != .acknowledged && $0.state != .rejected }.map { ($0.record, $0.attempts > 0) }
     }
 
-    private func place(_ sequence: UInt64) -> CircularBuffer<Entry>.Index {
+    private func index(_ sequence: UInt64) -> CircularBuffer<Entry>.Index {
         precondition(sequence >= base && sequence - base < UInt64(entries.count), "record \(sequence) is not here")
         return entries.index(entries.startIndex, offsetBy: Int(sequence - base))
     }
 
     private mutating func settle(_ sequence: UInt64, as state: State) -> Record {
-        let place = place(sequence)
-        precondition(entries[place].state == .inFlight, "record \(sequence) is \(entries[place].state)")
-        let record = entries[place].record
-        entries[place].state = state
+        let index = index(sequence)
+        precondition(entries[index].state == .inFlight, "record \(sequence) is \(entries[index].state)")
+        let record = entries[index].record
+        entries[index].state = state
         // What is settled may wait long for the mark to pass it: its bytes go now.
-        entries[place].record.key = []
-        entries[place].record.value = []
+        entries[index].record.key = []
+        entries[index].record.value = []
         unsettled -= 1
-        if let successor = entries[place].successor {
-            entries[self.place(successor)].state = .ready
+        if let successor = entries[index].successor {
+            entries[self.index(successor)].state = .ready
             ready.append(successor)
         } else {
             lastOfKey[record.key] = nil

@@ -17,7 +17,7 @@ final class ImportOutputs: @unchecked Sendable {
 
     private let options: ImportOptions
     private let queue = DispatchQueue(label: "import-outputs")
-    private let room = DispatchSemaphore(places: ImportOutputs.chunksWaitingMax)
+    private let room = DispatchSemaphore(permits: ImportOutputs.chunksWaitingMax)
     private let isProgressWaiting = Atomic<Bool>(false)
     private let isJournalWaiting = Atomic<Bool>(false)
     private let failure = Mutex<ImportError?>(nil)

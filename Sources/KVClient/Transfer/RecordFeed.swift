@@ -18,7 +18,7 @@ final class RecordFeed: Sendable {
     private let source: any ByteSource
     private let specification: RecordSpecification
     private let deliver: @Sendable (Event) -> Void
-    private let room = DispatchSemaphore(places: RecordFeed.batchesAheadMax)
+    private let room = DispatchSemaphore(permits: RecordFeed.batchesAheadMax)
     private let isStopped = Atomic<Bool>(false)
 
     init(_ source: any ByteSource, _ specification: RecordSpecification, deliver: @escaping @Sendable (Event) -> Void) {
@@ -84,9 +84,9 @@ final class RecordFeed: Sendable {
 }
 
 extension DispatchSemaphore {
-    /// One with so many places to give, that may be let go while some are taken: one that was made with them would end the process.
-    convenience init(places: Int) {
+    /// A semaphore that may be released while permits are taken; one created with `init(value:)` would trap.
+    convenience init(permits: Int) {
         self.init(value: 0)
-        for _ in 0..<places { signal() }
+        for _ in 0..<permits { signal() }
     }
 }

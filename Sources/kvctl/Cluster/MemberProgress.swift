@@ -41,8 +41,8 @@ struct MemberProgress: Equatable {
             let parts = member.replicas.filter { $0.role != "voter" }.map { replica in
                 let snapshot = snapshots.first { $0.node == member.id && $0.group == replica.group }
                 let lag = replica.lag.map { "\($0) behind" }
-                let place = describe(snapshot) ?? lag
-                return "group \(replica.group) \(replica.role)" + (place.map { ", \($0)" } ?? "")
+                let progress = describe(snapshot) ?? lag
+                return "group \(replica.group) \(replica.role)" + (progress.map { ", \($0)" } ?? "")
             }
             // One that votes and is not done waits for the one whose place it takes.
             return parts.isEmpty

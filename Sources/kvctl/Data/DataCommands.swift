@@ -83,16 +83,16 @@ struct DeleteCommand: AsyncParsableCommand {
         let keys = try self.keys.map(global.keyFormat.parse)
         try await global.perform(changing: .keys) { session in
             var deleted = 0
-            for (place, key) in keys.enumerated() {
+            for (index, key) in keys.enumerated() {
                 do {
                     if try await session.client.delete(key) { deleted += 1 }
                 } catch {
                     let failure = CtlFailure(error)
-                    guard place > 0, failure.exit != .outcomeUnknown else { throw failure }
+                    guard index > 0, failure.exit != .outcomeUnknown else { throw failure }
                     throw CtlFailure(
                         .partial,
                         "partial",
-                        "stopped after \(place) of \(keys.count) keys: \(failure.message)"
+                        "stopped after \(index) of \(keys.count) keys: \(failure.message)"
                     )
                 }
             }

@@ -197,9 +197,9 @@ private struct CheckPerf: AsyncParsableCommand {
         await withTaskGroup(of: Void.self) { group in
             for number in 0..<load.clients {
                 group.addTask { [prefix] in
-                    for place in 0..<16 {
+                    for index in 0..<16 {
                         // What stays behind is overwritten by the next check.
-                        _ = try? await client.delete(Array("\(prefix)\(number)/\(place)".utf8))
+                        _ = try? await client.delete(Array("\(prefix)\(number)/\(index)".utf8))
                     }
                 }
             }
@@ -309,15 +309,15 @@ private struct CheckDisk: AsyncParsableCommand {
             unlink(path)
         }
         let (block, count) = ([UInt8](repeating: 0, count: 4_096), 1_000)
-        for place in 0..<count {
-            guard pwrite(descriptor, block, block.count, off_t(place * block.count)) == block.count else {
+        for index in 0..<count {
+            guard pwrite(descriptor, block, block.count, off_t(index * block.count)) == block.count else {
                 throw failure(path)
             }
         }
         guard fsync(descriptor) == 0 else { throw failure(path) }
-        return try (0..<count).map { place in
+        return try (0..<count).map { index in
             let start = ContinuousClock.now
-            guard pwrite(descriptor, block, block.count, off_t(place * block.count)) == block.count,
+            guard pwrite(descriptor, block, block.count, off_t(index * block.count)) == block.count,
                 fdatasync(descriptor) == 0
             else { throw failure(path) }
             return .now - start

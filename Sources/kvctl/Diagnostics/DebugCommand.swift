@@ -58,13 +58,13 @@ private struct DebugBundle: AsyncParsableCommand {
             }
             // All at once: a node that hangs costs one deadline, not one for each page.
             let answers = await withTaskGroup { group in
-                for (place, page) in Self.pages.enumerated() {
-                    group.addTask { (place, await session.client.pages(page.path)) }
+                for (index, page) in Self.pages.enumerated() {
+                    group.addTask { (index, await session.client.pages(page.path)) }
                 }
                 return await group.reduce(into: [:]) { $0[$1.0] = $1.1 }
             }
-            for (place, (name, path)) in Self.pages.enumerated() {
-                for answer in answers[place] ?? [] {
+            for (index, (name, path)) in Self.pages.enumerated() {
+                for answer in answers[index] ?? [] {
                     let folder = answer.endpoint.description.map { $0 == ":" || $0 == "[" || $0 == "]" ? "_" : $0 }
                     switch answer.result {
                     case .success(let bytes):
@@ -136,7 +136,7 @@ struct TarWriter {
     mutating func add(_ name: String, _ content: [UInt8]) {
         var header = [UInt8](repeating: 0, count: 512)
         func put(_ text: String, at offset: Int, _ count: Int) {
-            for (place, byte) in text.utf8.prefix(count).enumerated() { header[offset + place] = byte }
+            for (index, byte) in text.utf8.prefix(count).enumerated() { header[offset + index] = byte }
         }
         func octal(_ number: Int, at offset: Int, _ count: Int) {
             let digits = String(number, radix: 8)

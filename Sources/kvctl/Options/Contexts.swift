@@ -100,11 +100,11 @@ struct Contexts: Codable, Equatable {
     private static func check(
         _ names: Dictionary<String, DataNode>.Keys,
         against known: Set<String>,
-        in place: String
+        in location: String
     ) throws {
         guard let stranger = names.sorted().first(where: { !known.contains($0) }) else { return }
         throw ValidationError(
-            "\(place) has the unknown field '\(stranger)'; expected one of \(known.sorted().joined(separator: ", "))"
+            "\(location) has the unknown field '\(stranger)'; expected one of \(known.sorted().joined(separator: ", "))"
         )
     }
 

@@ -47,14 +47,14 @@ enum YAMLText {
         switch node {
         case .object(let members) where !members.isEmpty:
             if isValue { out += "\n" }
-            for (place, member) in members.sorted(by: { $0.key < $1.key }).enumerated() {
-                out += (place == 0 && !isValue && indent > 0 ? "" : margin) + "\(key(member.key)):"
+            for (index, member) in members.sorted(by: { $0.key < $1.key }).enumerated() {
+                out += (index == 0 && !isValue && indent > 0 ? "" : margin) + "\(key(member.key)):"
                 write(member.value, indent: indent + 1, isValue: true, to: &out)
             }
         case .list(let elements) where !elements.isEmpty:
             if isValue { out += "\n" }
-            for (place, element) in elements.enumerated() {
-                out += (place == 0 && !isValue && indent > 0 ? "" : margin) + "- "
+            for (index, element) in elements.enumerated() {
+                out += (index == 0 && !isValue && indent > 0 ? "" : margin) + "- "
                 write(element, indent: indent + 1, isValue: false, to: &out)
             }
         default: out += (isValue ? " " : "") + scalar(node) + "\n"

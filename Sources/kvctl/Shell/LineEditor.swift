@@ -9,12 +9,12 @@ struct EditedLine {
     private(set) var cursor = 0
     private var history: [String]
     /// Which line of the history is shown; `history.count` is the new one.
-    private var place: Int
+    private var historyIndex: Int
     private var draft: [Character] = []
 
     init(history: [String]) {
         self.history = history
-        place = history.count
+        historyIndex = history.count
     }
 
     var text: String { String(characters) }
@@ -57,11 +57,11 @@ struct EditedLine {
 
     /// Shows an older line (-1) or a newer one (1).
     mutating func turnHistory(_ step: Int) {
-        let next = place + step
+        let next = historyIndex + step
         guard (0...history.count).contains(next) else { return }
-        if place == history.count { draft = characters }
-        place = next
-        characters = place == history.count ? draft : Array(history[place])
+        if historyIndex == history.count { draft = characters }
+        historyIndex = next
+        characters = historyIndex == history.count ? draft : Array(history[historyIndex])
         cursor = characters.count
     }
 

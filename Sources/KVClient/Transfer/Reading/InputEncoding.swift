@@ -77,10 +77,10 @@ public enum InputEncoding: String, Sendable, CaseIterable {
         var printablePairs = 0
 
         init(_ sample: ArraySlice<UInt8>, highByte: Int) {
-            var place = sample.startIndex
-            while place + 1 < sample.endIndex {
-                let high = sample[place + highByte]
-                let low = sample[place + 1 - highByte]
+            var offset = sample.startIndex
+            while offset + 1 < sample.endIndex {
+                let high = sample[offset + highByte]
+                let low = sample[offset + 1 - highByte]
                 all += 1
                 if high == 0 {
                     if low == 0 { zeros += 1 } else { narrow += 1 }
@@ -91,7 +91,7 @@ public enum InputEncoding: String, Sendable, CaseIterable {
                 } else if (0x20..<0x7f).contains(high), (0x20..<0x7f).contains(low) {
                     printablePairs += 1
                 }
-                place += 2
+                offset += 2
             }
         }
     }
@@ -129,23 +129,25 @@ struct InputDecoder {
         held = []
         var out: [UInt8] = []
         out.reserveCapacity(bytes.count)
-        var place = 0
-        func unit(_ place: Int) -> UInt32 { UInt32(bytes[place + highByte]) << 8 | UInt32(bytes[place + 1 - highByte]) }
-        while place + 1 < bytes.count {
-            var code = unit(place)
+        var offset = 0
+        func unit(_ offset: Int) -> UInt32 {
+            UInt32(bytes[offset + highByte]) << 8 | UInt32(bytes[offset + 1 - highByte])
+        }
+        while offset + 1 < bytes.count {
+            var code = unit(offset)
             var count = 2
             if (0xd800..<0xdc00).contains(code) {
-                guard place + 3 < bytes.count else { break }
-                let low = unit(place + 2)
+                guard offset + 3 < bytes.count else { break }
+                let low = unit(offset + 2)
                 guard (0xdc00..<0xe000).contains(low) else { throw Failure() }
                 code = 0x10000 + (code - 0xd800) << 10 + (low - 0xdc00)
                 count = 4
             }
             guard let scalar = Unicode.Scalar(code) else { throw Failure() }
             out.append(contentsOf: UTF8.encode(scalar) ?? UTF8.encodedReplacementCharacter)
-            place += count
+            offset += count
         }
-        held = Array(bytes[place...])
+        held = Array(bytes[offset...])
         return out
     }
 

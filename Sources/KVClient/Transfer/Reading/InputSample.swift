@@ -87,8 +87,8 @@ struct InputSample {
             }
             let inner = text.indices.filter { text[$0] == separator }
             // A separator within quotes is text, so only as many as were counted have to stand between quotes.
-            return inner.count { place in
-                text[place - 1] == quotationMark && text[place + 1] == quotationMark
+            return inner.count { offset in
+                text[offset - 1] == quotationMark && text[offset + 1] == quotationMark
             } >= count(of: separator)
         }
     }
@@ -100,46 +100,46 @@ struct InputSample {
     ///
     /// With `hasQuotes`, separators and line ends in quotes are text; in JSON lines and plain TSV quotes mean nothing.
     init(_ head: [UInt8], lineEnd: UInt8, comment: UInt8?, hasQuotes: Bool, isWhole: Bool, isEnough: Bool) {
-        var place = 0
+        var offset = 0
         var line: UInt64 = 1
-        while place < head.count, rows.count < Self.rowsMax {
-            let start = place
+        while offset < head.count, rows.count < Self.rowsMax {
+            let start = offset
             let startLine = line
             var row = Row(text: [], line: startLine)
             let isComment = head[start] == comment
             var isQuoted = false
             var isColumnStart = true
-            while place < head.count {
-                let byte = head[place]
+            while offset < head.count {
+                let byte = head[offset]
                 if byte == lineEnd || byte == lineFeed { line += 1 }
                 if isQuoted {
                     if byte == quotationMark { isQuoted = false }
                 } else if byte == lineEnd {
                     break
                 } else if byte == quotationMark, hasQuotes, !isComment,
-                    isColumnStart || head[place - 1] == quotationMark
+                    isColumnStart || head[offset - 1] == quotationMark
                 {
                     // The second of a doubled quote opens it again.
                     isQuoted = true
                 } else if let index = Self.separators.firstIndex(of: byte) {
                     row.counts[index] += 1
-                    let next = place + 1 < head.count ? head[place + 1] : lineEnd
+                    let next = offset + 1 < head.count ? head[offset + 1] : lineEnd
                     if next == UInt8(ascii: " ") || next == lineEnd || next == carriageReturn {
                         row.spaced[index] += 1
                     }
                     isColumnStart = true
-                    place += 1
+                    offset += 1
                     continue
                 }
                 if byte != UInt8(ascii: " ") { isColumnStart = false }
-                place += 1
+                offset += 1
             }
             // What goes on behind the head says little, and is used only where there is nothing else.
-            row.isCut = place == head.count && !isWhole
+            row.isCut = offset == head.count && !isWhole
             guard !row.isCut || (isEnough && rows.isEmpty) else { return }
-            var text = head[start..<place]
+            var text = head[start..<offset]
             if text.last == carriageReturn { text.removeLast() }
-            place += 1
+            offset += 1
             guard !isComment, !text.allSatisfy({ $0 == UInt8(ascii: " ") }) else { continue }
             rows.append(
                 Row(text: text, line: startLine, counts: row.counts, spaced: row.spaced, isCut: row.isCut)

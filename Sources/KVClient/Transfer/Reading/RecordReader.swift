@@ -23,9 +23,9 @@ public struct RecordReader {
     private var names = ColumnNames()
     private var nextOrdinal: UInt64 = 0
     /// Where the key's columns are by the header, then the value's; nil for what it does not have.
-    private var columnPlaces: [Int?] = []
+    private var columnPositions: [Int?] = []
     /// Where the key's columns are in the record that is read.
-    private var keyPlaces: [Int] = []
+    private var keyPositions: [Int] = []
     /// Whether the record that is read may hold what is not UTF-8: the first of each piece, and all where the piece does.
     private var isTextDoubtful = false
     private var isPieceText = true
@@ -227,8 +227,8 @@ public struct RecordReader {
         if specification.encoding == .bytes || (try? UTF8Span(validating: parser.bytes.span)) != nil { return }
         let bytes = parser.bytes
         guard layout.quote != nil || !bytes.contains(where: { $0 < 0x20 || $0 == 0x7f }) else { return }
-        let place = bytes.firstIndex { $0 >= 0x80 } ?? 0
-        let shown = escapedText(Array(bytes[max(0, place - 10)..<min(bytes.count, place + 10)]))
+        let position = bytes.firstIndex { $0 >= 0x80 } ?? 0
+        let shown = escapedText(Array(bytes[max(0, position - 10)..<min(bytes.count, position + 10)]))
         explanation =
             "line \(parser.line): '\(shown)' is not UTF-8; name the encoding, such as --encoding windows-1252, "
             + "or pass --encoding bytes to store the data unchanged"
@@ -264,20 +264,20 @@ public struct RecordReader {
     }
 
     /// Finds the columns of the key and the value by the header, once for all records.
-    private mutating func findPlaces() {
-        func place(_ column: Column) -> Int? {
+    private mutating func findPositions() {
+        func position(_ column: Column) -> Int? {
             switch column {
             case .number(let number): names.exactly(String(number)) ?? number - 1
             case .name(let name): names[name]
             case .whole: nil
             }
         }
-        columnPlaces = specification.keyColumns.map(place) + [specification.valueColumn.flatMap(place)]
+        columnPositions = specification.keyColumns.map(position) + [specification.valueColumn.flatMap(position)]
     }
 
     /// Where a column is that must be in this record.
-    private mutating func require(_ place: Int?, _ column: Column) throws(RecordError) -> Int {
-        if let place, place < parser.count { return place }
+    private mutating func require(_ position: Int?, _ column: Column) throws(RecordError) -> Int {
+        if let position, position < parser.count { return position }
         if case .name(let name) = column { explainMissing(name) } else { explainComment() }
         throw .missingColumn(line: line, column: column.description, columns: parser.count)
     }
@@ -304,8 +304,8 @@ public struct RecordReader {
     }
 
     private mutating func fromColumns() throws(RecordError) -> ([UInt8], [UInt8]) {
-        if columnPlaces.isEmpty { findPlaces() }
-        keyPlaces.removeAll(keepingCapacity: true)
+        if columnPositions.isEmpty { findPositions() }
+        keyPositions.removeAll(keepingCapacity: true)
         var key: [UInt8] = []
         for (index, column) in specification.keyColumns.enumerated() {
             if index > 0 { key += specification.keySeparator }
@@ -313,15 +313,16 @@ public struct RecordReader {
                 key += wholeRecord()
                 continue
             }
-            let place = try require(columnPlaces[index], column)
-            keyPlaces.append(place)
-            try append(place, column, to: &key)
+            let position = try require(columnPositions[index], column)
+            keyPositions.append(position)
+            try append(position, column, to: &key)
         }
         if specification.hasHeader { try checkKey() }
         var value: [UInt8] = []
         switch specification.valueColumn {
         case .whole?: value = wholeRecord()
-        case let column?: try append(try require(columnPlaces[columnPlaces.count - 1], column), column, to: &value)
+        case let column?:
+            try append(try require(columnPositions[columnPositions.count - 1], column), column, to: &value)
         case nil:
             let only = try columnLeft()
             try append(only, .number(only + 1), to: &value)
@@ -331,9 +332,9 @@ public struct RecordReader {
 
     /// Refuses a row below a header whose key is empty, or is a dash in the first row: all such rows would share one key.
     private mutating func checkKey() throws(RecordError) {
-        guard !keyPlaces.isEmpty else { return }
-        let isEmpty = keyPlaces.allSatisfy { parser.column($0).isEmpty }
-        let isDash = nextOrdinal == 0 && keyPlaces.allSatisfy { Array(parser.column($0)) == [UInt8(ascii: "-")] }
+        guard !keyPositions.isEmpty else { return }
+        let isEmpty = keyPositions.allSatisfy { parser.column($0).isEmpty }
+        let isDash = nextOrdinal == 0 && keyPositions.allSatisfy { Array(parser.column($0)) == [UInt8(ascii: "-")] }
         guard isEmpty || isDash else { return }
         explanation =
             "line \(line): the key column is \(isEmpty ? "empty" : "'-'"); "
@@ -344,7 +345,7 @@ public struct RecordReader {
 
     /// The only column that is not in the key; an empty one behind it is no column but a separator at the end of the row.
     private mutating func columnLeft() throws(RecordError) -> Int {
-        let left = (0..<parser.count).filter { !keyPlaces.contains($0) }
+        let left = (0..<parser.count).filter { !keyPositions.contains($0) }
         if left.count == 2, left[1] == parser.count - 1, parser.column(left[1]).isEmpty, !parser.column(left[0]).isEmpty
         {
             return left[0]
@@ -356,8 +357,8 @@ public struct RecordReader {
         return only
     }
 
-    private func append(_ place: Int, _ column: Column, to bytes: inout [UInt8]) throws(RecordError) {
-        let field = parser.column(place)
+    private func append(_ position: Int, _ column: Column, to bytes: inout [UInt8]) throws(RecordError) {
+        let field = parser.column(position)
         guard specification.decodesBase64, field.starts(with: base64Mark) else {
             bytes += field
             return
