@@ -35,45 +35,13 @@ extension CtlFailure {
     }
 }
 
-/// What commands that ask no node take.
-struct LocalOutput: ParsableArguments {
-    @Option(name: [.customShort("o"), .customLong("output")], help: "Set the output format. Default: table.")
-    var choice: OutputChoice?
-
-    var outputChoice: OutputChoice { choice ?? Session.inherited?.output ?? .table }
-    var output: OutputFormat { outputChoice.format }
-
-    /// Runs a command and ends the process as its outcome says.
-    func perform(_ body: () throws -> CtlExit) throws {
-        try OutputChoice.$current.withValue(outputChoice) { try run(body) }
-    }
-
-    private func run(_ body: () throws -> CtlExit) throws {
-        let outcome: CtlExit
-        do {
-            outcome = try body()
-        } catch let error as ValidationError {
-            throw error
-        } catch {
-            let failure = CtlFailure(error)
-            switch output {
-            case .json:
-                try writeJSON(Nothing?.none, ok: false, error: .init(code: failure.code, message: failure.message))
-            case .table: write("kvctl: \(failure.message)\n", to: .standardError)
-            }
-            throw ExitCode(failure.exit.rawValue)
-        }
-        if outcome != .ok { throw ExitCode(outcome.rawValue) }
-    }
-}
-
 struct SnapshotListCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "list",
         abstract: "List the backups in a repository."
     )
 
-    @OptionGroup var local: LocalOutput
+    @OptionGroup var local: OutputOptions
     @Argument(help: "List the backups in this directory.") var repository: String
 
     private struct Row: Encodable {
@@ -104,7 +72,7 @@ struct SnapshotListCommand: ParsableCommand {
                     }
                     let index = manifest.groups.map { "\($0.index)" }.joined(separator: ",")
                     write(
-                        "\(row.name)  \(timeText(manifest.createdAtMs))  index \(index)  \(manifest.totalBytes) bytes  "
+                        "\(row.name)  \(backupTimeText(manifest.createdAtMs))  index \(index)  \(manifest.totalBytes) bytes  "
                             + "node \(manifest.node)  cluster \(manifest.cluster)\n"
                     )
                 }
@@ -120,7 +88,7 @@ struct SnapshotInspectCommand: ParsableCommand {
         abstract: "Show the contents of a backup, shard by shard."
     )
 
-    @OptionGroup var local: LocalOutput
+    @OptionGroup var local: OutputOptions
     @Argument(help: "Inspect the backup in this directory.") var backup: String
 
     private struct Payload: Encodable {
@@ -147,7 +115,7 @@ struct SnapshotInspectCommand: ParsableCommand {
                 try writeJSON(Payload(manifest: manifest, log: logs, oneMoment: oneMoment))
                 return .ok
             }
-            write("cluster \(manifest.cluster), node \(manifest.node), made \(timeText(manifest.createdAtMs))\n")
+            write("cluster \(manifest.cluster), node \(manifest.node), made \(backupTimeText(manifest.createdAtMs))\n")
             let reused = manifest.files.filter(\.file.reused)
             write(
                 "\(manifest.files.count) files, \(manifest.totalBytes) bytes"
@@ -162,7 +130,7 @@ struct SnapshotInspectCommand: ParsableCommand {
                 write("group \(group.group): index \(group.index), term \(group.term)\n")
                 write(
                     log.last > group.index
-                        ? "  log through index \(log.last), \(timeText(log.timeMs))\n"
+                        ? "  log through index \(log.last), \(backupTimeText(log.timeMs))\n"
                         : "  no later log entries; the backup can be restored as it is, or extended with 'kvctl snapshot log'\n"
                 )
                 for tablet in group.tablets {
@@ -184,7 +152,7 @@ struct SnapshotVerifyCommand: ParsableCommand {
         abstract: "Check every byte of a backup. Exit with 9 if it is damaged."
     )
 
-    @OptionGroup var local: LocalOutput
+    @OptionGroup var local: OutputOptions
     @Argument(help: "Verify the backup in this directory.") var backup: String
 
     func run() throws {
@@ -269,7 +237,7 @@ struct SnapshotRestoreCommand: ParsableCommand {
             """
     )
 
-    @OptionGroup var local: LocalOutput
+    @OptionGroup var local: OutputOptions
     @Argument(help: "Restore the backup in this directory.") var backup: String
     @Option(help: "Read the plan from this file; 'kvctl snapshot plan' prints one.") var plan: String
     @Option(help: "Restore only the member with this id.") var member: UInt64?
@@ -341,9 +309,4 @@ struct SnapshotRestoreCommand: ParsableCommand {
             return .ok
         }
     }
-}
-
-/// A time in milliseconds since 1970, in UTC.
-func timeText(_ milliseconds: UInt64) -> String {
-    backupTimeText(milliseconds)
 }

@@ -66,9 +66,7 @@ struct SnapshotSaveCommand: AsyncParsableCommand {
 
     /// Asks the nodes in turn, followers first unless only a leader will do.
     private func begin(_ session: Session) async throws -> (HeldSnapshot, Endpoint) {
-        guard !session.httpEndpoints.isEmpty else {
-            throw ValidationError("name the nodes' HTTP addresses with --http-endpoints")
-        }
+        try session.requireHTTP()
         let answers = await session.client.status()
         var candidates: [(rank: Int, endpoint: Endpoint)] = []
         for answer in answers {
@@ -123,7 +121,7 @@ struct SnapshotSaveCommand: AsyncParsableCommand {
         let writer = try BackupWriter(
             fileSystem,
             repository: repository,
-            name: name ?? timeText(now).filter { $0 != "-" && $0 != ":" },
+            name: name ?? backupTimeText(now).filter { $0 != "-" && $0 != ":" },
             base: base.map { ($0.name, $0.1) }
         )
         do {

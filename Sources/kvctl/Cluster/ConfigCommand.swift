@@ -72,7 +72,7 @@ private struct ConfigValidate: ParsableCommand {
         commandName: "validate",
         abstract: "Check a configuration file, as 'kvnode --check-config' does. Exit with 2 if it is invalid."
     )
-    @OptionGroup var local: LocalOutput
+    @OptionGroup var local: OutputOptions
     @Argument(help: "Check this file.", completion: .file(extensions: ["yaml", "yml"])) var file: String
 
     private struct Payload: Encodable {
@@ -81,12 +81,7 @@ private struct ConfigValidate: ParsableCommand {
 
     func run() throws {
         try local.perform {
-            let bytes: [UInt8]
-            do {
-                bytes = try Array(Data(contentsOf: URL(fileURLWithPath: file)))
-            } catch {
-                throw CtlFailure(.error, "file", "\(file) cannot be read")
-            }
+            let bytes = try readInput(file)
             var problems: [String] = []
             do throws(ConfigurationError) {
                 _ = try ConfigurationLoader.load(ConfigurationLoader.Sources(file: (file, bytes)))

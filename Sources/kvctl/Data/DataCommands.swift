@@ -1,5 +1,4 @@
 import ArgumentParser
-import FoundationEssentials
 import KVClient
 import SystemPackage
 
@@ -125,33 +124,5 @@ struct IncrementCommand: AsyncParsableCommand {
             }
             return .ok
         }
-    }
-}
-
-/// All of a text file that a person or a program wrote, or of standard input where it is `-`: UTF-8 or UTF-16, with or without a byte-order
-/// mark.
-func readText(_ file: String) throws -> String {
-    guard let text = InputEncoding.text(try readInput(file)) else {
-        throw CtlFailure(.error, "file", "\(file) is not UTF-8 text: save it as UTF-8")
-    }
-    return text
-}
-
-/// The same of a file that belongs to the command line, so that what is wrong with it is a wrong use.
-func givenText(_ file: String) throws -> String {
-    do {
-        return try readText(file)
-    } catch let failure as CtlFailure {
-        throw ValidationError(failure.message)
-    }
-}
-
-/// All of a file, or of standard input where it is `-`.
-func readInput(_ file: String) throws -> [UInt8] {
-    do {
-        if file == "-" { return try FileDescriptor.standardInput.readAll() }
-        return Array(try Data(contentsOf: URL(fileURLWithPath: file)))
-    } catch {
-        throw CtlFailure(.error, "file", "\(file) cannot be read")
     }
 }

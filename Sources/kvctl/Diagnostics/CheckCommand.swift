@@ -275,7 +275,7 @@ private struct CheckDisk: AsyncParsableCommand {
     }
 
     private func runHere(_ folder: String) throws {
-        let local = global
+        let local = global.local
         try OutputChoice.$current.withValue(local.outputChoice) {
             let sync: Latencies
             do {

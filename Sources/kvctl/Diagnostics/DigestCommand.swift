@@ -30,11 +30,7 @@ struct DigestCommand: AsyncParsableCommand {
 
     func run() async throws {
         try await global.perform { session in
-            guard !session.httpEndpoints.isEmpty else {
-                throw ValidationError(
-                    "the HTTP addresses do not follow from the RESP addresses; name them with --http-endpoints"
-                )
-            }
+            try session.requireHTTP()
             // A digest reads everything, which may take longer than any request.
             let answers = await session.client.digests(within: max(global.timeout.duration, .seconds(120)))
             for case .failure(.httpStatus(let status, let text)) in answers.map(\.result)

@@ -18,15 +18,6 @@ private struct PerNode<Value: Encodable>: Encodable {
     }
 }
 
-extension Session {
-    func requireHTTP() throws {
-        guard httpEndpoints.isEmpty else { return }
-        throw ValidationError(
-            "cannot derive the HTTP addresses from the RESP addresses; pass --http-endpoints"
-        )
-    }
-}
-
 /// Why all nodes failed, where it is for the same reason: that is the answer to the question, not a part of one.
 func commonFailure<Value>(_ answers: [NodeAnswer<Value>]) -> ClientError? {
     let failures = answers.compactMap { answer -> ClientError? in

@@ -47,11 +47,7 @@ struct StatusCommand: AsyncParsableCommand {
 
     func run() async throws {
         try await global.perform { session in
-            guard !session.httpEndpoints.isEmpty else {
-                throw ValidationError(
-                    "the HTTP addresses do not follow from the RESP addresses; name them with --http-endpoints"
-                )
-            }
+            try session.requireHTTP()
             let answers = await session.client.status()
             // Who may not ask has learned nothing of the nodes.
             if let failure = commonFailure(answers), case .httpStatus(401...403, _) = failure { throw failure }

@@ -22,7 +22,7 @@ private struct ContextList: ParsableCommand {
         commandName: "list",
         abstract: "List all contexts; * marks the current one."
     )
-    @OptionGroup var local: LocalOutput
+    @OptionGroup var local: OutputOptions
 
     func run() throws {
         try local.perform {
@@ -46,7 +46,7 @@ private struct ContextShow: ParsableCommand {
         commandName: "show",
         abstract: "Show a context, by default the current one."
     )
-    @OptionGroup var local: LocalOutput
+    @OptionGroup var local: OutputOptions
     @Argument(help: "Give the name of the context.") var name: String?
 
     func run() throws {
@@ -77,7 +77,7 @@ private struct ContextSet: ParsableCommand {
         commandName: "set",
         abstract: "Create or update a context. The first context becomes the current one."
     )
-    @OptionGroup var local: LocalOutput
+    @OptionGroup var local: OutputOptions
     @Argument(help: "Give the name of the context.") var name: String
     @Option(help: ArgumentHelp("Set the nodes' Redis protocol (RESP) addresses.", valueName: "host:port,…"))
     var endpoints: String?
@@ -132,7 +132,7 @@ private struct ContextSet: ParsableCommand {
 
 private struct ContextUse: ParsableCommand {
     static let configuration = CommandConfiguration(commandName: "use", abstract: "Make a context the current one.")
-    @OptionGroup var local: LocalOutput
+    @OptionGroup var local: OutputOptions
     @Argument(help: "Give the name of the context.") var name: String
 
     func run() throws {
@@ -154,7 +154,7 @@ private struct ContextUse: ParsableCommand {
 
 private struct ContextRemove: ParsableCommand {
     static let configuration = CommandConfiguration(commandName: "remove", abstract: "Remove a context.")
-    @OptionGroup var local: LocalOutput
+    @OptionGroup var local: OutputOptions
     @Argument(help: "Give the name of the context.") var name: String
 
     func run() throws {

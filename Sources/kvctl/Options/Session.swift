@@ -1,0 +1,124 @@
+import ArgumentParser
+import FoundationEssentials
+import Glibc
+import KVClient
+import SystemPackage
+
+/// The part of a cluster that a command changes, which decides the addresses that it uses.
+enum ClusterPart {
+    /// Over the Redis protocol.
+    case keys
+    /// Over HTTP.
+    case administration
+}
+
+/// A command's view of the cluster.
+struct Session {
+    /// The session that the commands of a shell share.
+    @TaskLocal static var inherited: Session?
+    /// Whether an enclosing shell has already printed the name of its cluster.
+    @TaskLocal static var isNamed = false
+
+    let client: KVClient
+    /// The context that supplied the addresses; nil if flags or the environment did.
+    let contextName: String?
+    let output: OutputChoice
+    let endpoints: [Endpoint]
+    let httpEndpoints: [Endpoint]
+
+    init(_ options: GlobalOptions) async throws {
+        let environment = ProcessInfo.processInfo.environment
+        output = options.local.outputChoice
+        let chosen = try Contexts.chosen(
+            options.context,
+            addressesAreGiven: options.endpoints != nil || options.httpEndpoints != nil
+                || environment["KVCTL_ENDPOINTS"] != nil || environment["KVCTL_HTTP_ENDPOINTS"] != nil
+        )
+        let context = chosen?.context
+        contextName = options.endpoints == nil && options.httpEndpoints == nil ? chosen?.name : nil
+        // --context overrides the environment.
+        let variables = options.context == nil ? environment : [:]
+        if let text = options.endpoints ?? variables["KVCTL_ENDPOINTS"] ?? context?.endpoints {
+            endpoints = try Self.parse(text)
+        } else {
+            endpoints = await Self.local()
+        }
+        if let text = options.httpEndpoints ?? variables["KVCTL_HTTP_ENDPOINTS"] ?? context?.httpEndpoints {
+            httpEndpoints = try Self.parse(text)
+        } else {
+            httpEndpoints = endpoints.filter { (6400...6409).contains($0.port) }.map {
+                Endpoint(host: $0.host, port: $0.port - 6400 + 8080)
+            }
+        }
+        var configuration = KVClient.Configuration(
+            endpoints: endpoints,
+            httpEndpoints: httpEndpoints,
+            requestTimeout: options.timeout.duration,
+            connectTimeout: min(options.timeout.duration, .seconds(1)),
+            credentials: try options.security.credentials(context, variables),
+            tls: try options.security.clientTLS(context, variables)
+        )
+        // Opening a write session costs more than one write. Exit code 4 reports a lost reply instead.
+        configuration.repeatsWrites = false
+        configuration.findsLeaders = false
+        client = KVClient(configuration)
+    }
+
+    /// The cluster's name and addresses, for messages.
+    func clusterText(_ part: ClusterPart) -> String {
+        let asked = part == .keys || httpEndpoints.isEmpty ? endpoints : httpEndpoints
+        let addresses = asked.map(\.description).joined(separator: ", ")
+        return contextName.map { "cluster '\($0)' (\(addresses))" } ?? "the cluster at \(addresses)"
+    }
+
+    /// Names the cluster that is about to change, since users forget which context is current.
+    ///
+    /// Stays silent for scripts that pass addresses, because they may treat any output on standard error as a failure.
+    func tellChange(of part: ClusterPart) {
+        guard contextName != nil || isatty(STDERR_FILENO) == 1 else { return }
+        guard !Self.isNamed || endpoints != Self.inherited?.endpoints else { return }
+        write("kvctl: changing \(clusterText(part))\n", to: .standardError)
+    }
+
+    func requireHTTP() throws {
+        guard httpEndpoints.isEmpty else { return }
+        throw ValidationError(
+            "cannot derive the HTTP addresses from the RESP addresses; pass --http-endpoints"
+        )
+    }
+
+    /// Reads `host:port,port,host:port`.
+    static func parse(_ text: String) throws -> [Endpoint] {
+        var endpoints: [Endpoint] = []
+        for part in text.split(separator: ",") {
+            let word = part.split(whereSeparator: \.isWhitespace).joined(separator: " ")
+            if let port = Int(word), (1...65_535).contains(port) {
+                endpoints.append(Endpoint(host: endpoints.last?.host ?? "127.0.0.1", port: port))
+            } else if let endpoint = Endpoint(word) {
+                endpoints.append(endpoint)
+            } else {
+                throw ValidationError("'\(word)' is not an address; expected host:port, [ipv6]:port or a port")
+            }
+        }
+        guard !endpoints.isEmpty else { throw ValidationError("no address in '\(text)'") }
+        return endpoints
+    }
+
+    /// The local cluster, or the local single node if no port of the cluster is open; never a mix of both.
+    private static func local() async -> [Endpoint] {
+        let cluster = [6401, 6402, 6403].map { Endpoint(host: "127.0.0.1", port: $0) }
+        let single = Endpoint(host: "127.0.0.1", port: 6400)
+        for endpoint in cluster where await listens(endpoint) { return cluster }
+        return await listens(single) ? [single] : cluster
+    }
+
+    private static func listens(_ endpoint: Endpoint) async -> Bool {
+        do {
+            let options = RESPConnection.Options(requestTimeout: .seconds(1))
+            try await RESPConnection.connect(to: endpoint, options: options).close()
+            return true
+        } catch {
+            return false
+        }
+    }
+}
