@@ -36,7 +36,7 @@ func unknownCommand(_ words: [String]) -> String? {
 
 /// What users of other stores type.
 private let otherNames = [
-    "set": "put", "del": "delete", "rm": "delete", "remove": "delete", "incr": "increment", "ls": "scan",
+    "set": "put", "del": "delete", "rm": "delete", "remove": "delete", "increment": "incr", "ls": "scan",
     "list": "scan", "keys": "scan",
     "info": "status", "endpoint": "status", "members": "member", "backup": "snapshot save", "dump": "export",
     "acl": "user",
