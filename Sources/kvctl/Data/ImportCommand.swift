@@ -53,6 +53,7 @@ struct ImportCommand: AsyncParsableCommand {
     var valueColumn: String?
     @Flag(help: "Read column names from the first row, ignoring letter case and surrounding spaces.")
     var header = false
+    @Flag(help: "Import the first row as a record even if it looks like a title.") var noTitle = false
     @Option(help: "Skip lines that start with this character.") var comment: String?
     @Flag(help: "Decode columns that start with 'base64:', as written by a TSV export.") var decodeBase64 = false
     @Option(help: "Limit the number of records that are waiting for an acknowledgement.") var inFlight = 1024
@@ -113,6 +114,7 @@ struct ImportCommand: AsyncParsableCommand {
         )
         specification.separator = separatorByte
         specification.encoding = encoding
+        specification.refusesTitle = !noTitle
         return specification
     }
 

@@ -67,6 +67,12 @@ struct InputLayout: Equatable, Sendable {
                 isEnough: isEnough
             )
             finding = search.run()
+            if case .layout(let layout) = finding, specification.refusesTitle, !specification.hasHeader,
+                !specification.decodesBase64
+            {
+                let rows = layout.quote == nil ? lines : search.rows
+                finding = TitleCheck(rows: rows, layout: layout, isEnough: isEnough).run()
+            }
         }
         if case .layout(var layout) = finding {
             layout.returnEndsLine = returnEndsLine

@@ -6,7 +6,7 @@ struct InputSample {
 
     /// A record, without its line end.
     struct Row {
-        let text: ArraySlice<UInt8>
+        var text: ArraySlice<UInt8>
         let line: UInt64
         /// How often each of `separators` stands outside quotes.
         var counts = [0, 0, 0, 0]
@@ -14,6 +14,8 @@ struct InputSample {
         var spaced = [0, 0, 0, 0]
         /// Whether it goes on behind the head.
         var isCut = false
+        /// Whether its line ending is CRLF.
+        var endsWithReturn = false
 
         func count(of separator: UInt8) -> Int { value(counts, separator) }
 
@@ -63,21 +65,25 @@ struct InputSample {
         func isBare(_ separator: UInt8) -> Bool { text.allSatisfy { $0 == separator } }
 
         /// Its columns as names: without quotes and the spaces around them.
-        func names(_ separator: UInt8) -> [String] {
-            var names: [String] = []
-            var name: [UInt8] = []
+        func names(_ separator: UInt8) -> [String] { cells(separator, hasQuotes: true).map { foldedName($0[...]) } }
+
+        /// Its columns; with `hasQuotes`, quotes enclose text and are removed.
+        func cells(_ separator: UInt8, hasQuotes: Bool) -> [[UInt8]] {
+            var cells: [[UInt8]] = [[]]
             var isQuoted = false
+            var isColumnQuoted = false
             for byte in text {
-                if byte == quotationMark {
+                if byte == quotationMark, hasQuotes, isColumnQuoted || cells[cells.count - 1].allSatisfy(isSpace) {
+                    isColumnQuoted = true
                     isQuoted.toggle()
                 } else if byte == separator, !isQuoted {
-                    names.append(foldedName(name[...]))
-                    name = []
+                    cells.append([])
+                    isColumnQuoted = false
                 } else {
-                    name.append(byte)
+                    cells[cells.count - 1].append(byte)
                 }
             }
-            return names + [foldedName(name[...])]
+            return cells
         }
 
         /// Whether every one of at least two columns stands in quotes.
@@ -138,23 +144,26 @@ struct InputSample {
             row.isCut = offset == head.count && !isWhole
             guard !row.isCut || (isEnough && rows.isEmpty) else { return }
             var text = head[start..<offset]
-            if text.last == carriageReturn { text.removeLast() }
+            row.endsWithReturn = text.last == carriageReturn
+            if row.endsWithReturn { text.removeLast() }
             offset += 1
             guard !isComment, !text.allSatisfy({ $0 == UInt8(ascii: " ") }) else { continue }
-            rows.append(
-                Row(text: text, line: startLine, counts: row.counts, spaced: row.spaced, isCut: row.isCut)
-            )
+            row.text = text
+            rows.append(row)
         }
     }
 }
 
 /// A column's name for comparing: people write `ID`, `id ` and `Id` for one.
-func foldedName(_ name: ArraySlice<UInt8>) -> String {
-    let text = Substring(String(decoding: name, as: UTF8.self))
+func foldedName(_ name: ArraySlice<UInt8>) -> String { trimmedText(name).lowercased() }
+
+/// A column without the whitespace and invisible marks around it.
+func trimmedText(_ column: ArraySlice<UInt8>) -> String {
+    let text = Substring(String(decoding: column, as: UTF8.self))
     let isEdge: (Character) -> Bool = { $0.isWhitespace || $0 == "\u{feff}" || $0 == "\u{200b}" }
     var inner = text.drop(while: isEdge)
     while let last = inner.last, isEdge(last) { inner.removeLast() }
-    return inner.lowercased()
+    return String(inner)
 }
 
 func isSpace(_ byte: UInt8) -> Bool { byte == 0x20 || byte == 0x09 || byte == 0x0d || byte == 0x0a }

@@ -27,7 +27,9 @@ struct SeparatorSearch {
         if let given = specification.separator {
             return .layout(layout(given, rows, isLiteral: isTSV && given == tab))
         }
-        if let byte = [tab, UInt8(ascii: ","), UInt8(ascii: ";")].first(where: { first.hasOnlyFirstColumn($0) }) {
+        if specification.hasHeader,
+            let byte = [tab, UInt8(ascii: ","), UInt8(ascii: ";")].first(where: { first.hasOnlyFirstColumn($0) })
+        {
             // A title over a table that spreadsheets widened to its columns, with an empty row below it.
             guard rows.count > 1 || isEnough else { return .undecided }
             if rows.count > 1, rows[1].isBare(byte) { return title(first, columns: first.count(of: byte) + 1) }
@@ -52,7 +54,9 @@ struct SeparatorSearch {
     private func withoutTabs(_ first: InputSample.Row) -> InputLayout.Finding {
         let plain = InputLayout.Finding.layout(InputLayout(separator: tab))
         guard lines.count > 1 || isEnough else { return .undecided }
-        if lines.count > 1, lines[1].count(of: tab) > 0 { return title(first, columns: lines[1].count(of: tab) + 1) }
+        if lines.count > 1, lines[1].count(of: tab) > 0 {
+            return specification.refusesTitle ? title(first, columns: lines[1].count(of: tab) + 1) : plain
+        }
         let others = [UInt8(ascii: ","), UInt8(ascii: ";")].filter { byte in
             first.count(of: byte) > 0
                 && (rows.count > 1 ? rows.allSatisfy { $0.count(of: byte) == first.count(of: byte) } : needsColumns)
@@ -72,6 +76,7 @@ struct SeparatorSearch {
             }
             guard rows.count > 1 || isEnough else { return .undecided }
             let below = rows.count > 1 ? [comma, UInt8(ascii: ";"), tab].map { rows[1].count(of: $0) }.max() ?? 0 : 0
+            if below > 0, !specification.refusesTitle { return fromCandidates(rows[1]) }
             return below > 0
                 ? title(first, columns: below + 1) : .layout(layout(comma, rows, isLiteral: false))
         }
@@ -103,13 +108,6 @@ struct SeparatorSearch {
     }
 
     private func title(_ first: InputSample.Row, columns: Int) -> InputLayout.Finding {
-        let remedy =
-            first.text.first == UInt8(ascii: "#")
-            ? "to skip comment lines, pass --comment '#'"
-            : "if it is a title, remove the lines above the table"
-        return .refused(
-            line: first.line,
-            why: "this row has one value, but the table has \(columns) columns; \(remedy)"
-        )
+        TitleCheck.refusal(first, columns: columns, hasHeader: specification.hasHeader)
     }
 }
