@@ -155,6 +155,11 @@ struct OrdinaryFileTests {
         #expect(explanation(tabs, Self.pairs).contains("--encoding windows-1252"))
     }
 
+    @Test func `empty rows of a TSV table with two columns are skipped`() throws {
+        #expect(Self.shown(try RecordReaderTests.read(bytes("a\t1\n\t\nb\t2\n\t\n"), Self.pairs)) == ["a=1", "b=2"])
+        #expect(Self.shown(try RecordReaderTests.read(bytes("\t\na\t1\n"), Self.pairs)) == ["=", "a=1"], "an export")
+    }
+
     @Test func `an option names the separator where the file leaves it open`() throws {
         var semicolons = Self.csv
         semicolons.separator = UInt8(ascii: ";")

@@ -213,11 +213,13 @@ public struct RecordReader {
 
     /// Whether a row is empty, as spreadsheets leave them: nothing but separators or spaces.
     ///
-    /// Two empty columns of TSV are an empty key and an empty value, as export writes them.
+    /// Two empty columns of TSV may be an empty key and value from an export, where that key sorts first.
     private var isBlank: Bool {
         guard !parser.hasQuotes else { return false }
         if parser.count == 1 { return parser.bytes.allSatisfy { $0 == space || $0 == tab } && !parser.bytes.isEmpty }
-        return parser.bytes.isEmpty && (layout.quote != nil || specification.hasHeader || parser.count > 2)
+        guard parser.bytes.isEmpty else { return false }
+        let mayBeExport = nextOrdinal == 0 || specification.decodesBase64
+        return layout.quote != nil || specification.hasHeader || parser.count > 2 || !mayBeExport
     }
 
     /// Refuses text in an encoding that nothing told, whose keys nobody would find again.
