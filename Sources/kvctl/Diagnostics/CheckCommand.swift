@@ -276,15 +276,8 @@ private struct CheckDisk: AsyncParsableCommand {
 
     private func runHere(_ folder: String) throws {
         let local = global.local
-        try OutputChoice.$current.withValue(local.outputChoice) {
-            let sync: Latencies
-            do {
-                sync = Latencies(try Self.syncs(in: folder))
-            } catch {
-                let failure = CtlFailure(error)
-                write("kvctl: \(failure.message)\n", to: .standardError)
-                throw ExitCode(failure.exit.rawValue)
-            }
+        try local.perform {
+            let sync = Latencies(try Self.syncs(in: folder))
             let finding = CheckFinding("99% of syncs", sync.p99Ms < 10, "\(sync.p99Ms) ms; must be below 10 ms")
             switch local.output {
             case .json:
@@ -295,7 +288,7 @@ private struct CheckDisk: AsyncParsableCommand {
                 )
             case .table: write(finding.line + "\(sync.count) syncs of 4 KiB: \(sync.text)\n")
             }
-            if !finding.pass { throw ExitCode(CtlExit.unhealthy.rawValue) }
+            return finding.pass ? .ok : .unhealthy
         }
     }
 
