@@ -27,6 +27,8 @@ import Testing
 
     @Test func `a file that is not there is named`() throws {
         let failure = try #require(throws: CtlFailure.self) { try readInput("/nowhere/at/all") }
-        #expect(failure.message == "/nowhere/at/all cannot be read" && failure.exit == .error)
+        #expect(
+            failure.message == "/nowhere/at/all cannot be read: No such file or directory" && failure.exit == .error
+        )
     }
 }

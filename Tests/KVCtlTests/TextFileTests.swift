@@ -1,5 +1,6 @@
 import ArgumentParser
 import Foundation
+import KVClient
 import Testing
 
 @testable import kvctl
@@ -35,5 +36,37 @@ import Testing
             return try Contexts.read(path)
         }
         #expect(contexts.contexts["east"]?.endpoints == "kv1:6400")
+    }
+
+    @Test func `a file may be a pipe, as from a shell's process substitution`() throws {
+        let pipe = Pipe()
+        try pipe.fileHandleForWriting.write(contentsOf: Data("secret\n".utf8))
+        try pipe.fileHandleForWriting.close()
+        #expect(try firstLine(of: "/dev/fd/\(pipe.fileHandleForReading.fileDescriptor)") == "secret")
+        try pipe.fileHandleForReading.close()
+    }
+
+    @Test func `a piped password loses its byte-order mark and line ending, but not its spaces`() {
+        #expect(secretLine("\u{feff}two words\r", source: "-") == "two words")
+        #expect(secretLine("secret \n", source: "-") == "secret ")
+    }
+
+    @Test func `spaces around a token are ignored`() throws {
+        let credentials = try withFile(Array(" kv1.abc  \n".utf8)) {
+            try SecurityOptions.parse(["--password-file", $0]).credentials(nil, [:])
+        }
+        let token: String? = if case .token(let token) = credentials { token } else { nil }
+        #expect(token == "kv1.abc")
+    }
+
+    @Test(arguments: [
+        ("```json\n{}\n```", "code fence"), ("{\r\n  // east\r\n}", "line 2 is a comment"), ("\n", "empty"),
+    ])
+    func `the reason why a file is not JSON is named`(_ text: String, _ cause: String) throws {
+        try withFile(Array(text.utf8)) { path in
+            #expect(chmod(path, 0o600) == 0)
+            let error = #expect(throws: ValidationError.self) { try Contexts.read(path) }
+            #expect(error?.message.contains(cause) == true)
+        }
     }
 }

@@ -27,7 +27,9 @@ struct BatchCommand: AsyncParsableCommand {
     func run() async throws {
         try await global.perform(changing: .administration) { session in
             try session.requireHTTP()
-            let body = Array(try readText(file).utf8)
+            let text = try readText(file)
+            if let mistake = jsonMistake(in: text) { throw CtlFailure(.usage, "bad_request", "\(file): \(mistake)") }
+            let body = Array(text.utf8)
             // A key of our own, so that another node may be asked where one did not take it.
             let answer = try await session.client.batch(body, idempotencyKey: idempotencyKey ?? UUID().uuidString)
             switch global.output {

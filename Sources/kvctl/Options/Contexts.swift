@@ -43,7 +43,9 @@ struct Contexts: Codable, Equatable {
     static func read(_ path: String = path) throws -> Contexts {
         guard FileManager.default.fileExists(atPath: path) else { return Contexts() }
         try requirePrivate(path)
-        let data = Data(try givenText(path).utf8)
+        let text = try givenText(path)
+        if let mistake = jsonMistake(in: text) { throw ValidationError("\(path): \(mistake)") }
+        let data = Data(text.utf8)
         do {
             try checkNames(data)
             return try JSONDecoder().decode(Contexts.self, from: data)

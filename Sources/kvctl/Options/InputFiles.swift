@@ -1,5 +1,4 @@
 import ArgumentParser
-import FoundationEssentials
 import KVClient
 import SystemPackage
 
@@ -20,12 +19,26 @@ func givenText(_ file: String) throws -> String {
     }
 }
 
-/// Reads a whole file; `-` is standard input.
+/// Reads a whole file or pipe; `-` is standard input.
 func readInput(_ file: String) throws -> [UInt8] {
     do {
         if file == "-" { return try FileDescriptor.standardInput.readAll() }
-        return Array(try Data(contentsOf: URL(fileURLWithPath: file)))
+        let descriptor = try FileDescriptor.open(FilePath(file), .readOnly)
+        return try descriptor.closeAfter { try descriptor.readAll() }
     } catch {
-        throw CtlFailure(.error, "file", "\(file) cannot be read")
+        throw CtlFailure(.error, "file", "\(file) cannot be read: \(error)")
     }
+}
+
+/// Names a common reason why a hand-written text is not JSON; nil if none applies.
+func jsonMistake(in text: String) -> String? {
+    guard !text.allSatisfy(\.isWhitespace) else { return "the file is empty; expected a JSON object" }
+    for (index, line) in text.utf8.split(separator: 0x0a, omittingEmptySubsequences: false).enumerated() {
+        let start = line.drop { $0 <= 0x20 }
+        if start.starts(with: "```".utf8) { return "line \(index + 1) is a Markdown code fence; remove it" }
+        if ["//", "/*", "#"].contains(where: { start.starts(with: $0.utf8) }) {
+            return "line \(index + 1) is a comment, which JSON does not allow; remove it"
+        }
+    }
+    return nil
 }

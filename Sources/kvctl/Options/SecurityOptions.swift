@@ -2,6 +2,7 @@ import ArgumentParser
 import FoundationEssentials
 import Glibc
 import KVClient
+import SystemPackage
 
 /// Who is asking, and whom it believes.
 struct SecurityOptions: ParsableArguments {
@@ -39,15 +40,15 @@ struct SecurityOptions: ParsableArguments {
             let line = try firstLine(of: passwordFile)
             if let name = name ?? context?.user { return .password(user: name, password: line) }
             // As the file of a first administrator has it.
-            guard let colon = line.firstIndex(of: ":") else { return .token(line) }
+            guard let colon = line.firstIndex(of: ":") else { return Self.token(line) }
             return .password(user: String(line[..<colon]), password: String(line[line.index(after: colon)...]))
         }
         if let secret = environment["KVCTL_PASSWORD"] ?? environment["KVCTL_TOKEN"] {
             let owner = name ?? (environment["KVCTL_PASSWORD"] == nil ? nil : context?.user)
-            return owner.map { .password(user: $0, password: secret) } ?? .token(secret)
+            return owner.map { .password(user: $0, password: secret) } ?? Self.token(secret)
         }
         if let context, name == nil || name == context.user, let secret = try Self.secret(context) {
-            return context.user.map { .password(user: $0, password: secret) } ?? .token(secret)
+            return context.user.map { .password(user: $0, password: secret) } ?? Self.token(secret)
         }
         if let name = name ?? context?.user {
             throw ValidationError(
@@ -56,6 +57,9 @@ struct SecurityOptions: ParsableArguments {
         }
         return nil
     }
+
+    /// A token contains no whitespace, so any that was copied with it is dropped.
+    private static func token(_ text: String) -> Credentials { .token(text.filter { !$0.isWhitespace }) }
 
     /// What the file or variable has that a context names.
     private static func secret(_ context: Contexts.Context) throws -> String? {
@@ -79,11 +83,24 @@ struct SecurityOptions: ParsableArguments {
 
 /// The first line of a file, without its end.
 func firstLine(of path: String) throws -> String {
-    let text = try givenText(path)
-    let line = text.prefix { !$0.isNewline }
+    let line = secretLine(try givenText(path), source: path)
     // An empty secret would only be refused as a wrong one.
     guard !line.isEmpty else {
         throw ValidationError("the first line of \(path) is empty; put the password or token on that line")
+    }
+    return line
+}
+
+/// The first line of a text, without a byte-order mark.
+///
+/// A password may end in a space, so the space is kept, with a warning.
+func secretLine(_ text: String, source: String) -> String {
+    let line = text.trimmingPrefix("\u{feff}").prefix { !$0.isNewline }
+    if line.last?.isWhitespace == true {
+        write(
+            "kvctl: warning: the first line of \(source) ends with whitespace, which counts as part of a password\n",
+            to: .standardError
+        )
     }
     return String(line)
 }
@@ -98,7 +115,7 @@ func newPassword(_ file: String?) throws -> String {
 
 private func givenPassword(_ file: String?) throws -> String {
     if let file { return try firstLine(of: file) }
-    guard isatty(STDIN_FILENO) == 1 else { return readLine() ?? "" }
+    guard isatty(STDIN_FILENO) == 1 else { return secretLine(readLine() ?? "", source: "standard input") }
     guard let typed = getpass("New password: ").map({ String(cString: $0) }),
         let again = getpass("Again: ").map({ String(cString: $0) }), typed == again
     else { throw ValidationError("the passwords do not match") }
