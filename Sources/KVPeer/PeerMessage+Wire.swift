@@ -14,8 +14,11 @@ extension PeerMessage {
         let overhead = PeerFrameFormat.messageOverheadBytes
         switch self {
         case .raft(_, let message):
-            var bytes = overhead + message.configuration.count
-            for entry in message.entries { bytes += entry.payload.count + PeerFrameFormat.entryOverheadBytes }
+            guard case .append(let append) = message.payload else {
+                return overhead + (message.payload.attachment?.count ?? 0)
+            }
+            var bytes = overhead
+            for entry in append.entries { bytes += entry.payload.count + PeerFrameFormat.entryOverheadBytes }
             return bytes
         case .requests(let requests): return overhead + requests.payload.count
         case .replies(let replies): return overhead + replies.payload.count
@@ -148,26 +151,27 @@ extension SnapshotChunk {
 
 extension Message {
     fileprivate func wire(_ group: GroupID, payloads: inout [[UInt8]]) -> WireRaft {
+        let fields = payload.fields
         var wire = WireRaft()
         wire.group = group.rawValue
-        wire.kind = UInt32(kind.rawValue)
+        wire.kind = UInt32(payload.kind.rawValue)
         wire.from = from.rawValue
         wire.to = to.rawValue
         wire.term = term
-        wire.logTerm = logTerm
-        wire.index = index
-        wire.commit = commit
-        wire.isRejected = isRejected
-        wire.isForced = isForced
-        wire.rejectHint = rejectHint
-        wire.context = context
-        if !entries.isEmpty {
-            wire.entries = Self.columns(entries)
-            for entry in entries { payloads.append(entry.payload) }
+        wire.logTerm = fields.logTerm
+        wire.index = fields.index
+        wire.commit = fields.commit
+        wire.isRejected = fields.isRejected
+        wire.isForced = fields.isForced
+        wire.rejectHint = fields.rejectHint
+        wire.context = fields.context
+        if case .append(let append) = payload, !append.entries.isEmpty {
+            wire.entries = Self.columns(append.entries)
+            for entry in append.entries { payloads.append(entry.payload) }
         }
-        if !configuration.isEmpty {
-            wire.configurationBytes = UInt32(clamping: configuration.count)
-            payloads.append(configuration)
+        if let attachment = payload.attachment, !attachment.isEmpty {
+            wire.configurationBytes = UInt32(clamping: attachment.count)
+            payloads.append(attachment)
         }
         return wire
     }
@@ -188,20 +192,21 @@ extension Message {
             throw .invalid("message kind \(wire.kind)")
         }
         let entries = wire.hasEntries ? try Self.entries(wire.entries, payload: &payload) : []
-        self.init(
-            kind,
-            from: ReplicaID(wire.from),
-            to: ReplicaID(wire.to),
-            term: wire.term,
+        let attachment = wire.configurationBytes > 0 ? try payload.takePayload(wire.configurationBytes) : []
+        let fields = MessageFields(
             logTerm: wire.logTerm,
             index: wire.index,
             commit: wire.commit,
             isRejected: wire.isRejected,
             isForced: wire.isForced,
             rejectHint: wire.rejectHint,
-            context: wire.context,
-            entries: entries,
-            configuration: wire.configurationBytes > 0 ? try payload.takePayload(wire.configurationBytes) : []
+            context: wire.context
+        )
+        self.init(
+            Payload(kind, fields, entries: entries, attachment: attachment),
+            from: ReplicaID(wire.from),
+            to: ReplicaID(wire.to),
+            term: wire.term
         )
     }
 

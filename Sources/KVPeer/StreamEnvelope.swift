@@ -76,8 +76,11 @@ extension PeerMessage {
     fileprivate func forEachPayload(_ body: ([UInt8]) -> Void) {
         switch self {
         case .raft(_, let message):
-            for entry in message.entries { body(entry.payload) }
-            if !message.configuration.isEmpty { body(message.configuration) }
+            if case .append(let append) = message.payload {
+                for entry in append.entries { body(entry.payload) }
+            } else if let attachment = message.payload.attachment, !attachment.isEmpty {
+                body(attachment)
+            }
         case .requests(let requests): body(requests.payload)
         case .replies(let replies): body(replies.payload)
         case .snapshotChunk, .snapshotProgress: break
@@ -125,19 +128,21 @@ extension PeerMessage {
 
 extension Message {
     fileprivate func write(_ group: GroupID, into writer: inout FieldWriter) {
+        let fields = payload.fields
         writer.field(1, UInt64(group.rawValue))
-        writer.field(2, UInt64(kind.rawValue))
+        writer.field(2, UInt64(payload.kind.rawValue))
         writer.field(3, from.rawValue)
         writer.field(4, to.rawValue)
         writer.field(5, term)
-        writer.field(6, logTerm)
-        writer.field(7, index)
-        writer.field(8, commit)
-        writer.field(9, isRejected ? 1 : 0)
-        writer.field(10, isForced ? 1 : 0)
-        writer.field(11, rejectHint)
-        writer.field(12, context)
-        if !entries.isEmpty {
+        writer.field(6, fields.logTerm)
+        writer.field(7, fields.index)
+        writer.field(8, fields.commit)
+        writer.field(9, fields.isRejected ? 1 : 0)
+        writer.field(10, fields.isForced ? 1 : 0)
+        writer.field(11, fields.rejectHint)
+        writer.field(12, fields.context)
+        if case .append(let append) = payload, !append.entries.isEmpty {
+            let entries = append.entries
             writer.nested(13) { writer in
                 writer.nested(1) { for entry in entries { $0.put(entry.index) } }
                 writer.nested(2) { for entry in entries { $0.put(entry.term) } }
@@ -147,14 +152,15 @@ extension Message {
                 writer.nested(6) { for entry in entries { $0.put(UInt64(entry.payload.count)) } }
             }
         }
-        writer.field(14, UInt64(configuration.count))
+        writer.field(14, UInt64(payload.attachment?.count ?? 0))
     }
 
     fileprivate static func read(
         _ reader: inout FieldReader,
         payload: inout ByteBuffer
     ) -> (GroupID, Message)? {
-        var message = Message(.heartbeat, from: ReplicaID(0), to: ReplicaID(0), term: 0)
+        var fields = MessageFields()
+        var (from, to, term) = (ReplicaID(0), ReplicaID(0), Term(0))
         var (group, kind, configurationBytes) = (UInt64(0), UInt64(0), UInt64(0))
         var columns: FieldReader?
         while !reader.isAtEnd {
@@ -168,16 +174,16 @@ extension Message {
             switch tag {
             case FieldTag.number(1): group = value
             case FieldTag.number(2): kind = value
-            case FieldTag.number(3): message.from = ReplicaID(value)
-            case FieldTag.number(4): message.to = ReplicaID(value)
-            case FieldTag.number(5): message.term = value
-            case FieldTag.number(6): message.logTerm = value
-            case FieldTag.number(7): message.index = value
-            case FieldTag.number(8): message.commit = value
-            case FieldTag.number(9): message.isRejected = value != 0
-            case FieldTag.number(10): message.isForced = value != 0
-            case FieldTag.number(11): message.rejectHint = value
-            case FieldTag.number(12): message.context = value
+            case FieldTag.number(3): from = ReplicaID(value)
+            case FieldTag.number(4): to = ReplicaID(value)
+            case FieldTag.number(5): term = value
+            case FieldTag.number(6): fields.logTerm = value
+            case FieldTag.number(7): fields.index = value
+            case FieldTag.number(8): fields.commit = value
+            case FieldTag.number(9): fields.isRejected = value != 0
+            case FieldTag.number(10): fields.isForced = value != 0
+            case FieldTag.number(11): fields.rejectHint = value
+            case FieldTag.number(12): fields.context = value
             case FieldTag.number(14): configurationBytes = value
             default: return nil
             }
@@ -185,16 +191,17 @@ extension Message {
         guard let group = UInt32(exactly: group), let number = UInt8(exactly: kind),
             let known = MessageKind(rawValue: number)
         else { return nil }
-        message.kind = known
+        var (entries, attachment): ([Entry], [UInt8]) = ([], [])
         if var columns {
-            guard let entries = entries(&columns, payload: &payload) else { return nil }
-            message.entries = entries
+            guard let read = Self.entries(&columns, payload: &payload) else { return nil }
+            entries = read
         }
         if configurationBytes > 0 {
             guard let bytes = payload.read(configurationBytes) else { return nil }
-            message.configuration = bytes
+            attachment = bytes
         }
-        return (GroupID(group), message)
+        let decoded = Payload(known, fields, entries: entries, attachment: attachment)
+        return (GroupID(group), Message(decoded, from: from, to: to, term: term))
     }
 
     /// The entries, of which the columns come in the schema's order.

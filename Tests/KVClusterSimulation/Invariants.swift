@@ -102,19 +102,24 @@ struct Invariants {
     /// A message leaves a node: what it acknowledges or grants is on the disk for good, and entries of the same place and term are the same, with
     /// the same before them, in every log.
     mutating func told(_ node: NodeID, _ group: GroupID, _ message: Message) {
-        compare(message, node, group)
-        guard !message.isRejected, message.kind == .appendResponse || message.kind == .voteResponse else { return }
+        let acknowledged: LogIndex?
+        switch message.payload {
+        case .append(let append): return compare(append, node, group)
+        case .appendAccepted(let index): acknowledged = index
+        case .voteResponse(let response) where response.isGranted: acknowledged = nil
+        default: return
+        }
         let holder = Holder(node: node, group: group)
         var word = words[holder] ?? Word(term: message.term)
         if message.term > word.term { word = Word(term: message.term) }
         guard message.term == word.term else { return }
-        if message.kind == .voteResponse { word.vote = message.to } else { word.index = max(word.index, message.index) }
+        if let acknowledged { word.index = max(word.index, acknowledged) } else { word.vote = message.to }
         words[holder] = word
     }
 
-    private mutating func compare(_ message: Message, _ node: NodeID, _ group: GroupID) {
-        var previousTerm = message.logTerm
-        for entry in message.entries {
+    private mutating func compare(_ append: Message.Append, _ node: NodeID, _ group: GroupID) {
+        var previousTerm = append.previousTerm
+        for entry in append.entries {
             let position = WrittenPosition(position: LogPosition(group: group, index: entry.index), term: entry.term)
             let found = Written(checksum: entry.checksum, previousTerm: previousTerm)
             previousTerm = entry.term

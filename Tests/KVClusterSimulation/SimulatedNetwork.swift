@@ -225,7 +225,8 @@ final class SimulatedNetwork: @unchecked Sendable {
             deliver(message, from, to, connection, at: connection.lastArrival)
             return
         }
-        if (losesEntries && !raft.entries.isEmpty) || randomness.chance(lossProbability) {
+        let hasEntries = if case .append(let append) = raft.payload { !append.entries.isEmpty } else { false }
+        if (losesEntries && hasEntries) || randomness.chance(lossProbability) {
             totals.dropped += 1
             return
         }
@@ -238,7 +239,7 @@ final class SimulatedNetwork: @unchecked Sendable {
             totals.reordered += 1
             late += UInt64(randomness.below(30_000_000))
         }
-        if !raft.entries.isEmpty, randomness.chance(damageProbability) {
+        if hasEntries, randomness.chance(damageProbability) {
             totals.damaged += 1
             deliver(.raft(group, damaged(raft)), from, to, connection, at: world.now + latency)
             return
@@ -247,15 +248,15 @@ final class SimulatedNetwork: @unchecked Sendable {
     }
 
     private func damaged(_ message: Message) -> Message {
-        var message = message
-        let index = randomness.below(message.entries.count)
-        if message.entries[index].payload.isEmpty {
-            message.entries[index].payload = [1]
+        guard case .append(var append) = message.payload else { return message }
+        let index = randomness.below(append.entries.count)
+        if append.entries[index].payload.isEmpty {
+            append.entries[index].payload = [1]
         } else {
-            let byte = randomness.below(message.entries[index].payload.count)
-            message.entries[index].payload[byte] ^= UInt8(1 << randomness.below(8))
+            let byte = randomness.below(append.entries[index].payload.count)
+            append.entries[index].payload[byte] ^= UInt8(1 << randomness.below(8))
         }
-        return message
+        return Message(.append(append), from: message.from, to: message.to, term: message.term)
     }
 
     private func deliver(

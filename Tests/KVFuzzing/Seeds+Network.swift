@@ -18,19 +18,19 @@ enum NetworkSeeds {
         .raft(
             GroupID(1),
             Message(
-                .append,
+                Message.Payload(
+                    .append,
+                    MessageFields(logTerm: 2, index: 9, commit: 8),
+                    entries: [
+                        Entry(index: 10, term: 3, kind: .commands, time: 5, checksum: 7, payload: [1, 2, 3])
+                    ]
+                ),
                 from: ReplicaID(1),
                 to: ReplicaID(2),
-                term: 3,
-                logTerm: 2,
-                index: 9,
-                commit: 8,
-                entries: [
-                    Entry(index: 10, term: 3, kind: .commands, time: 5, checksum: 7, payload: [1, 2, 3])
-                ]
+                term: 3
             )
         ),
-        .raft(GroupID(1), Message(.appendResponse, from: ReplicaID(2), to: ReplicaID(1), term: 3, index: 10)),
+        .raft(GroupID(1), Message(.appendAccepted(through: 10), from: ReplicaID(2), to: ReplicaID(1), term: 3)),
         .snapshotProgress(
             SnapshotProgress(group: GroupID(1), transfer: 2, state: .receiving, chunks: 3, reason: "why")
         ),

@@ -33,46 +33,57 @@ enum Samples {
             PeerMessage.raft(
                 GroupID(3),
                 Message(
-                    kind,
+                    Message.Payload(
+                        kind,
+                        MessageFields(
+                            logTerm: 8,
+                            index: 700,
+                            commit: 699,
+                            isRejected: kind == .appendResponse,
+                            isForced: kind == .vote,
+                            rejectHint: 12,
+                            context: 99
+                        ),
+                        entries: kind == .append
+                            ? [
+                                entry(701, []), entry(702, [0, 255, 10]),
+                                entry(703, [UInt8](repeating: 7, count: 300), kind: .configuration),
+                                entry(.max, [1], kind: .empty),
+                            ] : [],
+                        attachment: kind == .snapshot ? [9, 8, 7] : []
+                    ),
                     from: ReplicaID(1),
                     to: ReplicaID(2),
-                    term: 9,
-                    logTerm: 8,
-                    index: 700,
-                    commit: 699,
-                    isRejected: kind == .appendResponse,
-                    isForced: kind == .vote,
-                    rejectHint: 12,
-                    context: 99,
-                    entries: kind == .append
-                        ? [
-                            entry(701, []), entry(702, [0, 255, 10]),
-                            entry(703, [UInt8](repeating: 7, count: 300), kind: .configuration),
-                            entry(.max, [1], kind: .empty),
-                        ] : [],
-                    configuration: kind == .snapshot ? [9, 8, 7] : []
+                    term: 9
                 )
             )
         }
         let greatest = Message(
-            .append,
+            Message.Payload(
+                .append,
+                MessageFields(
+                    logTerm: .max,
+                    index: .max,
+                    commit: .max,
+                    isRejected: true,
+                    isForced: true,
+                    rejectHint: .max,
+                    context: .max
+                ),
+                entries: [
+                    Entry(index: .max, term: .max, kind: .configuration, time: .max, checksum: .max, payload: [])
+                ],
+                attachment: [1]
+            ),
             from: ReplicaID(.max),
             to: ReplicaID(.max),
-            term: .max,
-            logTerm: .max,
-            index: .max,
-            commit: .max,
-            isRejected: true,
-            isForced: true,
-            rejectHint: .max,
-            context: .max,
-            entries: [
-                Entry(index: .max, term: .max, kind: .configuration, time: .max, checksum: .max, payload: [])
-            ],
-            configuration: [1]
+            term: .max
         )
         return raft + [
-            .raft(GroupID(0), Message(.heartbeat, from: ReplicaID(0), to: ReplicaID(0), term: 0)),
+            .raft(
+                GroupID(0),
+                Message(.init(.heartbeat, MessageFields()), from: ReplicaID(0), to: ReplicaID(0), term: 0)
+            ),
             .raft(GroupID(.max), greatest),
             .requests(ProxiedRequests(id: 5, group: GroupID(1), payload: [1, 2, 3])),
             .requests(ProxiedRequests(id: 0, group: GroupID(0), payload: [])),

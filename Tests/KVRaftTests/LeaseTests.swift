@@ -108,8 +108,10 @@ struct LeaseTests {
         for message in cluster.messages where message.kind == .heartbeat { try cluster.deliver(message) }
         cluster.messages = []
         try cluster.collect()
-        for var answer in cluster.messages where answer.kind == .heartbeatResponse {
-            answer.commit -= 1
+        for var answer in cluster.messages {
+            guard case .heartbeatResponse(var response) = answer.payload else { continue }
+            response.leaseNanoseconds -= 1
+            answer.payload = .heartbeatResponse(response)
             try cluster.deliver(answer)
         }
         #expect(cluster[1].core.leaseIndex(at: 1_000) == nil, "other settings promise less")

@@ -148,10 +148,8 @@ struct VoteTests {
         )
         host.core.campaign()
         _ = host.next()
-        var answer = message(.preVoteResponse, from: 2, term: 1, isRejected: true)
-        answer.commit = 1
-        answer.context = 1
-        try host.core.step(answer)
+        let refusal = Message.VoteResponse(isGranted: false, commit: .init(index: 1, term: 1))
+        try host.core.step(Message(.preVoteResponse(refusal), from: ReplicaID(2), to: ReplicaID(3), term: 1))
         #expect(host.core.role == .follower && host.core.commit == 1)
         #expect(host.next().events == [.becameFollower(term: 1, leader: nil)])
     }

@@ -99,7 +99,7 @@ extension RaftCore {
         failForwardedReads()
         tracker.forgetVotes()
         trace(.becamePreCandidate(term: term))
-        ask(.preVote, term: term + 1, isForced: false)
+        askVoters(.preVote(voteRequest(isTransfer: false)), term: term + 1)
         // The own pre-vote promises nothing, so it waits for nothing; a lone voter needs no other.
         tracker.recordVote(replica, granted: true)
         concludeElection()
@@ -111,46 +111,33 @@ extension RaftCore {
         vote = replica
         trace(.becameCandidate(term: term))
         // The own vote counts when it is durable, in persisted(ticket:).
-        ask(.vote, term: term, isForced: isTransfer)
+        askVoters(.vote(voteRequest(isTransfer: isTransfer)), term: term)
     }
 
-    private mutating func ask(_ kind: MessageKind, term asked: Term, isForced: Bool) {
+    private mutating func askVoters(_ question: Message.Payload, term asked: Term) {
         for voter in tracker.replicas where voter.replica != replica && tracker.configuration.isVoter(voter.replica) {
-            send(
-                tellingCommit(
-                    Message(
-                        kind,
-                        from: replica,
-                        to: voter.replica,
-                        term: asked,
-                        logTerm: log.lastTerm,
-                        index: log.lastIndex,
-                        isForced: isForced
-                    )
-                )
-            )
+            send(Message(question, from: replica, to: voter.replica, term: asked))
         }
     }
 
-    /// Adds to a request or answer of an election how far its sender knows the log to be committed.
+    private func voteRequest(isTransfer: Bool) -> Message.VoteRequest {
+        .init(lastIndex: log.lastIndex, lastTerm: log.lastTerm, isTransfer: isTransfer, commit: knownCommit)
+    }
+
+    /// The commit that the requests and responses of an election carry.
     ///
     /// Configurations take effect when they are applied, so a voter that has not heard of a commit may ask by an old configuration,
     /// in which a majority may be impossible: those whom a newer one removed may be gone or, with longer logs, refuse for ever.
-    private func tellingCommit(_ message: Message) -> Message {
-        var message = message
-        message.commit = log.commit
-        message.context = log.term(at: log.commit) ?? 0
-        return message
-    }
+    private var knownCommit: Message.KnownCommit { .init(index: log.commit, term: log.term(at: log.commit) ?? 0) }
 
     /// Learns of a commit from a request or answer of an election: what both logs hold at that place and term is the same.
     ///
     /// (No entry has term 0, which says that the sender does not know the term.)
-    mutating func learnCommit(_ message: Message) {
-        guard role != .leader, installing == nil, message.commit > log.commit,
-            log.term(at: message.commit) == message.context
+    mutating func learnCommit(_ commit: Message.KnownCommit) {
+        guard role != .leader, installing == nil, commit.index > log.commit,
+            log.term(at: commit.index) == commit.term
         else { return }
-        log.commit(through: message.commit)
+        log.commit(through: commit.index)
         // The configuration may change by this: the campaign starts again when it is applied.
         guard role != .follower, let change = log.configurations.first, change <= log.commit else { return }
         becomeFollower(term: term, leader: nil)
@@ -178,43 +165,36 @@ extension RaftCore {
     // MARK: Votes
 
     /// A learner answers like a voter: the candidate's configuration may be newer than this one's.
-    mutating func answerVote(_ message: Message) {
-        let isPreVote = message.kind == .preVote
+    mutating func answerVote(
+        _ request: Message.VoteRequest,
+        from candidate: ReplicaID,
+        term asked: Term,
+        isPreVote: Bool
+    ) {
         // Only what is asked in a pre-vote may be of a term that has not begun: nobody was promised anything in that.
-        let isFree = vote == message.from || (vote == nil && leader == nil) || message.term > term
-        let granted = isFree && log.isUpToDate(index: message.index, term: message.logTerm)
-        learnCommit(message)
-        trace(.voted(for: message.from, term: message.term, isPreVote: isPreVote, granted: granted))
+        let isFree = vote == candidate || (vote == nil && leader == nil) || asked > term
+        let granted = isFree && log.isUpToDate(index: request.lastIndex, term: request.lastTerm)
+        learnCommit(request.commit)
+        trace(.voted(for: candidate, term: asked, isPreVote: isPreVote, granted: granted))
+        let response = Message.VoteResponse(isGranted: granted, commit: knownCommit)
         guard !isPreVote else {
-            sendInTerm(
-                tellingCommit(
-                    Message(
-                        .preVoteResponse,
-                        from: replica,
-                        to: message.from,
-                        term: granted ? message.term : term,
-                        isRejected: !granted
-                    )
-                )
-            )
+            sendInTerm(Message(.preVoteResponse(response), from: replica, to: candidate, term: granted ? asked : term))
             return
         }
         if granted {
             electionElapsed = 0
             lostLeader = false
-            vote = message.from
+            vote = candidate
         }
-        let answer = tellingCommit(
-            Message(.voteResponse, from: replica, to: message.from, term: term, isRejected: !granted)
-        )
+        let answer = message(.voteResponse(response), to: candidate)
         if settings.plantedBugs.contains(.voteNotSynced) { send(answer) } else { sendDurable(answer) }
     }
 
-    mutating func countVote(_ message: Message) {
-        learnCommit(message)
+    mutating func countVote(_ response: Message.VoteResponse, from voter: ReplicaID) {
+        learnCommit(response.commit)
         // What was learned may have ended the campaign.
         guard role != .follower else { return }
-        tracker.recordVote(message.from, granted: !message.isRejected)
+        tracker.recordVote(voter, granted: response.isGranted)
         concludeElection()
     }
 

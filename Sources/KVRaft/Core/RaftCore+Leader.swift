@@ -77,47 +77,50 @@ extension RaftCore {
 
     // MARK: Answers
 
-    mutating func takeAppendResponse(_ message: Message) throws(RaftError) {
-        guard let place = tracker.place(of: message.from) else { throw .unknownPeer(message.from) }
+    /// Marks a follower as active and returns its position in the tracker.
+    private mutating func heard(from follower: ReplicaID) throws(RaftError) -> Int {
+        guard let place = tracker.place(of: follower) else { throw .unknownPeer(follower) }
         tracker[place].isRecentlyActive = true
-        if message.isRejected { takeRefusal(message, place) } else { try takeAcknowledgement(message, place) }
+        return place
     }
 
-    private mutating func takeRefusal(_ message: Message, _ place: Int) {
-        trace(.appendRefused(by: message.from, index: message.index, hint: message.rejectHint))
-        if message.rejectHint < tracker[place].match, message.index > tracker[place].match {
+    mutating func takeRefusal(_ refusal: Message.AppendRefusal, from follower: ReplicaID) throws(RaftError) {
+        let place = try heard(from: follower)
+        trace(.appendRefused(by: follower, index: refusal.index, hint: refusal.hintIndex))
+        if refusal.hintIndex < tracker[place].match, refusal.index > tracker[place].match {
             trace(
-                .acknowledgedLogMissing(at: message.from, match: tracker[place].match, last: message.rejectHint)
+                .acknowledgedLogMissing(at: follower, match: tracker[place].match, last: refusal.hintIndex)
             )
         }
         if tracker[place].state == .snapshot {
-            if tracker[place].snapshotMessage?.index == message.index { reportSnapshotFailed(message.from) }
+            if tracker[place].snapshotMessage?.index == refusal.index { reportSnapshotFailed(follower) }
             return
         }
-        if message.context == Self.rebuildMark {
+        if refusal.wantsRebuild {
             askForRebuild(place)
             return
         }
-        if message.index == 0, tracker[place].match == 0 {
+        if refusal.index == 0, tracker[place].match == 0 {
             // Every log agrees before its first entry: it knows nothing of the group and needs all of it.
             askForSnapshot(place)
             return
         }
         // The follower's log holds nothing above the hint that this one could hold; what this log holds above the hint's term
         // the follower cannot hold. Both together skip a term for each probe.
-        var hint = message.rejectHint
-        if message.logTerm > 0 { hint = log.terms.highest(atMost: message.logTerm, through: hint).index }
-        guard tracker[place].refused(at: message.index, hint: hint) else { return }
+        var hint = refusal.hintIndex
+        if refusal.hintTerm > 0 { hint = log.terms.highest(atMost: refusal.hintTerm, through: hint).index }
+        guard tracker[place].refused(at: refusal.index, hint: hint) else { return }
         if tracker[place].state == .replicate { tracker[place].becomeProbe() }
         sendAppend(place, evenEmpty: true)
     }
 
-    private mutating func takeAcknowledgement(_ message: Message, _ place: Int) throws(RaftError) {
-        guard message.index <= log.lastIndex else {
-            throw .malformed("\(message.from) acknowledges \(message.index), the log ends at \(log.lastIndex)")
+    mutating func takeAcknowledgement(through index: LogIndex, from follower: ReplicaID) throws(RaftError) {
+        let place = try heard(from: follower)
+        guard index <= log.lastIndex else {
+            throw .malformed("\(follower) acknowledges \(index), the log ends at \(log.lastIndex)")
         }
-        let isNews = tracker[place].acknowledged(through: message.index)
-        let answersProbe = tracker[place].match == message.index && tracker[place].state == .probe
+        let isNews = tracker[place].acknowledged(through: index)
+        let answersProbe = tracker[place].match == index && tracker[place].state == .probe
         let answersSnapshot = tracker[place].state == .snapshot
         guard isNews || answersProbe || answersSnapshot else { return }
         switch tracker[place].state {
@@ -132,32 +135,36 @@ extension RaftCore {
                 tracker[place].becomeProbe()
             }
         case .replicate:
-            tracker[place].inflight.free(through: message.index)
+            tracker[place].inflight.free(through: index)
         }
         advanceCommit()
         while sendAppend(place, evenEmpty: false) {}
-        if transferTarget == message.from, tracker[place].match == log.lastIndex {
-            tellToCampaign(message.from)
+        if transferTarget == follower, tracker[place].match == log.lastIndex {
+            tellToCampaign(follower)
         }
     }
 
-    mutating func takeHeartbeatResponse(_ message: Message) throws(RaftError) {
-        guard let place = tracker.place(of: message.from) else { throw .unknownPeer(message.from) }
-        tracker[place].isRecentlyActive = true
+    mutating func takeHeartbeatResponse(
+        _ response: Message.HeartbeatResponse,
+        from follower: ReplicaID
+    ) throws(RaftError) {
+        let place = try heard(from: follower)
         if tracker[place].mayProbe {
             tracker[place].mayProbe = false
             tracker[place].isFlowPaused = false
             if let snapshot = tracker[place].snapshotMessage {
-                send(snapshot)
+                send(message(.snapshot(snapshot), to: follower))
             } else if tracker[place].match < log.lastIndex || tracker[place].state == .probe {
                 // An append or its answer may be lost: this one's answer tells.
                 sendAppend(place, evenEmpty: true)
             }
         }
-        if message.context > tracker[place].confirmedRead, message.context <= leaderReads.started {
-            tracker[place].confirmedRead = message.context
+        if response.readRound > tracker[place].confirmedRead, response.readRound <= leaderReads.started {
+            tracker[place].confirmedRead = response.readRound
             // Its settings may be others, or its software older: a promise that is too short counts for nothing.
-            if message.commit >= settings.leaseNanoseconds { tracker[place].promisedRead = message.context }
+            if response.leaseNanoseconds >= settings.leaseNanoseconds {
+                tracker[place].promisedRead = response.readRound
+            }
             confirmReads()
         }
     }
@@ -185,6 +192,6 @@ extension RaftCore {
 
     private mutating func tellToCampaign(_ target: ReplicaID) {
         lease.giveUp()
-        send(Message(.timeoutNow, from: replica, to: target, term: term))
+        send(message(.timeoutNow, to: target))
     }
 }

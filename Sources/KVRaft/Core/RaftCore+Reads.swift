@@ -84,45 +84,32 @@ extension RaftCore {
             output.readsReady.append(ReadyRead(context: context, index: index))
             return
         }
-        send(
-            Message(.readIndexResponse, from: replica, to: asking, term: term, index: index, context: context)
-        )
+        send(message(.readIndexResponse(request: context, index: index), to: asking))
         // The follower can serve it only once it knows of that commit.
         isCommitDue = true
     }
 
-    mutating func takeForwardedRead(_ message: Message) {
+    mutating func takeForwardedRead(_ request: UInt64, from follower: ReplicaID) {
         guard role == .leader, leaderReads.count < settings.pendingReadsMax else {
-            sendInTerm(
-                Message(
-                    .readIndexResponse,
-                    from: replica,
-                    to: message.from,
-                    term: term,
-                    isRejected: true,
-                    context: message.context
-                )
-            )
+            sendInTerm(message(.readIndexResponse(request: request, index: nil), to: follower))
             return
         }
-        admitRead(from: message.from, context: message.context)
+        admitRead(from: follower, context: request)
     }
 
     // MARK: At a follower
 
     private mutating func sendForwardedRead(to leader: ReplicaID) {
-        sendInTerm(
-            Message(.readIndex, from: replica, to: leader, term: term, context: forwardedReads.number)
-        )
+        sendInTerm(message(.readIndex(request: forwardedReads.number), to: leader))
     }
 
-    mutating func takeReadAnswer(_ message: Message) {
-        guard message.from == leader else { return }
-        let contexts = forwardedReads.answered(message.context)
-        if message.isRejected {
-            output.readsFailed += contexts
+    mutating func takeReadAnswer(to request: UInt64, index: LogIndex?, from sender: ReplicaID) {
+        guard sender == leader else { return }
+        let contexts = forwardedReads.answered(request)
+        if let index {
+            for context in contexts { output.readsReady.append(ReadyRead(context: context, index: index)) }
         } else {
-            for context in contexts { output.readsReady.append(ReadyRead(context: context, index: message.index)) }
+            output.readsFailed += contexts
         }
         startForwarding()
     }

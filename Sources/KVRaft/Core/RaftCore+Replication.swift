@@ -33,20 +33,15 @@ extension RaftCore {
 
     private mutating func send(append entries: [Entry], bytes: Int, previousTerm: Term, to place: Int) {
         let count = entries.count
-        send(
-            Message(
-                .append,
-                from: replica,
-                to: tracker[place].replica,
-                term: term,
-                logTerm: previousTerm,
-                index: tracker[place].next - 1,
-                commit: log.commit,
-                // Who was started on an older copy of its files finds it out by this, before more is built on its word.
-                rejectHint: tracker[place].state == .probe ? tracker[place].match : 0,
-                entries: entries
-            )
+        let append = Message.Append(
+            previousIndex: tracker[place].next - 1,
+            previousTerm: previousTerm,
+            commit: log.commit,
+            // A follower that was started on an older copy of its files finds that out here, before more depends on it.
+            acknowledged: tracker[place].state == .probe ? tracker[place].match : 0,
+            entries: entries
         )
+        send(message(.append(append), to: tracker[place].replica))
         tracker[place].sent(count: count, bytes: bytes, commit: log.commit)
     }
 
@@ -76,16 +71,7 @@ extension RaftCore {
             guard peer != replica, !toVotersOnly || tracker.configuration.isVoter(peer) else { continue }
             // A follower may lack what it has not acknowledged: it must not commit that.
             let commit = min(tracker[place].match, log.commit)
-            send(
-                Message(
-                    .heartbeat,
-                    from: replica,
-                    to: peer,
-                    term: term,
-                    commit: commit,
-                    context: leaderReads.started
-                )
-            )
+            send(message(.heartbeat(.init(commit: commit, readRound: leaderReads.started)), to: peer))
             tracker[place].sentCommit = max(tracker[place].sentCommit, commit)
         }
     }

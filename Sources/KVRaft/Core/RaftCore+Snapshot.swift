@@ -8,7 +8,7 @@ package import KVBase
 //     .snapshot message ───────────────────────────────────────────────────────────────▶ snapshotToInstall
 //                                                          switches to it, durably ◀────
 //                                                          snapshotInstalled ──────────▶
-//     ◀──────────────────────────────────────────────────────────── .appendResponse at its index
+//     ◀──────────────────────────────────────────────────────────── .appendAccepted at its index
 
 extension RaftCore {
     // MARK: At the leader
@@ -42,21 +42,13 @@ extension RaftCore {
     ) {
         guard let place = tracker.place(of: peer), tracker[place].state == .snapshot || tracker[place].isRebuilding
         else { return }
-        let message = Message(
-            .snapshot,
-            from: replica,
-            to: peer,
-            term: term,
-            logTerm: snapshotTerm,
-            index: index,
-            configuration: configuration.encoded
-        )
+        let snapshot = Message.Snapshot(index: index, term: snapshotTerm, configuration: configuration.encoded)
         if tracker[place].state == .snapshot {
             tracker[place].pendingSnapshot = index
             tracker[place].next = max(index, tracker[place].match) + 1
-            tracker[place].snapshotMessage = message
+            tracker[place].snapshotMessage = snapshot
         }
-        send(message)
+        send(message(.snapshot(snapshot), to: peer))
     }
 
     /// A snapshot did not reach a follower or was refused there: it is probed again, from the next heartbeat on.
@@ -80,58 +72,45 @@ extension RaftCore {
     /// Asks the leader for a snapshot; to be repeated until one comes.
     package mutating func askForRebuild() {
         guard isRebuilding, installing == nil, role == .follower, let leader else { return }
-        sendInTerm(
-            Message(
-                .appendResponse,
-                from: replica,
-                to: leader,
-                term: term,
-                isRejected: true,
-                rejectHint: log.lastIndex,
-                context: Self.rebuildMark
-            )
-        )
+        refuse(.init(index: 0, hintIndex: log.lastIndex, wantsRebuild: true), to: leader)
     }
-
-    /// What marks a refusal as a wish for a snapshot.
-    static let rebuildMark: UInt64 = 1
 
     /// Whether a snapshot is taken although the log may hold its last entry: it must not be older than what was applied.
-    private func takesForRebuild(_ message: Message) -> Bool {
-        isRebuilding && message.index >= log.applied && message.index > 0
+    private func takesForRebuild(_ snapshot: Message.Snapshot) -> Bool {
+        isRebuilding && snapshot.index >= log.applied && snapshot.index > 0
     }
 
-    mutating func takeSnapshot(_ message: Message) throws(RaftError) {
+    mutating func takeSnapshot(_ snapshot: Message.Snapshot, from leader: ReplicaID) throws(RaftError) {
         let configuration: Configuration
         do {
-            configuration = try Configuration(decoding: message.configuration)
+            configuration = try Configuration(decoding: snapshot.configuration)
         } catch {
-            throw .malformed("the configuration of a snapshot from \(message.from): \(error)")
+            throw .malformed("the configuration of a snapshot from \(leader): \(error)")
         }
-        guard !takesForRebuild(message) else {
-            begin(message, configuration)
+        guard !takesForRebuild(snapshot) else {
+            begin(snapshot, from: leader, configuration)
             return
         }
-        guard message.index > log.commit else {
-            acknowledge(through: log.commit, to: message.from)
+        guard snapshot.index > log.commit else {
+            acknowledge(through: log.commit, to: leader)
             return
         }
-        if log.term(at: message.index) == message.logTerm {
+        if log.term(at: snapshot.index) == snapshot.term {
             // The log holds the entry, so it holds all before it: nothing is to be installed.
-            log.commit(through: message.index)
-            acknowledge(through: message.index, to: message.from)
+            log.commit(through: snapshot.index)
+            acknowledge(through: snapshot.index, to: leader)
             return
         }
-        begin(message, configuration)
+        begin(snapshot, from: leader, configuration)
     }
 
-    private mutating func begin(_ message: Message, _ configuration: Configuration) {
+    private mutating func begin(_ snapshot: Message.Snapshot, from leader: ReplicaID, _ configuration: Configuration) {
         // A snapshot that does not know this replica is from before it joined or after it left.
         guard installing == nil, configuration.contains(replica) else { return }
         let offer = SnapshotOffer(
-            from: message.from,
-            index: message.index,
-            term: message.logTerm,
+            from: leader,
+            index: snapshot.index,
+            term: snapshot.term,
             configuration: configuration
         )
         installing = offer
@@ -161,16 +140,6 @@ extension RaftCore {
         guard let offer = installing else { return }
         installing = nil
         guard let leader else { return }
-        sendInTerm(
-            Message(
-                .appendResponse,
-                from: replica,
-                to: leader,
-                term: term,
-                index: offer.index,
-                isRejected: true,
-                rejectHint: log.lastIndex
-            )
-        )
+        refuse(.init(index: offer.index, hintIndex: log.lastIndex), to: leader)
     }
 }

@@ -13,31 +13,31 @@ extension RaftCore {
     package mutating func step(_ message: Message) throws(RaftError) {
         try check(message)
         // Before terms are looked at: a replica that was removed must not end this one's term.
-        if message.kind.isAnswer, tracker.place(of: message.from) == nil { throw .unknownPeer(message.from) }
+        if message.payload.kind.isAnswer, tracker.place(of: message.from) == nil { throw .unknownPeer(message.from) }
         if message.term < term {
             answerLowerTerm(message)
             return
         }
         // Also in its own term, and where it knows of no leader: the promise may be one to the leader of an earlier term.
-        if promiseTicks > 0, message.kind == .vote || message.kind == .preVote, !message.isForced {
+        if promiseTicks > 0, message.payload.challengesLeader {
             trace(.stuckToLeader(ignored: message.from, term: message.term))
             return
         }
         if message.term > term {
-            switch message.kind {
+            switch message.payload {
             case .vote, .preVote:
-                if sticksToLeader, !message.isForced {
+                if sticksToLeader, message.payload.challengesLeader {
                     trace(.stuckToLeader(ignored: message.from, term: message.term))
                     return
                 }
-                if message.kind == .vote { becomeFollower(term: message.term, leader: nil) }
-            case .preVoteResponse where !message.isRejected:
+                if message.payload.kind == .vote { becomeFollower(term: message.term, leader: nil) }
+            case .preVoteResponse(let response) where response.isGranted:
                 // It grants what was asked for a term that has not begun.
                 guard message.term == term + 1 else { return }
             case .append, .heartbeat, .snapshot:
                 becomeFollower(term: message.term, leader: message.from)
-            case .preVoteResponse, .voteResponse, .appendResponse, .heartbeatResponse, .timeoutNow, .readIndex,
-                .readIndexResponse:
+            case .preVoteResponse, .voteResponse, .appendAccepted, .appendRefused, .heartbeatResponse, .timeoutNow,
+                .readIndex, .readIndexResponse:
                 becomeFollower(term: message.term, leader: nil)
             }
         }
@@ -45,49 +45,61 @@ extension RaftCore {
     }
 
     private mutating func take(_ message: Message) throws(RaftError) {
-        switch message.kind {
-        case .vote, .preVote:
-            answerVote(message)
-        case .voteResponse:
-            if role == .candidate { countVote(message) }
-        case .preVoteResponse:
+        let sender = message.from
+        switch message.payload {
+        case .preVote(let request):
+            answerVote(request, from: sender, term: message.term, isPreVote: true)
+        case .vote(let request):
+            answerVote(request, from: sender, term: message.term, isPreVote: false)
+        case .voteResponse(let response):
+            if role == .candidate { countVote(response, from: sender) }
+        case .preVoteResponse(let response):
             // A pre-vote for a term that has begun was asked for in an earlier round.
-            if role == .preCandidate, message.isRejected || message.term == term + 1 { countVote(message) }
-        case .append:
-            try follow(message)
-            try takeAppend(message)
-        case .heartbeat:
-            try follow(message)
-            try takeHeartbeat(message)
-        case .snapshot:
-            try follow(message)
-            try takeSnapshot(message)
-        case .appendResponse:
-            if role == .leader { try takeAppendResponse(message) }
-        case .heartbeatResponse:
-            if role == .leader { try takeHeartbeatResponse(message) }
+            if role == .preCandidate, !response.isGranted || message.term == term + 1 {
+                countVote(response, from: sender)
+            }
+        case .append(let append):
+            try follow(sender)
+            try takeAppend(append, from: sender)
+        case .heartbeat(let heartbeat):
+            try follow(sender)
+            try takeHeartbeat(heartbeat, from: sender)
+        case .snapshot(let snapshot):
+            try follow(sender)
+            try takeSnapshot(snapshot, from: sender)
+        case .appendAccepted(let index):
+            if role == .leader { try takeAcknowledgement(through: index, from: sender) }
+        case .appendRefused(let refusal):
+            if role == .leader { try takeRefusal(refusal, from: sender) }
+        case .heartbeatResponse(let response):
+            if role == .leader { try takeHeartbeatResponse(response, from: sender) }
         case .timeoutNow:
             if role == .follower { startElection(isTransfer: true) }
-        case .readIndex:
-            takeForwardedRead(message)
-        case .readIndexResponse:
-            takeReadAnswer(message)
+        case .readIndex(let request):
+            takeForwardedRead(request, from: sender)
+        case .readIndexResponse(let request, let index):
+            takeReadAnswer(to: request, index: index, from: sender)
         }
     }
 
     /// Refuses what no correct peer sends, so that nothing after this can overflow.
     private func check(_ message: Message) throws(RaftError) {
+        let (kind, fields) = (message.payload.kind, message.payload.fields)
         guard message.to == replica, message.from != replica, message.from.rawValue != 0 else {
-            throw .malformed("a \(message.kind) from \(message.from) to \(message.to) at \(replica)")
+            throw .malformed("a \(kind) from \(message.from) to \(message.to) at \(replica)")
         }
         // The limit is a power of two, so one comparison does for all.
-        let numbers = message.term | message.logTerm | message.index | message.commit | message.rejectHint
+        let numbers = message.term | fields.logTerm | fields.index | fields.commit | fields.rejectHint
         guard numbers < Self.numberMax, message.term > 0 else {
-            throw .malformed("a \(message.kind) with a number past the limit, term \(message.term)")
+            throw .malformed("a \(kind) with a number past the limit, term \(message.term)")
         }
-        var index = message.index
-        var entryTerm = message.logTerm
-        for entry in message.entries {
+        guard fields.logTerm <= message.term || kind == .appendResponse else {
+            throw .malformed("log term \(fields.logTerm) in term \(message.term)")
+        }
+        guard case .append(let append) = message.payload else { return }
+        var index = append.previousIndex
+        var entryTerm = append.previousTerm
+        for entry in append.entries {
             guard entry.index == index + 1, entry.term >= entryTerm, entry.term <= message.term else {
                 throw .malformed(
                     "entry \(entry.term)/\(entry.index) after \(entryTerm)/\(index) in term \(message.term)"
@@ -96,42 +108,39 @@ extension RaftCore {
             index = entry.index
             entryTerm = entry.term
         }
-        guard message.logTerm <= message.term || message.kind == .appendResponse else {
-            throw .malformed("log term \(message.logTerm) in term \(message.term)")
-        }
     }
 
     /// The sender leads this term: follow it.
-    private mutating func follow(_ message: Message) throws(RaftError) {
+    private mutating func follow(_ sender: ReplicaID) throws(RaftError) {
         defer { promise() }
         switch role {
         case .leader:
-            throw .malformed("\(message.from) claims to lead term \(term), too")
+            throw .malformed("\(sender) claims to lead term \(term), too")
         case .candidate, .preCandidate:
-            becomeFollower(term: term, leader: message.from)
+            becomeFollower(term: term, leader: sender)
         case .follower:
             electionElapsed = 0
             lostLeader = false
             // Without a leader no reads wait, and a term has one only.
-            if leader != message.from {
-                leader = message.from
-                trace(.becameFollower(term: term, leader: message.from))
+            if leader != sender {
+                leader = sender
+                trace(.becameFollower(term: term, leader: sender))
             }
         }
     }
 
-    private mutating func answerLowerTerm(_ message: Message) {
-        switch message.kind {
+    private mutating func answerLowerTerm(_ stale: Message) {
+        switch stale.payload {
         case .append, .heartbeat, .snapshot:
             // A replica that came back with a higher term would refuse this leader for ever without being heard, since nobody
             // answers a vote request while the leader is there. This answer ends the leader's term and frees it.
             guard settings.checksQuorum || settings.preVotes else { return }
-            sendDurable(Message(.appendResponse, from: replica, to: message.from, term: term))
+            sendDurable(message(.appendAccepted(through: 0), to: stale.from))
         case .preVote:
             // Older replicas learn the term from the refusal, or two could refuse each other for ever.
-            sendInTerm(Message(.preVoteResponse, from: replica, to: message.from, term: term, isRejected: true))
-        case .vote, .voteResponse, .preVoteResponse, .appendResponse, .heartbeatResponse, .timeoutNow, .readIndex,
-            .readIndexResponse:
+            sendInTerm(message(.preVoteResponse(.init(isGranted: false)), to: stale.from))
+        case .vote, .voteResponse, .preVoteResponse, .appendAccepted, .appendRefused, .heartbeatResponse, .timeoutNow,
+            .readIndex, .readIndexResponse:
             break
         }
     }
@@ -219,6 +228,16 @@ extension RaftCore {
             for place in tracker.replicas.indices { tracker[place].mayProbe = true }
             if settings.leaseNanoseconds > 0, leaderReads.startRound() { lease.roundBegan(at: now) }
             broadcastHeartbeat(toVotersOnly: false)
+        }
+    }
+}
+
+extension Message.Payload {
+    /// Whether it asks for a vote or pre-vote without the leader's consent.
+    fileprivate var challengesLeader: Bool {
+        switch self {
+        case .preVote(let request), .vote(let request): !request.isTransfer
+        default: false
         }
     }
 }

@@ -170,7 +170,12 @@ package struct RaftCore: Sendable {
 
     // MARK: Helpers that all parts use
 
-    /// Sends a message that may leave at once.
+    /// A message from this replica in its current term.
+    func message(_ payload: consuming Message.Payload, to peer: ReplicaID) -> Message {
+        Message(payload, from: replica, to: peer, term: term)
+    }
+
+    /// Sends a message that may leave immediately.
     mutating func send(_ message: Message) {
         output.messagesNow.append(message)
     }

@@ -43,7 +43,7 @@ struct Progress: Sendable {
     /// Whether it asked for a snapshot although its log is whole: its state is to be replaced.
     var isRebuilding = false
     /// In `snapshot`: what tells the follower that the data is there, once it is.
-    var snapshotMessage: Message?
+    var snapshotMessage: Message.Snapshot?
     var inflight: InflightWindow
 
     init(replica: ReplicaID, next: LogIndex, isLearner: Bool, isRecentlyActive: Bool, settings: RaftSettings) {

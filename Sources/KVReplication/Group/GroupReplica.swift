@@ -210,7 +210,7 @@ package final class GroupReplica: @unchecked Sendable {
     package func receive(_ message: Message, from node: NodeID) {
         guard message.to == replica else { return }
         guard stopReason == nil else {
-            let isLeaders = message.kind == .heartbeat || message.kind == .append
+            let isLeaders = message.payload.kind == .heartbeat || message.payload.kind == .append
             if isLeaders, message.term >= leaderSinceStop?.term ?? core.term { leaderSinceStop = (message.term, node) }
             return
         }
@@ -218,22 +218,16 @@ package final class GroupReplica: @unchecked Sendable {
         if membership.node(of: message.from) == nil, strangers.count < Self.strangersMax {
             strangers[message.from] = node
         }
-        for entry in message.entries where !entry.holdsChecksum(group: id) {
-            // Damaged on the way or at the sender: as if it had been lost. The leader sends it again.
-            damagedEntriesReceived += 1
-            return
-        }
-        // As if they had been lost: the leader sends them again, and meanwhile this replica can vote.
-        if host.log.isDiskFull, message.entries.contains(where: { $0.kind == .commands }),
-            host.log.takesNoEntries(message.entries.reduce(0) { $0 + $1.size }, areOrdinary: !leaderRefusesWrites)
-        {
-            return
+        var hasEntries = false
+        if case .append(let append) = message.payload {
+            guard admits(append.entries) else { return }
+            hasEntries = !append.entries.isEmpty
         }
         catchUp()
         // A message that the core refuses is a stray one: the peer's own time-outs repair what it meant to do.
         do {
             try core.step(message)
-            if message.kind == .heartbeat || message.kind == .heartbeatResponse { readHealth(message) }
+            readHealth(message)
         } catch .logLost(let last, let needed) {
             noticeLostLog(last: last, needed: needed)
         } catch .committedElsewise(let index) {
@@ -245,8 +239,20 @@ package final class GroupReplica: @unchecked Sendable {
         } catch {
             strayMessages += 1
         }
-        if !message.entries.isEmpty { noteLoggedTime() }
+        if hasEntries { noteLoggedTime() }
         host.turnEnd.ask()
+    }
+
+    /// Whether the entries are intact and fit on the disk.
+    ///
+    /// Otherwise their append counts as lost: the leader sends it again, and meanwhile this replica can still vote.
+    private func admits(_ entries: [Entry]) -> Bool {
+        for entry in entries where !entry.holdsChecksum(group: id) {
+            damagedEntriesReceived += 1
+            return false
+        }
+        guard host.log.isDiskFull, entries.contains(where: { $0.kind == .commands }) else { return true }
+        return !host.log.takesNoEntries(entries.reduce(0) { $0 + $1.size }, areOrdinary: !leaderRefusesWrites)
     }
 
     /// How many appends were dropped because an entry failed its checksum.

@@ -25,7 +25,7 @@ final class InteractionNode {
         /// What the replica owes to itself: its vote, or its own entries.
         let own: Message?
         /// Tells how far the log is written.
-        let stored: Message?
+        let stored: (term: Term, logTerm: Term, index: LogIndex)?
     }
 
     let replica: ReplicaID
@@ -165,10 +165,10 @@ final class InteractionNode {
         }
         func plain(_ message: Message) -> Message {
             guard [.vote, .preVote, .voteResponse, .preVoteResponse].contains(message.kind) else { return message }
-            var message = message
-            message.commit = 0
-            message.context = 0
-            return message
+            var fields = message.payload.fields
+            fields.commit = 0
+            fields.context = 0
+            return Message(.init(message.kind, fields), from: message.from, to: message.to, term: message.term)
         }
         turn.messagesNow += effects.messagesNow.filter { !isAnswer($0) }.map(plain)
         turn.messagesAfterPersist += (effects.messagesNow.filter(isAnswer) + effects.messagesAfterPersist).map(plain)

@@ -97,12 +97,14 @@ extension InteractionScenario {
         changed: HardState?
     ) -> InteractionNode.WriteTask {
         let core = node.core
-        func answer(_ kind: MessageKind, _ term: Term = 0, _ index: LogIndex = 0) -> Message {
-            Message(kind, from: node.replica, to: node.replica, term: core.term, logTerm: term, index: index)
+        func answer(_ payload: Message.Payload) -> Message {
+            Message(payload, from: node.replica, to: node.replica, term: core.term)
         }
         var own: Message?
-        if core.role == .leader, let last = turn.entries.last { own = answer(.appendResponse, 0, last.index) }
-        if core.role == .candidate, turn.hardState?.vote == node.replica { own = answer(.voteResponse) }
+        if core.role == .leader, let last = turn.entries.last { own = answer(.appendAccepted(through: last.index)) }
+        if core.role == .candidate, turn.hardState?.vote == node.replica {
+            own = answer(.voteResponse(.init(isGranted: true)))
+        }
         return InteractionNode.WriteTask(
             replica: node.replica,
             entries: turn.entries,
@@ -113,7 +115,7 @@ extension InteractionScenario {
             answers: turn.messagesAfterPersist,
             own: own,
             stored: core.durableIndex < core.lastIndex
-                ? answer(.appendResponse, core.term(at: core.lastIndex) ?? 0, core.lastIndex) : nil
+                ? (core.term, core.term(at: core.lastIndex) ?? 0, core.lastIndex) : nil
         )
     }
 

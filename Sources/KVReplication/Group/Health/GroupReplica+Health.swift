@@ -92,25 +92,22 @@ extension GroupReplica {
         health.note(ReplicaHealth.Sample(index: index, digest: digest.value))
     }
 
-    /// Heartbeats carry what the majority agrees on and whether writes are refused for a full disk, their answers what this replica has and
-    /// whether its disk is full: fields that they have no other use for.
-    ///
-    /// Heartbeats also say which replicas could take over.
+    /// Fills in the parts of a heartbeat or its response that the core leaves to its host.
     func addHealth(to message: inout Message) {
-        if message.kind == .heartbeat {
-            message.isForced = isStorageFull
-            message.configuration = standings.note
-        }
-        if message.kind == .heartbeatResponse { message.isForced = isOwnDiskFull }
-        let sample: ReplicaHealth.Sample? =
-            switch message.kind {
-            case .heartbeat: health.agreed
-            case .heartbeatResponse: quarantine == nil ? health.newest : nil
-            default: nil
+        switch message.payload {
+        case .heartbeat(var heartbeat):
+            heartbeat.refusesWrites = isStorageFull
+            heartbeat.standings = standings.note
+            if let agreed = health.agreed { heartbeat.agreedState = .init(index: agreed.index, digest: agreed.digest) }
+            message.payload = .heartbeat(heartbeat)
+        case .heartbeatResponse(var response):
+            response.isDiskFull = isOwnDiskFull
+            if quarantine == nil, let own = health.newest {
+                response.state = .init(index: own.index, digest: own.digest)
             }
-        guard let sample else { return }
-        message.index = sample.index
-        message.rejectHint = sample.digest
+            message.payload = .heartbeatResponse(response)
+        default: break
+        }
     }
 
     /// As leader: whether those that have room are no quorum, so that soon nothing would be committed.
@@ -118,37 +115,36 @@ extension GroupReplica {
         !fullReplicas.isEmpty && core.configuration.quorum.outcome { !fullReplicas.contains($0) } != .won
     }
 
-    /// Looks at what a heartbeat or its answer says of another replica's state.
-    ///
-    /// What is of another term says nothing: its sender may not be what it was.
+    /// Reads the parts that the sender's `addHealth` filled in.
     func readHealth(_ message: Message) {
-        readStandings(message)
-        if message.kind == .heartbeatResponse, core.role == .leader {
-            if message.isForced { fullReplicas.insert(message.from) } else { fullReplicas.remove(message.from) }
-        }
-        if message.kind == .heartbeat, message.from == core.leader { leaderRefusesWrites = message.isForced }
-        guard message.index > 0, message.term == core.term, quarantine == nil,
-            core.configuration.contains(message.from)
-        else { return }
-        let sample = ReplicaHealth.Sample(index: message.index, digest: message.rejectHint)
-        switch message.kind {
-        case .heartbeat:
-            guard message.from == core.leader else { return }
+        switch message.payload {
+        case .heartbeat(let heartbeat) where message.from == core.leader:
+            if message.term == core.term { standings.take(notes: heartbeat.standings) }
+            leaderRefusesWrites = heartbeat.refusesWrites
+            guard let sample = comparable(heartbeat.agreedState, in: message) else { return }
             if health.contradicts(sample) {
                 quarantine(difference(sample), isKept: true)
             } else if health.confirms(sample) {
                 verifiedIndex = max(verifiedIndex, sample.index)
             }
-        case .heartbeatResponse:
-            guard core.role == .leader else { return }
-            let voters = core.configuration.voters
-            if health.reported(sample, by: message.from, own: replica, voters: voters) {
+        case .heartbeatResponse(let response) where core.role == .leader:
+            if message.term == core.term { standings.heard(from: message.from, at: host.clock.monotonicNanoseconds) }
+            if response.isDiskFull { fullReplicas.insert(message.from) } else { fullReplicas.remove(message.from) }
+            guard let sample = comparable(response.state, in: message) else { return }
+            if health.reported(sample, by: message.from, own: replica, voters: core.configuration.voters) {
                 quarantine(difference(sample), isKept: true)
             } else {
                 noteAgreement()
             }
         default: break
         }
+    }
+
+    /// Nil if there is nothing to compare; the sender of a digest from another term may have changed since.
+    private func comparable(_ state: Message.StateDigest, in message: Message) -> ReplicaHealth.Sample? {
+        guard state.index > 0, message.term == core.term, quarantine == nil, core.configuration.contains(message.from)
+        else { return nil }
+        return ReplicaHealth.Sample(index: state.index, digest: state.digest)
     }
 
     /// A leader may hear what the others have before it applied as much itself: nobody else tells it of a difference.

@@ -33,14 +33,4 @@ extension GroupReplica {
         guard core.role == .leader else { return }
         standings.beginReign(at: host.clock.monotonicNanoseconds, lastIndex: core.log.lastIndex)
     }
-
-    /// Takes what a heartbeat says of the others, or that a replica answered one.
-    func readStandings(_ message: Message) {
-        guard message.term == core.term else { return }
-        if message.kind == .heartbeat, message.from == core.leader {
-            standings.take(notes: message.configuration)
-        } else if message.kind == .heartbeatResponse, core.role == .leader {
-            standings.heard(from: message.from, at: host.clock.monotonicNanoseconds)
-        }
-    }
 }

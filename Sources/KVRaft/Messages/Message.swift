@@ -1,0 +1,141 @@
+package import KVBase
+
+/// A message between two replicas of a group.
+package struct Message: Sendable, Equatable {
+    /// What a message says.
+    package enum Payload: Sendable, Equatable {
+        /// "Would you vote for me in `term`?"
+        case preVote(VoteRequest)
+        case preVoteResponse(VoteResponse)
+        /// "Vote for me in `term`."
+        case vote(VoteRequest)
+        case voteResponse(VoteResponse)
+        case append(Append)
+        /// The follower durably holds the leader's log through this index.
+        case appendAccepted(through: LogIndex)
+        case appendRefused(AppendRefusal)
+        case heartbeat(Heartbeat)
+        case heartbeatResponse(HeartbeatResponse)
+        case snapshot(Snapshot)
+        /// "Campaign immediately": the leader transfers its leadership.
+        case timeoutNow
+        /// A follower asks for a read index; `request` is the follower's own number for the question.
+        case readIndex(request: UInt64)
+        /// The index that the follower must apply before it serves the reads; nil if the request is refused.
+        case readIndexResponse(request: UInt64, index: LogIndex?)
+    }
+
+    package var from: ReplicaID
+    package var to: ReplicaID
+    /// The sender's term; in a pre-vote and in its grant, the term of the planned campaign.
+    package var term: Term
+    package var payload: Payload
+
+    package init(_ payload: Payload, from: ReplicaID, to: ReplicaID, term: Term) {
+        self.from = from
+        self.to = to
+        self.term = term
+        self.payload = payload
+    }
+}
+
+// MARK: Elections
+
+extension Message {
+    /// The last entry that the sender knows to be committed.
+    package struct KnownCommit: Sendable, Equatable {
+        package var index: LogIndex = 0
+        /// Zero if the sender does not know the entry's term.
+        package var term: Term = 0
+    }
+
+    /// Names the candidate's last entry, which a voter compares with its own.
+    package struct VoteRequest: Sendable, Equatable {
+        package var lastIndex: LogIndex
+        package var lastTerm: Term
+        /// Whether the leader asked for this election, so that voters do not stick to that leader.
+        package var isTransfer = false
+        package var commit = KnownCommit()
+    }
+
+    package struct VoteResponse: Sendable, Equatable {
+        package var isGranted: Bool
+        package var commit = KnownCommit()
+    }
+}
+
+// MARK: Replication
+
+extension Message {
+    /// Entries that a follower accepts if its log holds the previous entry.
+    package struct Append: Sendable, Equatable {
+        package var previousIndex: LogIndex
+        package var previousTerm: Term
+        package var commit: LogIndex
+        /// In a probe, the highest index that the follower acknowledged in this term; otherwise zero.
+        package var acknowledged: LogIndex = 0
+        package var entries: [Entry]
+    }
+
+    package struct AppendRefusal: Sendable, Equatable {
+        /// The `previousIndex` of the refused append, or the index of the refused snapshot.
+        package var index: LogIndex
+        /// The highest index at which the two logs may still agree.
+        package var hintIndex: LogIndex
+        /// The follower's term at `hintIndex`; zero if it is not given.
+        package var hintTerm: Term = 0
+        /// Whether the follower's log is intact, but it needs a snapshot to replace its applied state.
+        package var wantsRebuild = false
+    }
+
+    /// Announces a snapshot whose data has already reached the follower's host.
+    package struct Snapshot: Sendable, Equatable {
+        package var index: LogIndex
+        /// The term of the entry at `index`.
+        package var term: Term
+        /// The encoded configuration as of `index`.
+        package var configuration: [UInt8]
+    }
+}
+
+// MARK: Heartbeats
+
+extension Message {
+    /// A digest of the state after the entry at `index`; index zero means that there is no digest.
+    package struct StateDigest: Sendable, Equatable {
+        package var index: LogIndex
+        package var digest: UInt64
+
+        package init(index: LogIndex = 0, digest: UInt64 = 0) {
+            self.index = index
+            self.digest = digest
+        }
+    }
+
+    package struct Heartbeat: Sendable, Equatable {
+        /// Never above the index that the follower acknowledged.
+        package var commit: LogIndex
+        /// The newest round of reads; the response confirms it.
+        package var readRound: UInt64
+
+        // The hosts fill in and read the rest; the core ignores it.
+
+        /// The newest state on which a majority agrees.
+        package var agreedState = StateDigest()
+        /// Whether the leader accepts only removals because disks are full.
+        package var refusesWrites = false
+        /// Encoded notes on the replicas that could not take over now.
+        package var standings: [UInt8] = []
+    }
+
+    package struct HeartbeatResponse: Sendable, Equatable {
+        package var readRound: UInt64
+        /// The longest lease that the follower's promise not to vote covers.
+        package var leaseNanoseconds: UInt64
+
+        // The hosts fill in and read the rest; the core ignores it.
+
+        package var state = StateDigest()
+        package var isDiskFull = false
+    }
+}
