@@ -28,4 +28,19 @@ extension GroupReplica {
     package var tablets: [HostedTablet] { machine.tablets }
     /// The node on which a replica lives.
     package func node(of replica: ReplicaID) -> NodeID? { membership.node(of: replica) }
+    /// Whether this node's disk is full.
+    package var isOwnDiskFull: Bool { pressure.local.isDiskFull }
+    /// Whether writes wait because memtables are not flushed fast enough.
+    package var isStorageBehind: Bool { pressure.local.isBehind }
+
+    // MARK: Counters since the node started
+
+    package var damagedEntriesReceived: UInt64 { counters.damagedAppends }
+    package var strayMessages: UInt64 { counters.strayMessages }
+    package var stalledTicks: UInt64 { counters.stalledTicks }
+    package var leaseReads: UInt64 { counters.leaseReads }
+    package var rebuilds: UInt64 { counters.rebuilds }
+    package var electionsBegun: UInt64 { leadership.electionsBegun }
+    package var leaderChanges: UInt64 { leadership.leaderChanges }
+    package var stepsAway: UInt64 { leadership.stepsAway }
 }

@@ -37,6 +37,8 @@ package struct ReplicaHealth: Sendable {
     package private(set) var agreed: Sample?
     /// As leader: replicas whose newest comparable sample is not what the majority has, and at which index.
     package private(set) var differing: [ReplicaID: LogIndex] = [:]
+    /// The highest index at which a majority is known to have the same state as this replica.
+    private(set) var verifiedIndex: LogIndex = 0
 
     /// Nothing known.
     package init() {}
@@ -67,8 +69,10 @@ package struct ReplicaHealth: Sendable {
         own.contains { $0.index == majority.index && $0.digest != majority.digest }
     }
 
-    /// Whether this replica has at that index what a majority has.
-    package func confirms(_ majority: Sample) -> Bool { own.contains(majority) }
+    /// Raises `verifiedIndex` if this replica has the majority's sample.
+    mutating func verify(against majority: Sample) {
+        if own.contains(majority) { verifiedIndex = max(verifiedIndex, majority.index) }
+    }
 
     /// As leader: another replica told its sample; returns whether this replica is the one that differs from the majority.
     package mutating func reported(

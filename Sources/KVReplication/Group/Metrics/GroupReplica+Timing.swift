@@ -91,17 +91,6 @@ extension GroupReplica {
 
     /// What waits here: reads and scans for their index, entries to be applied, and bytes of writes that are not committed.
     package var queues: (reads: Int, barriers: Int, applyEntries: Int, proposalBytes: Int) {
-        (reads.count, barriers.count, applyQueue.count, proposals.bytes)
-    }
-
-    /// Counts elections begun here and changes of the leader.
-    func countElection(from old: KnownRole, to new: KnownRole) {
-        if new.role == .candidate || new.role == .preCandidate, old.role != new.role || old.term != new.term {
-            electionsBegun += 1
-        }
-        if let leader = new.leader, leader != lastLeader {
-            lastLeader = leader
-            leaderChanges += 1
-        }
+        (reads.count, barriers.count, pipeline.count, proposals.bytes)
     }
 }

@@ -3,52 +3,46 @@ import KVRaft
 package import KVService
 import KVStorage
 
-// Shards that come from another group, and that leave for one.
+// Shards that arrive from another group or leave for one.
 //
-// Every node has a replica of every group. So a shard that moves is on each node already, in a tablet of the group that has it: once that one
-// is frozen, the other group's replica links its tables into a tablet of its own. No byte of it travels, and the time it takes does not grow
-// with the shard.
+// Every node has a replica of every group, so a moving shard is already on each node. Once its tablet is frozen, the
+// new group's replica links the tables into a tablet of its own. No data is sent, so the time does not grow with the
+// shard.
 //
-// 1. The order to adopt is an entry of the new group's log. Applying it waits until the former group's replica on this node is frozen under
-//    the same epoch.
-// 2. Revision and chained hash must be those that a majority of the former group had when it was frozen. A replica that has others
-//    fetches the group's snapshot.
-// 3. One synced edit of the manifest makes the new tablet the group's.
+// 1. The order to adopt is an entry of the new group's log. Applying it waits until the former group's replica on this
+//    node has frozen the shard under the same epoch.
+// 2. Revision and chained hash must equal those of the former group's majority. Otherwise the replica fetches its
+//    group's snapshot.
+// 3. One synced edit of the manifest adds the new tablet to the group.
 
 /// Where a replica finds the data of a shard that comes to its group.
 package enum ShardSource: Sendable {
-    /// The former group's replica on this node is not as far yet.
+    /// The former group's replica on this node has not frozen it yet.
     case awaited
-    /// Here it is, frozen.
+    /// The frozen tablet.
     case ready(HostedTablet)
-    /// It is not here any more: the group's own leader has it.
+    /// The data is no longer on this node and must come from the group's leader.
     case gone(String)
 }
 
 extension GroupReplica {
-    /// How long an order waits at most before it is looked at again.
+    /// How often a waiting order is tried again.
     private static let moveCheckNanoseconds: UInt64 = 2_000_000
-    /// How long a replica keeps what its shard's new group on this node has not taken over: a majority has it, so that one can fetch it.
-    private static let releaseWaitNanosecondsMax: UInt64 = 3_000_000_000
 
-    /// Takes the shard over, or waits until that can be; returns whether it is done.
+    /// Adopts the shard or starts waiting for it; returns whether the adoption is complete.
     func adopt(_ arrival: ShardOrderEntry, _ entry: Entry) -> Bool {
         let isDone = takeOver(arrival, entry)
-        if isDone {
-            adoptWaitsSince = 0
-        } else if adoptWaitsSince == 0 {
-            adoptWaitsSince = host.clock.monotonicNanoseconds
-        }
+        handover.adoptionAttempted(isDone: isDone, at: host.clock.monotonicNanoseconds)
         return isDone
     }
 
     private func takeOver(_ arrival: ShardOrderEntry, _ entry: Entry) -> Bool {
         guard case .adopt(let group, let revision, let chainedHash) = arrival.order else { return true }
-        let present = tablets.first { $0.shard == arrival.shard }
+        let present = tablet(of: arrival.shard)
         if let present, present.presentEpoch >= arrival.epoch { return true }
         let source = observer?.source(of: arrival.shard, arrival.epoch, in: group) ?? .awaited
         switch source {
-        case .awaited: blockForMove()
+        case .awaited: block(forNanoseconds: Self.moveCheckNanoseconds)
         case .gone(let reason): quarantine("shard \(arrival.shard) is not to be had on this node: \(reason)")
         case .ready(let frozen):
             let mark = frozen.tablet.mark
@@ -64,13 +58,6 @@ extension GroupReplica {
         return false
     }
 
-    /// Looks again after a while.
-    private func blockForMove() {
-        block { [home = host.home] resume in
-            _ = home.schedule(afterNanoseconds: Self.moveCheckNanoseconds) { resume(nil) }
-        }
-    }
-
     private func take(_ frozen: HostedTablet, as arrival: ShardOrderEntry, _ entry: Entry) {
         let name = GroupManifestState.TabletName(
             shard: arrival.shard,
@@ -84,10 +71,10 @@ extension GroupReplica {
         mark.loggedTime = max(mark.loggedTime, entry.time)
         mark.flags.remove(.frozen)
         let (path, openTablet, home) = (store.path(name.directory), openTablet, host.home)
-        isAdopting = true
+        handover.beginLinking()
         block { resume in
             let finish: @Sendable (Result<TabletMark, StorageError>) -> Void = { [weak self] made in
-                // On a worker, as opening wants it.
+                // This runs on a worker, which opening a tablet requires.
                 let opened = made.flatMap { _ in
                     Result { HostedTablet(name: name, tablet: try openTablet(path)) }.mapError {
                         $0 as? StorageError ?? .closed
@@ -103,16 +90,20 @@ extension GroupReplica {
         }
     }
 
-    /// The tablet is there: the manifest is told, then the state machine.
+    /// Adds the new tablet to the manifest, and then to the state machine.
     private func adopted(
         _ opened: Result<HostedTablet, StorageError>,
         _ resume: @escaping @Sendable ((any Error)?) -> Void
     ) {
         guard case .success(let arrived) = opened, stopReason == nil else {
-            isAdopting = false
-            // A full disk and the like pass: the order is looked at again. What was made is removed before the next try, or when the group is opened.
+            // The failure may be transient, like a full disk, so the order is retried. Leftover files are removed
+            // before the next attempt, or when the group is opened.
             if case .success(let arrived) = opened { arrived.tablet.close() }
-            if case .failure(.file(let error)) = opened { adoptionProblem = "\(error)" }
+            if case .failure(.file(let error)) = opened {
+                handover.linkingFailed("\(error)")
+            } else {
+                handover.linkingFailed()
+            }
             _ = host.home.schedule(afterNanoseconds: 50 * Self.moveCheckNanoseconds) { resume(nil) }
             return
         }
@@ -123,40 +114,37 @@ extension GroupReplica {
             state.highestEpoch[arrived.shard] = arrived.epoch
         } completion: { [weak self] error in
             guard let self, let shards = self.machine as? ShardGroupMachine else { return }
-            self.isAdopting = false
-            if let error { return self.stop("its manifest cannot be written: \(error)") }
-            self.adoptionProblem = nil
-            let former = self.tablets.first { $0.shard == arrived.shard }
+            if let error {
+                self.handover.linkingFailed()
+                return self.stop("its manifest cannot be written: \(error)")
+            }
+            self.handover.linkingSucceeded()
+            let former = self.tablet(of: arrived.shard)
             shards.take(arrived)
             if let former { Self.remove([former], self.store.directory, self.host.fileSystem) }
             resume(nil)
         }
     }
 
-    /// Whether an order to let a shard's data go waits, since the new group's replica on this node is about to take it over.
+    /// Whether an order to release a shard must wait for the new group's replica on this node to adopt it.
     func waitsToRelease(_ order: ShardOrderEntry) -> Bool {
         guard case .release(let group) = order.order,
-            let held = tablets.first(where: { $0.shard == order.shard }), held.presentEpoch == order.epoch,
+            let held = tablet(of: order.shard), held.presentEpoch == order.epoch,
             !held.isReleased
         else { return false }
-        let now = host.clock.monotonicNanoseconds
-        let since = releaseWaits[order.shard] ?? now
-        releaseWaits[order.shard] = since
-        switch observer?.taking(order.shard, order.epoch, by: group) ?? .settled {
-        case .settled: break
-        case .awaited where now >= since + Self.releaseWaitNanosecondsMax: break
-        case .awaited, .underWay:
-            blockForMove()
-            return true
-        }
-        releaseWaits[order.shard] = nil
-        return false
+        let newOwner = observer?.taking(order.shard, order.epoch, by: group) ?? .settled
+        if handover.mayRelease(order.shard, newOwner: newOwner, at: host.clock.monotonicNanoseconds) { return false }
+        block(forNanoseconds: Self.moveCheckNanoseconds)
+        return true
     }
 
-    /// Whether a shard's tablet is being made of another group's.
-    package var isTakingOver: Bool { isAdopting }
+    /// Whether another group's tables are being linked into a new tablet.
+    package var isTakingOver: Bool { handover.isLinking }
 
-    /// What the group holds of a shard as of the last applied entry; nil where it never had it.
+    /// Why an arriving shard cannot be adopted yet; nil if nothing is wrong.
+    package var adoptionProblem: String? { handover.problem }
+
+    /// A shard's tablet as of the last applied entry; nil if the group never had the shard.
     ///
     /// Home scheduler only.
     package func tablet(of shard: ShardID) -> HostedTablet? { tablets.first { $0.shard == shard } }
@@ -165,10 +153,7 @@ extension GroupReplica {
     ///
     /// Home scheduler only.
     package func isAgreed(_ shard: ShardID) -> Bool {
-        // After a restart the order may not be applied again: then it is in what is applied by now.
-        let index = ordered[shard] ?? appliedIndex
-        ordered[shard] = index
-        return verifiedIndex >= index
+        health.verifiedIndex >= handover.lastOrder(about: shard, applied: appliedIndex)
     }
 
     /// Proposes an order about a shard, as leader.
@@ -178,7 +163,7 @@ extension GroupReplica {
         proposeControl(entry.take())
     }
 
-    /// Has the replicas compared soon: what they say of their state goes with answers to heartbeats, and a round of reads has some.
+    /// Starts a round of heartbeats, because their responses carry the digests by which replicas are compared.
     package func compareSoon() {
         guard isLeader else { return }
         barrier { _ in }
@@ -187,10 +172,10 @@ extension GroupReplica {
 
 /// Whether a group's replica on this node is about to take a shard over.
 package enum ShardTaking: Sendable {
-    /// It has, or never will from here.
+    /// It has adopted the shard, or will never do so from this node's data.
     case settled
-    /// Its log is not as far yet.
+    /// It has not applied the order yet.
     case awaited
-    /// It is at it.
+    /// It is linking the tables.
     case underWay
 }

@@ -62,7 +62,7 @@ extension GroupReplica {
     /// or with why not.
     package func barrier(_ completion: @escaping @Sendable (ServiceError?) -> Void) {
         if let stopReason {
-            completion(ServiceError(.unavailable, "group \(id) stopped on this node: \(stopReason)"))
+            completion(stoppedError(stopReason))
             return
         }
         if let quarantineError { return completion(quarantineError) }

@@ -13,7 +13,7 @@ struct GroupCheckpoint: Sendable {
     let manifest: SnapshotManifest
 }
 
-// Snapshots: all tablets at one index out, and in.
+// Creates and installs snapshots: copies of all tablets at one index.
 
 extension GroupReplica {
     /// Cuts all tablets at the applied index: their memtables are sealed in this turn, then flushed and linked into a
@@ -27,9 +27,9 @@ extension GroupReplica {
     ) {
         let folder = store.path(name)
         let index = core.log.applied
-        // Where the membership is newer than what is applied, after a restart, a copy would say what is not true yet at its index; so would
-        // one of tablets of which some have a part of the next entry already, while another waits for room.
-        guard !isInstalling, stopReason == nil, quarantine == nil, index >= store.state.membershipIndex,
+        // The copy must be exact for its index. After a restart the membership may be ahead of that index. A tablet may
+        // also hold part of the next entry while another tablet waits for room.
+        guard !pipeline.isInstalling, stopReason == nil, !isQuarantined, index >= store.state.membershipIndex,
             machine.tablets.allSatisfy({ $0.tablet.mark.appliedIndex <= index }), let term = core.term(at: index)
         else {
             return completion(.failure(SnapshotReceiver.Refusal(reason: "the group has no state to copy now")))
@@ -40,7 +40,7 @@ extension GroupReplica {
             workers.submit {
                 let result = Result {
                     if let failure {
-                        // What is left of it now is removed when the group is opened.
+                        // Any leftovers are removed when the group is opened.
                         try? host.fileSystem.removeTree(folder)
                         throw failure
                     }
@@ -84,7 +84,7 @@ extension GroupReplica {
             let directory = "\(folder)/\(name.shard)"
             let files = try fileSystem.list(directory).map { file in
                 let path = directory + "/" + file
-                // What is wrong with a table is found when it is sent.
+                // A damaged table is detected when it is sent.
                 let uid = SSTableCheck.isTable(file) ? try? SSTableCheck.uid(fileSystem, path) : nil
                 return SnapshotManifest.File(name: file, size: try fileSystem.size(path), tableUID: uid ?? 0)
             }
@@ -120,13 +120,14 @@ extension GroupReplica {
         host.turnEnd.ask()
     }
 
-    /// Puts received tablets in the place of the present ones.
+    /// Replaces the current tablets with the received ones.
     ///
-    /// 1. they get names of their own beside the present ones and are opened;
-    /// 2. one synced edit of the manifest makes them the group's, with the cut at the snapshot's index;
-    /// 3. the log before the cut is void, the core and the state machine go on from there, the old tablets are removed.
+    /// 1. The received tablets get new names next to the current ones, and are opened.
+    /// 2. One synced edit of the manifest switches to them and sets the cut to the snapshot's index.
+    /// 3. The core and the state machine resume from the cut, and the old tablets are removed.
     ///
-    /// A crash before 2 leaves the old state, one after it the new: the log that is behind the cut is discarded when it is opened.
+    /// A crash before step 2 leaves the old state. A later crash leaves the new state; opening discards the outdated
+    /// log.
     func install(
         _ manifest: SnapshotManifest,
         from folder: String,
@@ -134,13 +135,13 @@ extension GroupReplica {
         on workers: any WorkerPool,
         _ completion: @escaping @Sendable (Bool) -> Void
     ) {
-        guard stopReason == nil, !isInstalling else { return completion(false) }
-        // A tablet that is being made of another group's has a number that the installed ones would take.
-        guard logAllows(manifest), !isAdopting else {
+        guard stopReason == nil, !pipeline.isInstalling else { return completion(false) }
+        // A tablet that is being linked has reserved the number that the first installed tablet would get.
+        guard logAllows(manifest), !handover.isLinking else {
             snapshotRefused()
             return completion(false)
         }
-        isInstalling = true
+        pipeline.beginInstalling()
         let first = store.state.nextNumber
         let names = manifest.parts.enumerated().map { place, part in
             GroupManifestState.TabletName(shard: part.shard, epoch: part.epoch, number: first + UInt64(place))
@@ -166,12 +167,10 @@ extension GroupReplica {
         }
     }
 
-    /// Whether the log goes on behind a snapshot.
-    ///
-    /// What it holds beyond was acknowledged; only a log that does not hold the snapshot's last entry is void.
+    /// Whether the log holds the snapshot's last entry; then later entries stay, because they were acknowledged.
     private func keepsLog(_ manifest: SnapshotManifest) -> Bool { core.term(at: manifest.index) == manifest.term }
 
-    /// Whether the log is void, or durable as far as the snapshot goes.
+    /// Whether the log will be discarded, or is durable through the snapshot's index.
     private func logAllows(_ manifest: SnapshotManifest) -> Bool {
         !keepsLog(manifest) || manifest.index <= core.durableIndex
     }
@@ -180,7 +179,7 @@ extension GroupReplica {
     static func remove(_ tablets: [HostedTablet], _ directory: String, _ fileSystem: any FileSystem) {
         for hosted in tablets {
             hosted.tablet.close {
-                // What cannot be removed now is removed when the group is opened.
+                // Any leftovers are removed when the group is opened.
                 try? fileSystem.removeTree(directory + "/" + hosted.name.directory)
             }
         }
@@ -198,7 +197,7 @@ extension GroupReplica {
             logAllows(manifest)
         else {
             if case .success(let tablets) = opened { Self.remove(tablets, store.directory, host.fileSystem) }
-            isInstalling = false
+            pipeline.endInstalling()
             snapshotRefused()
             return completion(false)
         }
@@ -220,17 +219,18 @@ extension GroupReplica {
                 self.stop("its manifest cannot be written: \(error.map { "\($0)" } ?? "the group stopped")")
                 return completion(false)
             }
-            self.durableCut = LogCut(index: manifest.index, term: manifest.term)
+            let cut = LogCut(index: manifest.index, term: manifest.term)
+            self.retention.manifestRecorded(cut)
             let finish: @Sendable () -> Void = { [weak self] in
                 self?.finishInstall(tablets, received, on: workers)
                 completion(true)
             }
-            if keepsLog { finish() } else { self.host.log.reset(self.id, to: self.durableCut, completion: finish) }
+            if keepsLog { finish() } else { self.host.log.reset(self.id, to: cut, completion: finish) }
         }
     }
 
     private func finishInstall(_ tablets: [HostedTablet], _ received: GroupMembership, on workers: any WorkerPool) {
-        isInstalling = false
+        pipeline.endInstalling()
         guard stopReason == nil else { return }
         let old = machine.tablets
         do {
@@ -239,13 +239,12 @@ extension GroupReplica {
             return stop("the installed snapshot cannot be read: \(error)")
         }
         membership = received
-        applyQueue.removeAll()
-        isApplyBlocked = false
-        applyBlocks += 1
-        readFailures = 0
+        pipeline.discardEntries()
         failApplying("this node went on from a snapshot that may hold it")
         proposals.failAllWaiters()
         core.snapshotInstalled()
+        health.reset()
+        handover.snapshotInstalled()
         endQuarantine()
         Self.remove(old, store.directory, host.fileSystem)
         host.turnEnd.ask()

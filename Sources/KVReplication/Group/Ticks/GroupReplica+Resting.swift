@@ -1,80 +1,72 @@
 import KVRaft
 
-// What the log says of a group that is at rest. Term, vote and commit go into it with the next entries; where none come, the last
-// ones would stand there for ever without a word that they are committed, and a copy of the directory could not tell.
+// An idle group sleeps through ticks, and writes its commit index to the log.
+//
+// The commit index normally goes with the next entries. Without those, a copy of the data directory would not show that
+// the last entries are committed.
 
 extension GroupReplica {
-    /// With how many ticks from the last one on that the node took something may happen here, 1 or more; 1 where something waits for a tick.
+    /// How many ticks after the node's last one this replica needs attention; at least 1.
     package var ticksUntilDue: Int {
         guard stopReason == nil else { return .max }
-        guard isAtRest else { return ticksAhead + 1 }
-        let (ticks, isOver) = ticksAhead.addingReportingOverflow(core.ticksUntilDue)
-        return isOver ? .max : ticks
+        guard isAtRest else { return ticks.ahead + 1 }
+        let (count, isOver) = ticks.ahead.addingReportingOverflow(core.ticksUntilDue)
+        return isOver ? .max : count
     }
 
     private var isAtRest: Bool {
-        !hasWritesInFlight && logWritesInFlight == 0 && reads.count == 0 && barriers.count == 0 && applyQueue.isEmpty
-            && !isStorageFull && !isStorageBehind && !isInstalling && quarantine == nil && core.transferTarget == nil
-            && !core.hasUntoldCommit && core.log.commit <= max(loggedCommit, host.log.commit(id))
+        !hasWritesInFlight && durability.writesInFlight == 0 && reads.count == 0 && barriers.count == 0
+            && pipeline.count == 0
+            && !pressure.isFull && !isStorageBehind && !pipeline.isInstalling && !isQuarantined
+            && core.transferTarget == nil
+            && !core.hasUntoldCommit && durability.hasRecorded(commit: core.log.commit, logged: host.log.commit(id))
     }
 
-    /// Whether this leader's heartbeats go out with the last of the ticks that are taken now, or before.
-    package func isHeartbeatDue(with ticks: Int) -> Bool {
-        stopReason == nil && core.ticksUntilHeartbeat.map { ticksAhead + $0 <= ticks } ?? false
+    /// Whether this leader sends heartbeats within the `count` ticks that the node takes now.
+    package func isHeartbeatDue(with count: Int) -> Bool {
+        stopReason == nil && core.ticksUntilHeartbeat.map { ticks.ahead + $0 <= count } ?? false
     }
 
-    /// Another group's heartbeats go out with the last of these ticks: its own are to go with them.
-    package func joinHeartbeat(with ticks: Int) {
-        if stopReason == nil, ticks > ticksAhead { core.hastenHeartbeat(toTick: ticks - ticksAhead) }
+    /// Moves this group's heartbeats forward to the last of `count` ticks, when another group sends its own.
+    package func joinHeartbeat(with count: Int) {
+        if stopReason == nil, count > ticks.ahead { core.hastenHeartbeat(toTick: count - ticks.ahead) }
     }
 
-    /// Lets the ticks pass that a resting node has slept through: whatever arrives is to meet the clocks of the core as they stand.
+    /// Gives the core the ticks that an idle node slept through, so that its timers are current before any input.
     func catchUp() {
         if settings.leases { core.now = host.clock.monotonicNanoseconds }
         let passed = host.pace.passed(at: host.clock.monotonicNanoseconds)
-        while ticksAhead < passed {
-            // It counts, and nothing else: unless the turn took so long that what began in it is due by now.
-            ticksAhead += 1
-            core.tick()
-        }
+        // These ticks only advance counters, unless the turn took so long that a timer started in it is already due.
+        for _ in 0..<ticks.catchUp(to: passed) { core.tick() }
     }
 
-    /// So many ticks without a new commit, and the state at rest is compared with that of the other replicas.
-    private static let healthRestTicks = 20
-
-    /// From so many seconds on a commit that stands still is worth an alarm: longer than any request waits.
+    /// A stall raises an alarm once it is longer than any request waits.
     private static let stalledSecondsMin = 10
 
-    /// For how long this leader committed nothing although entries wait, in seconds, where that is long.
+    /// For how long this leader's entries have waited without any commit; nil below the alarm threshold.
     package var commitStalledSeconds: Int? {
-        let seconds = Int(UInt64(ticksStalled) * settings.tickNanoseconds / 1_000_000_000)
+        let seconds = Int(UInt64(ticks.stalled) * settings.tickNanoseconds / 1_000_000_000)
         return isLeader && seconds >= Self.stalledSecondsMin ? seconds : nil
     }
 
-    /// Notices where the commit did not change for a tick, and for many.
-    func noteRest(_ ticks: Int) {
-        guard core.log.commit == commitAtLastTick else {
-            commitAtLastTick = core.log.commit
-            ticksAtRest = 0
-            ticksStalled = 0
-            return
-        }
-        ticksStalled = core.role == .leader && core.log.lastIndex > core.log.commit ? ticksStalled + ticks : 0
+    /// If nothing was committed since the last tick, logs the commit index and eventually samples the state.
+    func noteRest(_ count: Int) {
+        let awaitsCommit = core.role == .leader && core.log.lastIndex > core.log.commit
+        let hasCommitted = ticks.observe(commit: core.log.commit, awaitsCommit: awaitsCommit, after: count)
+        guard !hasCommitted else { return }
         logCommit()
-        ticksAtRest += ticks
-        if ticksAtRest >= Self.healthRestTicks, core.log.applied == core.log.commit {
+        if ticks.isIdle, core.log.applied == core.log.commit {
             noteHealthAtRest(core.log.applied)
         }
     }
 
-    /// Has the log told through where the group is committed, where it does not say so yet.
+    /// Writes the commit index to the log if the log does not have it yet.
     ///
     /// Home scheduler only.
     package func logCommit() {
-        guard stopReason == nil, logWritesInFlight == 0, !core.hasEffects, core.log.commit > host.log.commit(id),
-            core.log.commit > loggedCommit
+        guard stopReason == nil, !core.hasEffects,
+            durability.beginRecording(commit: core.log.commit, logged: host.log.commit(id))
         else { return }
-        loggedCommit = core.log.commit
         host.queue(NodeLogWork(group: id, hardState: core.hardState) {})
     }
 }

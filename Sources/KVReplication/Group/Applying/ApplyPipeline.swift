@@ -1,0 +1,106 @@
+import DequeModule
+import KVBase
+import KVRaft
+import KVService
+import KVStorage
+
+/// Committed entries that wait to be applied, and the progress of the first of them.
+///
+/// An entry may need several attempts, because it can wait for the disk or for another group.
+struct ApplyPipeline {
+    /// What a replica does after a failed attempt.
+    enum Recovery {
+        /// The failure may be transient: try again after `retryNanoseconds`.
+        case retry
+        /// The local state is at fault: replace it with the leader's.
+        case quarantine
+        /// The entry itself is not understood, so the leader's state would not help.
+        case stop
+    }
+
+    static let retryNanoseconds: UInt64 = 1_000_000_000
+    private static let retriesMax = 30
+
+    private var queue: Deque<Entry> = []
+    private var isBlocked = false
+    /// Identifies the current wait, so that a load from before a snapshot resumes nothing.
+    private var wait: UInt64 = 0
+    private var retries = 0
+    /// Whether a snapshot is being installed.
+    private(set) var isInstalling = false
+    /// The callers of the first entry; nil until its first attempt.
+    private(set) var origins: [Origin]?
+    /// Their requests, in the same order.
+    private(set) var items: [RequestBatch.Item] = []
+
+    // MARK: Entries
+
+    var count: Int { queue.count }
+    /// The oldest entry, whether or not it can be applied now.
+    var first: Entry? { queue.first }
+    var isPaused: Bool { isBlocked || isInstalling }
+
+    mutating func append(_ entries: [Entry]) {
+        for entry in entries { queue.append(entry) }
+    }
+
+    mutating func removeFirst() { queue.removeFirst() }
+
+    /// Keeps the first entry's callers across attempts; `waiter` is nil if this node has none.
+    mutating func beginCommands(for waiter: Proposals.Waiter?) {
+        origins = waiter?.origins ?? []
+        items = waiter?.items ?? []
+    }
+
+    mutating func commandsApplied() {
+        origins = nil
+        retries = 0
+    }
+
+    /// Takes the callers of an entry that will not be applied here.
+    mutating func takeOrigins() -> [Origin]? { origins.take() }
+
+    // MARK: Waits and failures
+
+    /// Pauses until `unblock` is called with the returned number.
+    mutating func block() -> UInt64 {
+        isBlocked = true
+        wait += 1
+        return wait
+    }
+
+    /// Returns false if that wait is obsolete.
+    mutating func unblock(_ number: UInt64) -> Bool {
+        guard number == wait else { return false }
+        isBlocked = false
+        return true
+    }
+
+    mutating func failed(with error: any Error) -> Recovery {
+        switch error {
+        // The system was out of file descriptors or memory, or the disk did not respond.
+        case StorageError.file, ApplyError.storage(_, .file):
+            guard retries < Self.retriesMax else { return .quarantine }
+            retries += 1
+            return .retry
+        case ApplyError.unreadableEntry, ApplyError.unreadableCommand, ApplyError.newerFeatureLevel, is DecodingError:
+            return .stop
+        default:
+            return .quarantine
+        }
+    }
+
+    // MARK: Snapshots
+
+    mutating func beginInstalling() { isInstalling = true }
+
+    mutating func endInstalling() { isInstalling = false }
+
+    /// A snapshot replaced the state: drops the entries and the current wait.
+    mutating func discardEntries() {
+        queue.removeAll()
+        isBlocked = false
+        wait += 1
+        retries = 0
+    }
+}

@@ -1,0 +1,89 @@
+import KVBase
+import KVRaft
+import KVService
+
+// Carries out the core's effects.
+
+extension GroupReplica {
+    func carryOutEffects() {
+        while stopReason == nil, core.takeEffects(into: &effects) {
+            for message in effects.messagesNow { send(message) }
+            persist()
+            hold()
+            clockCommit()
+            pipeline.append(effects.entriesToApply)
+            for read in effects.readsReady where !barriers.confirm(read.context, at: read.index) {
+                reads.confirm(read.context, at: read.index, now: host.clock.monotonicNanoseconds)
+            }
+            for context in effects.readsFailed where !barriers.fail(context, leadershipLost) {
+                returnToRouter(reads.takeRound(context))
+            }
+            for request in effects.snapshotsToSend { observer?.snapshotNeeded(self, request) }
+            if let offer = effects.snapshotToInstall { observer?.installSnapshot(self, offer) }
+            for request in effects.entriesNeeded { readEntries(request) }
+            if effects.leaveJointWanted {
+                // If another change is in flight, this is refused and the core asks again.
+                _ = try? propose(.configuration, ConfigurationChange.leaveJoint.encoded)
+            }
+        }
+    }
+
+    private func persist() {
+        guard effects.needsPersisting else { return }
+        let ticket = effects.ticket
+        let last = effects.entries.last?.index
+        let bytes = effects.entries.reduce(0) { $0 + $1.size }
+        durability.writeStarted(at: host.clock.monotonicNanoseconds)
+        host.queue(
+            NodeLogWork(group: id, entries: effects.entries, hardState: effects.hardState) { [weak self] in
+                self?.logWritten(ticket, through: last, bytes: bytes)
+            }
+        )
+    }
+
+    /// Messages that must not overtake a sync wait for its ticket.
+    private func hold() {
+        guard !effects.messagesAfterPersist.isEmpty else { return }
+        if durability.hold(effects.messagesAfterPersist, until: effects.ticket) { return }
+        for message in effects.messagesAfterPersist { send(message) }
+    }
+
+    private func logWritten(_ ticket: UInt64, through last: LogIndex?, bytes: Int) {
+        guard stopReason == nil else { return }
+        durability.writeFinished(ticket, at: host.clock.monotonicNanoseconds)
+        if let last { entryClock.sync(through: last, began: host.log.lastWrite.began, ended: host.log.lastWrite.ended) }
+        core.persisted(ticket: ticket)
+        if let last {
+            retention.entriesWritten(through: last, bytes: bytes)
+            evictOldEntries()
+        }
+        while let messages = durability.takeReleased() {
+            for message in messages { send(message) }
+        }
+        host.turnEnd.ask()
+    }
+
+    /// Reads entries that left memory, for a follower that is behind or to apply them.
+    private func readEntries(_ need: EntryRequest) {
+        host.log.read(id, from: need.first, to: need.last + 1, bytesMax: need.bytesMax) { [weak self] result in
+            guard let self, self.stopReason == nil else { return }
+            switch result {
+            case .success(let entries): self.supply(entries, for: need)
+            // The entries were dropped or overwritten meanwhile; the core continues from the current log.
+            case .failure(.unavailable): self.supply([], for: need)
+            case .failure(let error):
+                self.stop("entries \(need.first) to \(need.last) of its log cannot be read: \(error)")
+            }
+        }
+    }
+
+    private func supply(_ entries: [Entry], for need: EntryRequest) {
+        // If the log was overwritten meanwhile, this is refused and the core asks again.
+        try? core.supplyEntries(entries, for: need)
+        host.turnEnd.ask()
+    }
+
+    private var leadershipLost: ServiceError {
+        ServiceError(.noLeader, "leadership of group \(id) changed during the read; try again")
+    }
+}

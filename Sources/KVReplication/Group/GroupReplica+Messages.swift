@@ -1,0 +1,91 @@
+package import KVBase
+import KVEnvironment
+package import KVRaft
+
+// Messages to and from other replicas, and news about their connections.
+
+extension GroupReplica {
+    private static let strangersMax = 64
+
+    func send(_ message: Message) {
+        guard let node = membership.node(of: message.to) ?? strangers[message.to] else { return }
+        var message = message
+        addHealth(to: &message)
+        host.outbox.add(.raft(id, message), to: node)
+    }
+
+    /// A message from another replica arrived.
+    package func receive(_ message: Message, from node: NodeID) {
+        guard message.to == replica else { return }
+        guard stopReason == nil else {
+            let isFromLeader = message.payload.kind == .heartbeat || message.payload.kind == .append
+            if isFromLeader { leadership.heardWhileStopped(fromLeader: node, term: message.term, ownTerm: core.term) }
+            return
+        }
+        // The sender's joining is not applied here yet, but it needs an answer.
+        if membership.node(of: message.from) == nil, strangers.count < Self.strangersMax {
+            strangers[message.from] = node
+        }
+        var hasEntries = false
+        if case .append(let append) = message.payload {
+            guard admits(append.entries) else { return }
+            hasEntries = !append.entries.isEmpty
+        }
+        catchUp()
+        // A refused message is dropped; the sender's timeouts make it try again.
+        do {
+            try core.step(message)
+            readHealth(message)
+        } catch .logLost(let last, let needed) {
+            noticeLostLog(last: last, needed: needed)
+        } catch .committedElsewise(let index) {
+            stop(
+                "node \(node) leads it with another entry \(index) than the one that is committed here: most of its replicas lost what they had"
+                    + " acknowledged, as by older copies of their files. This data directory may hold the only copy of writes: keep it, see 'A replica"
+                    + " knows more than its leader' in docs/operations/members.md"
+            )
+        } catch {
+            counters.strayMessages += 1
+        }
+        if hasEntries { noteLoggedTime() }
+        host.turnEnd.ask()
+    }
+
+    /// Whether the entries are intact and fit on the disk.
+    ///
+    /// Otherwise their append counts as lost: the leader sends it again, and meanwhile this replica can still vote.
+    private func admits(_ entries: [Entry]) -> Bool {
+        for entry in entries where !entry.holdsChecksum(group: id) {
+            counters.damagedAppends += 1
+            return false
+        }
+        guard host.log.isDiskFull, entries.contains(where: { $0.kind == .commands }) else { return true }
+        return !host.log.takesNoEntries(entries.reduce(0) { $0 + $1.size }, areOrdinary: !pressure.leaderRefusesWrites)
+    }
+
+    /// A node closed its connection, so its process has ended or is stopping.
+    ///
+    /// If it was the leader, each follower campaigns after a short random delay instead of waiting for the timeout.
+    package func leaderConnectionClosed(_ node: NodeID) {
+        guard stopReason == nil, let peer = membership.replica(on: node) else { return }
+        catchUp()
+        guard core.leaderConnectionClosed(peer) else { return }
+        let least: UInt64 = 2_000_000
+        let delay = least + host.randomness.next() % (settings.quickElectionNanosecondsMax - least)
+        quickElection?.cancel()
+        quickElection = host.home.schedule(afterNanoseconds: delay) { [weak self] in
+            guard let self, self.stopReason == nil else { return }
+            self.catchUp()
+            self.core.campaignSoon()
+            self.host.turnEnd.ask()
+        }
+        host.turnEnd.ask()
+    }
+
+    /// A node's connection went away: probe it before sending more.
+    package func peerUnreachable(_ node: NodeID) {
+        guard stopReason == nil, let peer = membership.replica(on: node) else { return }
+        catchUp()
+        core.reportUnreachable(peer)
+    }
+}

@@ -1,0 +1,125 @@
+import KVBase
+import KVRaft
+package import KVService
+
+// A replica whose state is damaged or differs from the majority's goes into quarantine. It keeps its log, votes and
+// acknowledges entries. It does not apply, lead or serve until the leader's snapshot has replaced its tablets.
+//
+//     healthy ── differs · damaged ──▶ quarantined: asks the leader ──▶ snapshot installed ──▶ healthy
+
+extension GroupReplica {
+    /// Why this replica is quarantined; nil while it is healthy.
+    package var quarantine: String? { activeQuarantine?.reason }
+
+    var isQuarantined: Bool { activeQuarantine != nil }
+
+    /// The error for requests during a quarantine.
+    package var quarantineError: ServiceError? {
+        quarantine.map {
+            ServiceError(.unavailable, "group \(id) is rebuilt on this node from the leader's snapshot: \($0)")
+        }
+    }
+
+    /// This file makes a quarantine survive a restart.
+    private var quarantinePath: String { store.directory + ".quarantined" }
+
+    /// The reason of a quarantine that is recorded on the disk.
+    package var rebuildReason: String? {
+        guard host.fileSystem.exists(quarantinePath) else { return nil }
+        // The file counts even if it cannot be read.
+        let reason = (try? host.fileSystem.readAll(quarantinePath)).map { String(decoding: $0, as: UTF8.self) }
+        return reason ?? "it was to be rebuilt when the node stopped"
+    }
+
+    /// After a restart, resumes a recorded quarantine, or stops again if acknowledged entries were lost.
+    package func resumeQuarantine() {
+        if host.fileSystem.exists(lostLogPath) {
+            // The file counts even if it cannot be read.
+            let reason = (try? host.fileSystem.readAll(lostLogPath)).map { String(decoding: $0, as: UTF8.self) }
+            return loseLog(reason ?? "acknowledged entries were lost here")
+        }
+        if let rebuildReason { quarantine(rebuildReason, isKept: true) }
+    }
+
+    /// Whether an active, replicating voter that is not on `node` could lead while this replica is rebuilt.
+    func hasHeir(besides node: NodeID? = nil) -> Bool {
+        guard core.role == .leader else { return core.leader != nil }
+        let voters = core.configuration.voters
+        return core.progress.contains {
+            $0.replica != replica && voters.contains($0.replica) && $0.isRecentlyActive && $0.state == .replicate
+                && (node == nil || membership.node(of: $0.replica) != node)
+        }
+    }
+
+    /// Stops applying and asks for the leader's state; a group's only replica stops instead.
+    ///
+    /// A difference from the majority survives a restart (`isKept`). A local failure does not: either it recurs, or it
+    /// was transient, like running out of file descriptors.
+    package func quarantine(_ reason: String, isKept: Bool = false) {
+        guard stopReason == nil, !isQuarantined else { return }
+        guard core.configuration.replicas.contains(where: { $0 != replica }) else { return stop(reason) }
+        activeQuarantine = Quarantine(reason: reason)
+        handover.abandonAdoption()
+        // If this fails, the difference is detected again after a restart.
+        if isKept { try? host.fileSystem.replace(quarantinePath, with: Array(reason.utf8)) }
+        catchUp()
+        core.beginRebuild()
+        failApplying("the group is rebuilt on this node: \(reason)")
+        proposals.failAllWaiters()
+        giveBack()
+        if let quarantineError { barriers.failAll(quarantineError) }
+        for batch in reads.takeAll() { returnToRouter(batch) }
+        observer?.groupQuarantined(self, reason: reason)
+        host.turnEnd.ask()
+    }
+
+    /// Periodically asks for a snapshot; a leader transfers its leadership first.
+    func tickQuarantine() {
+        guard !pipeline.isInstalling, activeQuarantine?.tick() == true else { return }
+        if core.role == .leader {
+            // If no voter can take over, a later tick tries again.
+            if let node = successor(where: { _ in true }) { try? transferLeadership(to: node) }
+        } else {
+            core.askForRebuild()
+        }
+    }
+
+    /// A snapshot replaced the tablets.
+    func endQuarantine() {
+        guard isQuarantined else { return }
+        activeQuarantine = nil
+        counters.rebuilds += 1
+        // If the file stays, the next start merely fetches a needless snapshot.
+        try? host.fileSystem.remove(quarantinePath)
+        observer?.groupRebuilt(self)
+    }
+
+    // MARK: A lost log
+
+    /// This file keeps a replica that lost entries stopped across restarts.
+    var lostLogPath: String { store.directory + ".lost-log" }
+
+    /// The leader relies on entries that this replica acknowledged but no longer has.
+    ///
+    /// The replica must stop: its vote could elect a leader that lacks acknowledged writes.
+    func noticeLostLog(last: LogIndex, needed: LogIndex) {
+        let reason =
+            "it acknowledged entries through \(needed), and its log ends at \(last): its files are an older copy, or the disk lost what it had"
+            + " synced. Give this host a new data directory: 'kvctl member replace'"
+        loseLog(reason)
+    }
+
+    /// Stops permanently, even across restarts, because the node's log lacks acknowledged entries.
+    ///
+    /// All groups share that log, so the node stops the other groups too. Each may have lost entries, and only its
+    /// leader could tell.
+    package func loseLog(_ reason: String) {
+        guard stopReason == nil else { return }
+        // If this fails, the leader's messages reveal the loss again.
+        if !host.fileSystem.exists(lostLogPath) {
+            try? host.fileSystem.replace(lostLogPath, with: Array(reason.utf8))
+        }
+        stop(reason)
+        observer?.groupLostLog(self, reason: reason)
+    }
+}

@@ -1,0 +1,113 @@
+package import KVBase
+import KVEnvironment
+import KVRaft
+package import KVService
+
+// Reacts to changes of leadership, and transfers it.
+
+extension GroupReplica {
+    /// Whether this replica leads.
+    package var isLeader: Bool { core.role == .leader && stopReason == nil }
+
+    /// The leader's node, if it is known.
+    package var leaderNode: NodeID? {
+        leadership.leaderSinceStop?.node ?? core.leader.flatMap { membership.node(of: $0) ?? strangers[$0] }
+    }
+
+    func noticeRoleChange() {
+        guard leadership.observe(role: core.role, term: core.term, leader: core.leader) else { return }
+        resetStandings()
+        if core.role != .leader {
+            // The replica may have won and lost leadership within this turn, so its previous role does not matter.
+            giveBack()
+            health.forgetReports()
+            pressure.forgetFollowers()
+        }
+        if core.leader != nil {
+            quickElection?.cancel()
+            quickElection = nil
+        }
+        observer?.groupChanged(self)
+    }
+
+    /// Whether leadership is on its way to another replica.
+    package var isTransferring: Bool { core.role == .leader && core.transferTarget != nil }
+
+    /// The best next leader among the recently active voters on nodes for which `isFit` holds.
+    package func successor(where isFit: (NodeID) -> Bool) -> NodeID? {
+        let voters = Set(core.configuration.voters)
+        let candidates = core.progress.compactMap { progress -> Leadership.Candidate? in
+            guard voters.contains(progress.replica), progress.replica != replica, progress.isRecentlyActive,
+                let node = membership.node(of: progress.replica), isFit(node)
+            else { return nil }
+            return Leadership.Candidate(
+                node: node,
+                match: progress.match,
+                hasWrongClock: host.wrongClocks.contains(node),
+                isDiskFull: isDiskFull(on: node)
+            )
+        }
+        return leadership.successor(among: candidates)
+    }
+
+    /// Whether the wall clock of this node is wrong, as far as a majority can tell.
+    private var hasWrongClock: Bool { membership.node(of: replica).map(host.wrongClocks.contains) ?? false }
+
+    /// As leader: whether the node said in its last answer that its disk is full.
+    package func isDiskFull(on node: NodeID) -> Bool {
+        pressure.fullReplicas.contains { membership.node(of: $0) == node }
+    }
+
+    /// As leader: the node of the oldest active voter for which `isFit` holds; replica ids only increase.
+    package func eldestVoter(where isFit: (NodeID) -> Bool) -> NodeID? {
+        let heard = Set(core.progress.filter(\.isRecentlyActive).map(\.replica)).union([replica])
+        return core.configuration.voters.sorted().lazy.filter(heard.contains)
+            .compactMap { self.membership.node(of: $0) }.first(where: isFit)
+    }
+
+    /// Transfers leadership if this replica is unfit to lead.
+    ///
+    /// A replica is unfit in these cases:
+    /// - Its log is stalled while a majority already holds the entries.
+    /// - Its disk is full and the successor's is not.
+    /// - A tablet cannot record new tables, so no snapshot can be made.
+    /// - An arriving shard cannot be adopted, because the former group's replica on this node is unhealthy.
+    /// - Its clock is wrong, which it could no longer detect if more nodes failed.
+    ///
+    /// A log that cannot be written needs no transfer: it stops the group here, and the other replicas elect a leader.
+    func leaveLeadershipToFitterNode(_ now: UInt64) {
+        let limit = settings.slowDiskNanoseconds
+        let isSlow = core.log.commit > core.durableIndex && durability.isStalled(longerThan: limit, at: now)
+        let isStuck = handover.isAdoptionStalled(longerThan: limit, at: now)
+        let isUnfit = isSlow || isOwnDiskFull || pressure.local.isReadOnly || isStuck
+        guard isLeader, isUnfit || hasWrongClock, core.transferTarget == nil,
+            leadership.mayStepAway(at: now, pauseNanoseconds: settings.slowDiskRestNanoseconds),
+            let node = successor(where: { isUnfit || !host.wrongClocks.contains($0) }),
+            !isOwnDiskFull || !isDiskFull(on: node)
+        else { return }
+        // If the target is no longer a voter, the next tick tries again.
+        guard (try? transferLeadership(to: node)) != nil else { return }
+        leadership.steppedAway(at: now)
+        observer?.groupStepsAway(self, to: node)
+    }
+
+    /// Transfers leadership to the voter on a node.
+    /// - Throws: `notLeader`; `conflict` if the node has no voter of the group.
+    package func transferLeadership(to node: NodeID) throws(ServiceError) {
+        guard isLeader else {
+            throw ServiceError(.notLeader, "this node does not lead group \(id)", leader: leaderNode)
+        }
+        let voters = core.configuration.voters.filter { membership.node(of: $0) == node }
+        guard let target = voters.max() else {
+            throw ServiceError(.conflict, "node \(node) has no voter of group \(id), so it cannot lead it")
+        }
+        catchUp()
+        do {
+            try core.transferLeadership(to: target)
+            leadership.transferStarted(to: node)
+        } catch {
+            throw ServiceError(.conflict, "group \(id) cannot be handed to node \(node): \(error)")
+        }
+        host.turnEnd.ask()
+    }
+}

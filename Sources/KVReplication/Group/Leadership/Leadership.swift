@@ -1,0 +1,83 @@
+import KVBase
+import KVRaft
+
+/// Follows the changes of a group's leader, and decides when and to whom this replica transfers leadership.
+struct Leadership {
+    /// A voter that could lead next.
+    struct Candidate {
+        let node: NodeID
+        /// The highest index that it is known to hold.
+        let match: LogIndex
+        var hasWrongClock = false
+        var isDiskFull = false
+    }
+
+    private(set) var electionsBegun: UInt64 = 0
+    private(set) var leaderChanges: UInt64 = 0
+    /// How often this replica gave up leadership because it was unfit.
+    private(set) var stepsAway: UInt64 = 0
+    /// The leader that a stopped replica last heard from, so that its node can still forward requests.
+    private(set) var leaderSinceStop: (term: Term, node: NodeID)?
+
+    private var known: (role: Role, term: Term, leader: ReplicaID?) = (.follower, 0, nil)
+    private var lastLeader: ReplicaID?
+    /// The target of this leader's last transfer, which has not taken over.
+    private var lastTarget: NodeID?
+    private var steppedAwayAt: UInt64 = 0
+    /// The newest command that the node proposed on its own initiative.
+    private var lastControl: (term: Term, index: LogIndex) = (0, 0)
+
+    // MARK: Changes
+
+    /// Notes the core's role, term and leader; returns whether any of them changed.
+    mutating func observe(role: Role, term: Term, leader: ReplicaID?) -> Bool {
+        guard (role, term, leader) != known else { return false }
+        if role == .candidate || role == .preCandidate, role != known.role || term != known.term { electionsBegun += 1 }
+        if let leader, leader != lastLeader {
+            lastLeader = leader
+            leaderChanges += 1
+        }
+        if role != .leader { lastTarget = nil }
+        known = (role, term, leader)
+        return true
+    }
+
+    mutating func heardWhileStopped(fromLeader node: NodeID, term: Term, ownTerm: Term) {
+        if term >= leaderSinceStop?.term ?? ownTerm { leaderSinceStop = (term, node) }
+    }
+
+    // MARK: The leader's own commands
+
+    mutating func controlProposed(at index: LogIndex, term: Term) { lastControl = (term, index) }
+
+    func hasControlInFlight(term: Term, applied: LogIndex) -> Bool {
+        lastControl.term == term && applied < lastControl.index
+    }
+
+    // MARK: Transfers
+
+    /// The candidate with the longest log among those with the least serious drawbacks.
+    ///
+    /// The last target may be unable to take over. A node with a wrong clock would transfer again, and a node with a
+    /// full disk would refuse writes.
+    func successor(among candidates: [Candidate]) -> NodeID? {
+        let preferences: [(Candidate) -> Bool] = [{ $0.node != lastTarget }, { !$0.hasWrongClock }, { !$0.isDiskFull }]
+        let best = preferences.reduce(candidates) { candidates, isPreferred in
+            let preferred = candidates.filter(isPreferred)
+            return preferred.isEmpty ? candidates : preferred
+        }
+        return best.max { $0.match < $1.match }?.node
+    }
+
+    mutating func transferStarted(to node: NodeID) { lastTarget = node }
+
+    /// The pause keeps leadership from circling among unfit nodes.
+    func mayStepAway(at now: UInt64, pauseNanoseconds: UInt64) -> Bool {
+        steppedAwayAt == 0 || now > steppedAwayAt + pauseNanoseconds
+    }
+
+    mutating func steppedAway(at now: UInt64) {
+        steppedAwayAt = now
+        stepsAway += 1
+    }
+}

@@ -1,0 +1,12 @@
+/// Events at one replica since its node started.
+struct ReplicaCounters: Sendable {
+    /// Appends that were dropped because an entry failed its checksum.
+    var damagedAppends: UInt64 = 0
+    /// Messages that the core refused.
+    var strayMessages: UInt64 = 0
+    /// Ticks in which nothing was proposed because flushes were behind.
+    var stalledTicks: UInt64 = 0
+    var leaseReads: UInt64 = 0
+    /// Quarantines that a snapshot ended.
+    var rebuilds: UInt64 = 0
+}

@@ -1,0 +1,39 @@
+import KVBase
+
+/// Reads of keys that have expired by the leader's clock, but not yet by the log's time.
+///
+/// They wait for an entry that logs the time. Otherwise a later leader could return a key that was reported absent.
+struct ExpiryReads {
+    private var reads: [HeldRead] = []
+    /// The index of the entry that logs the time, once it is proposed.
+    private var timeIndex: LogIndex?
+
+    var count: Int { reads.count }
+    var isEmpty: Bool { reads.isEmpty }
+
+    mutating func append(_ read: HeldRead) { reads.append(read) }
+
+    /// The payload that advances the time of the reads' shards; nil if such an entry is already in flight.
+    var entryToPropose: [UInt8]? {
+        guard timeIndex == nil else { return nil }
+        var entry = EntryBuilder()
+        for read in reads { entry.appendAdvanceTime(shard: read.shard, epoch: read.epoch) }
+        return entry.take()
+    }
+
+    mutating func timeProposed(at index: LogIndex) { timeIndex = index }
+
+    func isTimeLogged(applied: LogIndex) -> Bool { timeIndex.map { applied >= $0 } ?? false }
+
+    mutating func takeAll() -> [HeldRead] {
+        defer { self = ExpiryReads() }
+        return reads
+    }
+
+    /// Takes the reads whose deadline has passed.
+    mutating func takeLate(at now: UInt64) -> [HeldRead] {
+        let late = reads.filter { $0.origin.deadline <= now }
+        if !late.isEmpty { reads.removeAll { $0.origin.deadline <= now } }
+        return late
+    }
+}

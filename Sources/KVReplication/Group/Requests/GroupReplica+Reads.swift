@@ -1,0 +1,143 @@
+import KVBase
+import KVRaft
+import KVService
+import KVStorage
+
+// Confirms reads and answers them, from memory or on a worker.
+
+extension GroupReplica {
+    /// Confirms lease reads at the current commit index; without a valid lease they join the next round.
+    func serveByLease() {
+        let now = host.clock.monotonicNanoseconds
+        guard let index = core.leaseIndex(at: now) else { return reads.leasedJoinRound() }
+        counters.leaseReads += UInt64(reads.confirmLeased(at: index, now: now))
+    }
+
+    func beginReadRound() {
+        let context = reads.beginRound(now: host.clock.monotonicNanoseconds)
+        catchUp()
+        do {
+            try core.readIndex(context: context)
+        } catch {
+            returnToRouter(reads.takeRound(context))
+        }
+    }
+
+    /// Serves confirmed reads whose index is applied, up to `readBytesMax` in one turn.
+    func serveReads() {
+        var bytes = 0
+        while stopReason == nil, !isQuarantined, bytes < settings.readBytesMax,
+            var batch = reads.takeServable(applied: core.log.applied)
+        {
+            let now = logTime
+            let rest = batch.serve { request, origin in
+                bytes += serve(request, origin: origin, now: now)
+                return bytes < settings.readBytesMax
+            }
+            clockReads(batch)
+            if let rest { reads.putBack(rest) }
+        }
+        if bytes >= settings.readBytesMax { host.turnEnd.ask() }
+        barriers.pass(applied: core.log.applied)
+        if !expiryReads.isEmpty { retryExpiryReads() }
+    }
+
+    /// Serves a read from whatever this replica has applied.
+    package func readStale(_ request: RoutedRequest, origin: Origin) {
+        if let stopReason {
+            origin.fail(stoppedError(stopReason))
+            return
+        }
+        if let quarantineError { return origin.fail(quarantineError) }
+        serve(request, origin: origin, now: nil)
+    }
+
+    /// Answers a read, now or from a worker; returns how many bytes of values were handed over now.
+    @discardableResult
+    private func serve(_ request: RoutedRequest, origin: Origin, now: UInt64?) -> Int {
+        var bytes = 0
+        let shift = momentShift
+        do {
+            var isMoving = false
+            let outcome = try machine.read(request, now: now) { reply in
+                bytes = reply.value?.count ?? 0
+                if reply.error?.code == .moving {
+                    isMoving = true
+                } else {
+                    shift.complete(origin, reply, isOfTransaction: request.item.operation == .transaction)
+                }
+            }
+            switch outcome {
+            case .done:
+                if isMoving { observer?.shardMoves(request.bytes, item: request.item, origin: origin) }
+            case .onWorker(let reader, let loggedTime): serveFromDisk(request, reader, loggedTime, origin, now: now)
+            case .needsTime: expiryReads.append(HeldRead(request, origin))
+            }
+        } catch {
+            origin.fail(ServiceError(.corruption, "the key cannot be read: \(error)"))
+        }
+        return bytes
+    }
+
+    private func serveFromDisk(
+        _ request: RoutedRequest,
+        _ reader: ShardReader<Tablet>,
+        _ loggedTime: UInt64,
+        _ origin: Origin,
+        now: UInt64?
+    ) {
+        let held = HeldRead(request, origin)
+        // A view of many rows must not occupy the workers that applying depends on.
+        let workers = request.item.operation == .transaction ? host.scanners : host.readers
+        workers.submit { [weak self, home = host.home] in
+            let answer = Result { try DiskAnswer(held, reader, loggedTime: loggedTime, wallTime: now ?? loggedTime) }
+            home.execute { [weak self] in
+                if let self, let shards = self.machine as? ShardGroupMachine, !shards.serves(held.shard, held.epoch) {
+                    // The shard was frozen, and perhaps released, during the read, so the result is invalid.
+                    return held.withRequest { self.observer?.shardMoves($0.bytes, item: $0.item, origin: origin) }
+                }
+                switch answer {
+                case .failure(let error): origin.fail(ServiceError(.corruption, "the key cannot be read: \(error)"))
+                case .success(let answer):
+                    let shift = self?.momentShift ?? MomentShift(milliseconds: 0)
+                    if !answer.deliver(to: origin, shift, isOfTransaction: held.item.operation == .transaction) {
+                        self?.expiryReads.append(held)
+                    }
+                }
+                self?.host.turnEnd.ask()
+            }
+        }
+    }
+
+    /// Logs the leader's time, which expires the keys on every replica, and then retries the waiting reads.
+    ///
+    /// If another replica leads by now, the reads go there, because only the leader's clock counts.
+    private func retryExpiryReads() {
+        if core.role != .leader {
+            rerouteExpiryReads()
+        } else if expiryReads.isTimeLogged(applied: core.log.applied) {
+            for read in expiryReads.takeAll() { read.judged.withRequest { submit($0, origin: read.origin) } }
+            host.turnEnd.ask()
+        } else if let payload = expiryReads.entryToPropose {
+            // Overloaded: the next turn tries again.
+            guard let place = try? propose(.commands, payload) else { return }
+            expiryReads.timeProposed(at: place.index)
+            host.turnEnd.ask()
+        }
+    }
+
+    /// Returns the reads that wait for the logged time to the router.
+    func rerouteExpiryReads() {
+        for read in expiryReads.takeAll() {
+            read.withRequest { observer?.reroute($0.bytes, item: $0.item, origin: read.origin) }
+        }
+    }
+
+    /// Answers "timed out" to reads that waited too long for the time to be logged.
+    func failLateExpiryReads(at now: UInt64) {
+        for read in expiryReads.takeLate(at: now) {
+            let text = "group \(id) did not log the time in time, by which the key may be expired; try again"
+            read.origin.fail(ServiceError(.timeout, text))
+        }
+    }
+}

@@ -1,0 +1,105 @@
+import KVBase
+import KVRaft
+import KVService
+
+// Admits requests, proposes writes, and returns requests to the router when leadership is lost.
+
+extension GroupReplica {
+    /// Accepts a request for a shard of this group, or fails it immediately if it cannot be served.
+    package func submit(_ request: RoutedRequest, origin: Origin) {
+        if let stopReason {
+            origin.fail(stoppedError(stopReason))
+        } else if let quarantineError {
+            origin.fail(quarantineError)
+        } else if request.item.isWrite {
+            let fits = !hasNoRoom(for: request) && proposals.bytes + request.bytes.count <= settings.uncommittedBytesMax
+            guard pressure.admitWrite(fits: fits, joinsPrevious: request.item.joinsPrevious) else {
+                return origin.fail(writeRefusal)
+            }
+            proposals.add(request, origin: origin)
+        } else {
+            let waiting = reads.count + expiryReads.count
+            guard waiting < settings.readsWaitingMax else {
+                origin.fail(ServiceError(.overloaded, "\(waiting) reads wait already; try again, or send less"))
+                return
+            }
+            reads.add(request, origin: origin, isLeased: settings.leases && request.item.consistency == .lease)
+        }
+    }
+
+    /// Whether a write must be refused because a disk is full.
+    ///
+    /// Removals are accepted because they free space. During a leadership transfer, writes wait for the new leader.
+    private func hasNoRoom(for request: RoutedRequest) -> Bool {
+        pressure.isFull && core.transferTarget == nil && !Request.isRemoval(request.bytes)
+    }
+
+    private var writeRefusal: ServiceError {
+        if pressure.isFull { return diskFullError }
+        let text = "\(proposals.bytes) bytes wait for their commit already; try again, or send less"
+        return ServiceError(.overloaded, text)
+    }
+
+    var diskFullError: ServiceError {
+        let whose =
+            pressure.lacksQuorum(in: core.configuration)
+            ? "the disks of too many nodes are" : "the disk of the leader is"
+        return ServiceError(
+            .diskFull,
+            "\(whose) full: delete keys, free space or add some; writes resume by themselves"
+        )
+    }
+
+    func proposeWrites() {
+        // Flushes are behind: writes wait here, bounded, and not in the memtables.
+        guard !isStorageBehind, !isQuarantined, !host.log.takesNoEntries(proposals.bytes) else { return }
+        // During a transfer, writes wait: they go to the new leader, or are proposed here if the transfer fails.
+        guard core.transferTarget == nil else { return }
+        let mayWrite = durability.writesInFlight < settings.logWritesInFlightMax
+        while mayWrite || proposals.filling.count > 1 {
+            guard let filled = proposals.takeFilled() else { return }
+            let payload = payload(of: filled)
+            guard payload.count <= EntryFormat.payloadBytesMax else {
+                // It would not fit in any message, and would block all later commits.
+                proposals.forget(bytes: filled.bytes)
+                for origin in filled.origins { origin.fail(RequestBatch.outgrownError(bytes: payload.count)) }
+                continue
+            }
+            do {
+                let place = try propose(.commands, payload)
+                proposals.wait(filled, index: place.index, term: place.term)
+                clockProposal(filled, index: place.index, term: place.term)
+            } catch {
+                proposals.forget(bytes: filled.bytes)
+                for origin in filled.origins {
+                    origin.fail(
+                        ServiceError(.overloaded, "the log takes no more before some of it is committed; try again")
+                    )
+                }
+            }
+            carryOutEffects()
+        }
+    }
+
+    @discardableResult
+    func propose(_ kind: EntryKind, _ payload: [UInt8]) throws -> (index: LogIndex, term: Term) {
+        let time = logTime
+        catchUp()
+        let place = try core.propose([ProposedEntry(kind: kind, time: time, payload: payload, group: id)])
+        return (place.first, place.term)
+    }
+
+    /// Returns unproposed writes and unconfirmed reads to the router.
+    func giveBack() {
+        while let filled = proposals.takeFilled() {
+            proposals.forget(bytes: filled.bytes)
+            filled.forEachRequest { bytes, item, origin in observer?.reroute(bytes, item: item, origin: origin) }
+        }
+        for batch in reads.takeUnconfirmed() { returnToRouter(batch) }
+        rerouteExpiryReads()
+    }
+
+    func returnToRouter(_ batch: PendingReads.Batch?) {
+        batch?.visit { request, origin in observer?.reroute(request.bytes, item: request.item, origin: origin) }
+    }
+}

@@ -1,0 +1,56 @@
+import DequeModule
+import KVBase
+import KVRaft
+
+/// A replica's log writes in flight, and the messages that must not leave before those writes are durable.
+struct LogDurability {
+    private(set) var writesInFlight = 0
+    /// When the log last finished a write, or got one after being idle.
+    private var progressedAt: UInt64 = 0
+    private var durableTicket: UInt64 = 0
+    private var held: Deque<(ticket: UInt64, messages: [Message])> = []
+    /// The last commit index that was handed to the log without entries; it may not be durable yet.
+    private var recordedCommit: LogIndex = 0
+
+    mutating func writeStarted(at now: @autoclosure () -> UInt64) {
+        if writesInFlight == 0 { progressedAt = now() }
+        writesInFlight += 1
+    }
+
+    /// - Precondition: writes finish in the order of their tickets.
+    mutating func writeFinished(_ ticket: UInt64, at now: UInt64) {
+        precondition(ticket > durableTicket, "ticket \(ticket) after \(durableTicket)")
+        durableTicket = ticket
+        writesInFlight -= 1
+        progressedAt = now
+    }
+
+    /// Whether writes are in flight and none has finished for longer than `nanoseconds`.
+    func isStalled(longerThan nanoseconds: UInt64, at now: UInt64) -> Bool {
+        writesInFlight > 0 && now > progressedAt + nanoseconds
+    }
+
+    /// Keeps messages until `ticket` is durable; returns false if they may leave immediately.
+    mutating func hold(_ messages: [Message], until ticket: UInt64) -> Bool {
+        guard ticket > durableTicket else { return false }
+        held.append((ticket, messages))
+        return true
+    }
+
+    /// Takes the oldest held messages if their write is durable.
+    mutating func takeReleased() -> [Message]? {
+        guard let first = held.first, first.ticket <= durableTicket else { return nil }
+        held.removeFirst()
+        return first.messages
+    }
+
+    /// Whether `commit` is in the log, which holds `logged`, or is on its way there.
+    func hasRecorded(commit: LogIndex, logged: LogIndex) -> Bool { commit <= max(recordedCommit, logged) }
+
+    /// Returns whether the caller must write `commit` by itself now; true at most once for an index.
+    mutating func beginRecording(commit: LogIndex, logged: LogIndex) -> Bool {
+        guard writesInFlight == 0, !hasRecorded(commit: commit, logged: logged) else { return false }
+        recordedCommit = commit
+        return true
+    }
+}

@@ -1,0 +1,57 @@
+import DequeModule
+import KVBase
+
+/// Decides which entries of a replica's log may leave memory, and which may leave the disk.
+struct LogRetention {
+    /// Whether a new cut is being written to the manifest.
+    private(set) var isCutting = false
+    /// The tablets hold everything through this entry, and the manifest durably says so.
+    private var durableCut: LogCut
+    /// The durable entries that are still in memory, one element for each write.
+    private var inMemory: Deque<(last: LogIndex, bytes: Int)> = []
+    private var memoryBytes = 0
+    private let memoryBytesMax: Int
+
+    init(cut: LogCut, memoryBytesMax: Int) {
+        durableCut = cut
+        self.memoryBytesMax = memoryBytesMax
+    }
+
+    // MARK: Memory
+
+    mutating func entriesWritten(through last: LogIndex, bytes: Int) {
+        inMemory.append((last, bytes))
+        memoryBytes += bytes
+    }
+
+    /// The index through which entries leave memory now.
+    ///
+    /// Applied entries leave above the limit, unapplied entries above twice the limit.
+    mutating func takeEvictable(applied: LogIndex) -> LogIndex? {
+        var last: LogIndex?
+        while memoryBytes > memoryBytesMax, let first = inMemory.first,
+            first.last <= applied || memoryBytes > 2 * memoryBytesMax
+        {
+            inMemory.removeFirst()
+            memoryBytes -= first.bytes
+            last = first.last
+        }
+        return last
+    }
+
+    // MARK: Disk
+
+    mutating func beginCutting() { isCutting = true }
+
+    mutating func endCutting() { isCutting = false }
+
+    mutating func manifestRecorded(_ cut: LogCut) { durableCut = cut }
+
+    /// How far the log may be dropped if a snapshot transfer needs the entries from `needed` on.
+    func allowedCut(keepingFrom needed: LogIndex?, termAt: (LogIndex) -> Term?) -> LogCut? {
+        guard durableCut.index > 0 else { return nil }
+        guard let needed, needed <= durableCut.index else { return durableCut }
+        guard needed > 1, let term = termAt(needed - 1) else { return nil }
+        return LogCut(index: needed - 1, term: term)
+    }
+}

@@ -1,0 +1,48 @@
+import KVBase
+import KVRaft
+
+/// Combines the state of this node's storage with the other replicas' reports, to decide whether writes can proceed.
+struct StoragePressure {
+    /// The state of this node's log and of the group's tablets on it.
+    struct Local {
+        var isDiskFull = false
+        /// Memtables wait for their flush, so nothing is proposed.
+        var isBehind = false
+        /// A tablet cannot record new tables until the node restarts.
+        var isReadOnly = false
+    }
+
+    private(set) var local = Local()
+    /// Whether only removals are accepted, because this node's disk or too many other disks are full.
+    private(set) var isFull = false
+    /// As follower: whether the leader accepts only removals, so that few other writes can still arrive.
+    private(set) var leaderRefusesWrites = false
+    /// As leader: the replicas whose last report was a full disk.
+    private(set) var fullReplicas: Set<ReplicaID> = []
+    private var didRefuseLastWrite = false
+
+    /// Takes a new measurement; the followers' reports take effect only here.
+    mutating func measured(_ local: Local, in configuration: Configuration) {
+        self.local = local
+        isFull = local.isDiskFull || lacksQuorum(in: configuration)
+    }
+
+    mutating func followerReported(_ replica: ReplicaID, isDiskFull: Bool) {
+        if isDiskFull { fullReplicas.insert(replica) } else { fullReplicas.remove(replica) }
+    }
+
+    mutating func leaderReported(refusesWrites: Bool) { leaderRefusesWrites = refusesWrites }
+
+    mutating func forgetFollowers() { fullReplicas = [] }
+
+    /// As leader: whether the replicas with free space are too few to commit.
+    func lacksQuorum(in configuration: Configuration) -> Bool {
+        !fullReplicas.isEmpty && configuration.quorum.outcome { !fullReplicas.contains($0) } != .won
+    }
+
+    /// Whether a write is accepted; one that joins the previous write shares that write's outcome.
+    mutating func admitWrite(fits: Bool, joinsPrevious: Bool) -> Bool {
+        if !joinsPrevious { didRefuseLastWrite = !fits }
+        return !didRefuseLastWrite
+    }
+}

@@ -1,0 +1,25 @@
+import KVBase
+import KVStorage
+import Testing
+
+@testable import KVReplication
+
+struct ApplyPipelineTests {
+    @Test func `a load from before a snapshot does not end a later wait`() {
+        var pipeline = ApplyPipeline()
+        let old = pipeline.block()
+        pipeline.discardEntries()
+        let new = pipeline.block()
+        #expect(pipeline.unblock(old) == false)
+        #expect(pipeline.isPaused)
+        #expect(pipeline.unblock(new) == true)
+        #expect(!pipeline.isPaused)
+    }
+
+    @Test func `a damaged row quarantines the replica, and an unreadable entry stops it`() {
+        let cause = DecodingError.invalid(offset: 0, what: "flags")
+        var pipeline = ApplyPipeline()
+        #expect(pipeline.failed(with: ApplyError.damagedRow(ShardID(1), cause)) == .quarantine)
+        #expect(pipeline.failed(with: cause) == .stop)
+    }
+}
