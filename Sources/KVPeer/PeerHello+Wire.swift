@@ -3,9 +3,6 @@ import KVReplication
 import NIOCore
 
 extension PeerHello {
-    /// The newest and oldest version of what the frames mean that this code speaks.
-    package static let protocolSpoken: ClosedRange<UInt32> = 1...1
-
     /// Its form in an envelope.
     func wire(purpose: WirePurpose, wanted: NodeID?) -> WireHello {
         var wire = WireHello()

@@ -221,18 +221,18 @@ extension Message {
         else { throw .invalid("columns of entries of different lengths, the first of \(count)") }
         var entries: [Entry] = []
         entries.reserveCapacity(count)
-        for place in 0..<count {
-            guard let number = UInt8(exactly: columns.kinds[place]), let kind = EntryKind(rawValue: number) else {
-                throw .invalid("entry kind \(columns.kinds[place])")
+        for row in 0..<count {
+            guard let number = UInt8(exactly: columns.kinds[row]), let kind = EntryKind(rawValue: number) else {
+                throw .invalid("entry kind \(columns.kinds[row])")
             }
             entries.append(
                 Entry(
-                    index: columns.indexes[place],
-                    term: columns.terms[place],
+                    index: columns.indexes[row],
+                    term: columns.terms[row],
                     kind: kind,
-                    time: columns.times[place],
-                    checksum: columns.checksums[place],
-                    payload: try payload.takePayload(columns.payloadBytes[place])
+                    time: columns.times[row],
+                    checksum: columns.checksums[row],
+                    payload: try payload.takePayload(columns.payloadBytes[row])
                 )
             )
         }

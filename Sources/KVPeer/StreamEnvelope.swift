@@ -28,8 +28,8 @@ enum StreamEnvelope {
         let start = buffer.writerIndex
         buffer.reserveCapacity(minimumWritableBytes: frameBytes + PeerFrameFormat.lengthBytes)
         buffer.writeMultipleIntegers(length, UInt32(envelopeBytes), UInt32(0), endianness: .little)
-        buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: envelopeBytes) { place in
-            var writer = FieldWriter(place: place.baseAddress)
+        buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: envelopeBytes) { destination in
+            var writer = FieldWriter(destination: destination.baseAddress)
             for message in messages { message.write(into: &writer) }
             return writer.count
         }
@@ -249,30 +249,30 @@ private enum FieldTag {
 
 /// Writes fields as Protocol Buffers have them; where it has no place to write to, it counts their bytes.
 ///
-/// SAFETY: `place` has room for what the same calls counted before.
+/// SAFETY: `destination` has room for what the same calls counted before.
 private struct FieldWriter {
-    var place: UnsafeMutableRawPointer?
+    var destination: UnsafeMutableRawPointer?
     private(set) var count = 0
 
-    init(place: UnsafeMutableRawPointer? = nil) { self.place = place }
+    init(destination: UnsafeMutableRawPointer? = nil) { self.destination = destination }
 
     mutating func put(_ number: UInt64) {
-        guard let place else {
+        guard let destination else {
             count += varintSize(number)
             return
         }
         var rest = number
         while rest >= 0x80 {
-            place.storeBytes(of: UInt8(truncatingIfNeeded: rest) | 0x80, toByteOffset: count, as: UInt8.self)
+            destination.storeBytes(of: UInt8(truncatingIfNeeded: rest) | 0x80, toByteOffset: count, as: UInt8.self)
             count += 1
             rest >>= 7
         }
-        place.storeBytes(of: UInt8(truncatingIfNeeded: rest), toByteOffset: count, as: UInt8.self)
+        destination.storeBytes(of: UInt8(truncatingIfNeeded: rest), toByteOffset: count, as: UInt8.self)
         count += 1
     }
 
     mutating func put(fixed number: UInt32) {
-        place?.storeBytes(of: number.littleEndian, toByteOffset: count, as: UInt32.self)
+        destination?.storeBytes(of: number.littleEndian, toByteOffset: count, as: UInt32.self)
         count += 4
     }
 
@@ -290,7 +290,7 @@ private struct FieldWriter {
         body(&counter)
         put(FieldTag.nested(field))
         put(UInt64(counter.count))
-        if place == nil { count += counter.count } else { body(&self) }
+        if destination == nil { count += counter.count } else { body(&self) }
     }
 }
 

@@ -55,8 +55,8 @@ extension RaftCore {
     /// Whether a follower that could hear of a commit has not been told: the next tick's turn does.
     package var hasUntoldCommit: Bool {
         guard role == .leader else { return false }
-        for place in tracker.replicas.indices
-        where tracker.replicas[place].hasUntold(log.commit) && tracker.replicas[place].replica != replica {
+        for position in tracker.replicas.indices
+        where tracker.replicas[position].hasUntold(log.commit) && tracker.replicas[position].replica != replica {
             return true
         }
         return false

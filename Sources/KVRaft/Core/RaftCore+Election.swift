@@ -150,7 +150,7 @@ extension RaftCore {
         trace(.becameLeader(term: term))
         // A change of the configuration may stand in what is not committed yet; it is not worth the search.
         pendingConfigurationIndex = log.lastIndex
-        if let own = tracker.place(of: replica) {
+        if let own = tracker.position(of: replica) {
             tracker[own].match = log.durable
             tracker[own].becomeReplicate()
             tracker[own].isRecentlyActive = true

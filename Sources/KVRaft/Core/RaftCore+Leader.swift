@@ -9,18 +9,18 @@ extension RaftCore {
     /// - Throws: `notLeader`, `notMember`, `transferring`, `overloaded`, `configurationRefused`; or `malformed` where there is no entry.
     package mutating func propose(_ proposed: [ProposedEntry]) throws(RaftError) -> (first: LogIndex, term: Term) {
         guard role == .leader else { throw .notLeader(leader) }
-        guard let own = tracker.place(of: replica) else { throw .notMember }
+        guard let own = tracker.position(of: replica) else { throw .notMember }
         if let transferTarget { throw .transferring(transferTarget) }
         guard !proposed.isEmpty else { throw .malformed("a proposal of no entries") }
         let first = log.lastIndex + 1
         var bytes = 0
         var change: LogIndex?
-        for (place, entry) in proposed.enumerated() {
+        for (position, entry) in proposed.enumerated() {
             bytes += entry.payload.count + Entry.overhead
             if entry.kind == .configuration {
                 if let change { throw .configurationRefused(.pending(change)) }
                 try checkChange(entry.payload)
-                change = first + LogIndex(place)
+                change = first + LogIndex(position)
             }
         }
         // Where nothing waits, anything is taken: a bound must not stop an entry for ever.
@@ -52,7 +52,7 @@ extension RaftCore {
 
     /// The own log is durable further than before: own entries count as held here only now.
     mutating func ownEntriesDurable() {
-        guard role == .leader, let own = tracker.place(of: replica) else { return }
+        guard role == .leader, let own = tracker.position(of: replica) else { return }
         if tracker[own].acknowledged(through: log.durable) { advanceCommit() }
     }
 
@@ -79,67 +79,67 @@ extension RaftCore {
 
     /// Marks a follower as active and returns its position in the tracker.
     private mutating func heard(from follower: ReplicaID) throws(RaftError) -> Int {
-        guard let place = tracker.place(of: follower) else { throw .unknownPeer(follower) }
-        tracker[place].isRecentlyActive = true
-        return place
+        guard let position = tracker.position(of: follower) else { throw .unknownPeer(follower) }
+        tracker[position].isRecentlyActive = true
+        return position
     }
 
     mutating func takeRefusal(_ refusal: Message.AppendRefusal, from follower: ReplicaID) throws(RaftError) {
-        let place = try heard(from: follower)
+        let position = try heard(from: follower)
         trace(.appendRefused(by: follower, index: refusal.index, hint: refusal.hintIndex))
-        if refusal.hintIndex < tracker[place].match, refusal.index > tracker[place].match {
+        if refusal.hintIndex < tracker[position].match, refusal.index > tracker[position].match {
             trace(
-                .acknowledgedLogMissing(at: follower, match: tracker[place].match, last: refusal.hintIndex)
+                .acknowledgedLogMissing(at: follower, match: tracker[position].match, last: refusal.hintIndex)
             )
         }
-        if tracker[place].state == .snapshot {
-            if tracker[place].snapshotMessage?.index == refusal.index { reportSnapshotFailed(follower) }
+        if tracker[position].state == .snapshot {
+            if tracker[position].snapshotMessage?.index == refusal.index { reportSnapshotFailed(follower) }
             return
         }
         if refusal.wantsRebuild {
-            askForRebuild(place)
+            askForRebuild(position)
             return
         }
-        if refusal.index == 0, tracker[place].match == 0 {
+        if refusal.index == 0, tracker[position].match == 0 {
             // Every log agrees before its first entry: it knows nothing of the group and needs all of it.
-            askForSnapshot(place)
+            askForSnapshot(position)
             return
         }
         // The follower's log holds nothing above the hint that this one could hold; what this log holds above the hint's term
         // the follower cannot hold. Both together skip a term for each probe.
         var hint = refusal.hintIndex
         if refusal.hintTerm > 0 { hint = log.terms.highest(atMost: refusal.hintTerm, through: hint).index }
-        guard tracker[place].refused(at: refusal.index, hint: hint) else { return }
-        if tracker[place].state == .replicate { tracker[place].becomeProbe() }
-        sendAppend(place, evenEmpty: true)
+        guard tracker[position].refused(at: refusal.index, hint: hint) else { return }
+        if tracker[position].state == .replicate { tracker[position].becomeProbe() }
+        sendAppend(position, evenEmpty: true)
     }
 
     mutating func takeAcknowledgement(through index: LogIndex, from follower: ReplicaID) throws(RaftError) {
-        let place = try heard(from: follower)
+        let position = try heard(from: follower)
         guard index <= log.lastIndex else {
             throw .malformed("\(follower) acknowledges \(index), the log ends at \(log.lastIndex)")
         }
-        let isNews = tracker[place].acknowledged(through: index)
-        let answersProbe = tracker[place].match == index && tracker[place].state == .probe
-        let answersSnapshot = tracker[place].state == .snapshot
+        let isNews = tracker[position].acknowledged(through: index)
+        let answersProbe = tracker[position].match == index && tracker[position].state == .probe
+        let answersSnapshot = tracker[position].state == .snapshot
         guard isNews || answersProbe || answersSnapshot else { return }
-        switch tracker[place].state {
+        switch tracker[position].state {
         case .probe:
-            tracker[place].becomeReplicate()
+            tracker[position].becomeReplicate()
         case .snapshot:
-            if tracker[place].match >= log.cutIndex {
+            if tracker[position].match >= log.cutIndex {
                 // Whatever the snapshot has become: the log reaches this follower again.
-                tracker[place].becomeReplicate()
-            } else if let snapshot = tracker[place].snapshotMessage, tracker[place].match >= snapshot.index {
+                tracker[position].becomeReplicate()
+            } else if let snapshot = tracker[position].snapshotMessage, tracker[position].match >= snapshot.index {
                 // It has the snapshot, but the log was cut further meanwhile: it needs another.
-                tracker[place].becomeProbe()
+                tracker[position].becomeProbe()
             }
         case .replicate:
-            tracker[place].inflight.free(through: index)
+            tracker[position].inflight.free(through: index)
         }
         advanceCommit()
-        while sendAppend(place, evenEmpty: false) {}
-        if transferTarget == follower, tracker[place].match == log.lastIndex {
+        while sendAppend(position, evenEmpty: false) {}
+        if transferTarget == follower, tracker[position].match == log.lastIndex {
             tellToCampaign(follower)
         }
     }
@@ -148,22 +148,22 @@ extension RaftCore {
         _ response: Message.HeartbeatResponse,
         from follower: ReplicaID
     ) throws(RaftError) {
-        let place = try heard(from: follower)
-        if tracker[place].mayProbe {
-            tracker[place].mayProbe = false
-            tracker[place].isFlowPaused = false
-            if let snapshot = tracker[place].snapshotMessage {
+        let position = try heard(from: follower)
+        if tracker[position].mayProbe {
+            tracker[position].mayProbe = false
+            tracker[position].isFlowPaused = false
+            if let snapshot = tracker[position].snapshotMessage {
                 send(message(.snapshot(snapshot), to: follower))
-            } else if tracker[place].match < log.lastIndex || tracker[place].state == .probe {
+            } else if tracker[position].match < log.lastIndex || tracker[position].state == .probe {
                 // An append or its answer may be lost: this one's answer tells.
-                sendAppend(place, evenEmpty: true)
+                sendAppend(position, evenEmpty: true)
             }
         }
-        if response.readRound > tracker[place].confirmedRead, response.readRound <= leaderReads.started {
-            tracker[place].confirmedRead = response.readRound
+        if response.readRound > tracker[position].confirmedRead, response.readRound <= leaderReads.started {
+            tracker[position].confirmedRead = response.readRound
             // Its settings may be others, or its software older: a promise that is too short counts for nothing.
             if response.leaseNanoseconds >= settings.leaseNanoseconds {
-                tracker[place].promisedRead = response.readRound
+                tracker[position].promisedRead = response.readRound
             }
             confirmReads()
         }
@@ -177,16 +177,16 @@ extension RaftCore {
     /// `unknownPeer` where the target is no voter.
     package mutating func transferLeadership(to target: ReplicaID) throws(RaftError) {
         guard role == .leader else { throw .notLeader(leader) }
-        guard tracker.configuration.voters.contains(target), let place = tracker.place(of: target) else {
+        guard tracker.configuration.voters.contains(target), let position = tracker.position(of: target) else {
             throw .unknownPeer(target)
         }
         guard target != replica, target != transferTarget else { return }
         electionElapsed = 0
         transferTarget = target
-        if tracker[place].match == log.lastIndex {
+        if tracker[position].match == log.lastIndex {
             tellToCampaign(target)
         } else {
-            sendAppend(place, evenEmpty: true)
+            sendAppend(position, evenEmpty: true)
         }
     }
 

@@ -70,8 +70,8 @@ extension RaftCore {
         advanceCommit()
         confirmReads()
         // Newcomers hear at once.
-        for place in tracker.replicas.indices where tracker[place].replica != replica {
-            sendAppend(place, evenEmpty: false)
+        for position in tracker.replicas.indices where tracker[position].replica != replica {
+            sendAppend(position, evenEmpty: false)
         }
         if let target = transferTarget, !configuration.voters.contains(target) { transferTarget = nil }
     }

@@ -2,47 +2,47 @@ package import KVBase
 
 extension RaftCore {
     mutating func broadcastAppend() {
-        for place in tracker.replicas.indices where tracker[place].replica != replica {
-            sendAppend(place, evenEmpty: true)
+        for position in tracker.replicas.indices where tracker[position].replica != replica {
+            sendAppend(position, evenEmpty: true)
         }
     }
 
     /// Sends the next append to a follower, unless it is paused or (but for `evenEmpty`) there is nothing to send; returns whether it did.
     @discardableResult
-    mutating func sendAppend(_ place: Int, evenEmpty: Bool) -> Bool {
-        guard !tracker[place].isPaused else { return false }
-        let next = tracker[place].next
+    mutating func sendAppend(_ position: Int, evenEmpty: Bool) -> Bool {
+        guard !tracker[position].isPaused else { return false }
+        let next = tracker[position].next
         guard let previousTerm = log.term(at: next - 1) else {
-            askForSnapshot(place)
+            askForSnapshot(position)
             return false
         }
         var entries: [Entry] = []
         var bytes = 0
         // A full window lets only an empty append through, to learn whether the ones before arrived.
-        if !tracker[place].inflight.isFull, next <= log.lastIndex {
+        if !tracker[position].inflight.isFull, next <= log.lastIndex {
             guard next >= log.firstInMemory else {
-                askForEntries(place)
+                askForEntries(position)
                 return false
             }
             (entries, bytes) = log.slice(from: next, through: log.lastIndex, bytesMax: settings.messageBytesMax)
         }
         guard !entries.isEmpty || evenEmpty else { return false }
-        send(append: entries, bytes: bytes, previousTerm: previousTerm, to: place)
+        send(append: entries, bytes: bytes, previousTerm: previousTerm, to: position)
         return true
     }
 
-    private mutating func send(append entries: [Entry], bytes: Int, previousTerm: Term, to place: Int) {
+    private mutating func send(append entries: [Entry], bytes: Int, previousTerm: Term, to position: Int) {
         let count = entries.count
         let append = Message.Append(
-            previousIndex: tracker[place].next - 1,
+            previousIndex: tracker[position].next - 1,
             previousTerm: previousTerm,
             commit: log.commit,
             // A follower that was started on an older copy of its files finds that out here, before more depends on it.
-            acknowledged: tracker[place].state == .probe ? tracker[place].match : 0,
+            acknowledged: tracker[position].state == .probe ? tracker[position].match : 0,
             entries: entries
         )
-        send(message(.append(append), to: tracker[place].replica))
-        tracker[place].sent(count: count, bytes: bytes, commit: log.commit)
+        send(message(.append(append), to: tracker[position].replica))
+        tracker[position].sent(count: count, bytes: bytes, commit: log.commit)
     }
 
     /// Tells followers of a commit that no append told them of.
@@ -52,11 +52,11 @@ extension RaftCore {
     mutating func tellCommit() {
         guard role == .leader, maySendCommit else { return }
         isCommitDue = false
-        for place in tracker.replicas.indices where tracker[place].replica != replica {
-            let known = min(log.commit, tracker[place].next - 1)
-            guard tracker[place].sentCommit < known, !tracker[place].isPaused else { continue }
+        for position in tracker.replicas.indices where tracker[position].replica != replica {
+            let known = min(log.commit, tracker[position].next - 1)
+            guard tracker[position].sentCommit < known, !tracker[position].isPaused else { continue }
             // Where nothing can be sent (a snapshot would be needed) a heartbeat tells of it in time.
-            if !sendAppend(place, evenEmpty: true) { tracker[place].sentCommit = known }
+            if !sendAppend(position, evenEmpty: true) { tracker[position].sentCommit = known }
         }
     }
 
@@ -66,24 +66,24 @@ extension RaftCore {
     // MARK: Heartbeats
 
     mutating func broadcastHeartbeat(toVotersOnly: Bool) {
-        for place in tracker.replicas.indices {
-            let peer = tracker[place].replica
+        for position in tracker.replicas.indices {
+            let peer = tracker[position].replica
             guard peer != replica, !toVotersOnly || tracker.configuration.isVoter(peer) else { continue }
             // A follower may lack what it has not acknowledged: it must not commit that.
-            let commit = min(tracker[place].match, log.commit)
+            let commit = min(tracker[position].match, log.commit)
             send(message(.heartbeat(.init(commit: commit, readRound: leaderReads.started)), to: peer))
-            tracker[place].sentCommit = max(tracker[place].sentCommit, commit)
+            tracker[position].sentCommit = max(tracker[position].sentCommit, commit)
         }
     }
 
     // MARK: Entries that are not in memory
 
-    private mutating func askForEntries(_ place: Int) {
-        tracker[place].awaitsEntries = true
+    private mutating func askForEntries(_ position: Int) {
+        tracker[position].awaitsEntries = true
         output.entriesNeeded.append(
             EntryRequest(
-                purpose: .replicate(tracker[place].replica),
-                first: tracker[place].next,
+                purpose: .replicate(tracker[position].replica),
+                first: tracker[position].next,
                 last: log.firstInMemory - 1,
                 bytesMax: settings.messageBytesMax
             )
@@ -102,11 +102,11 @@ extension RaftCore {
             try check(entries, for: request)
             readToApply = entries
         case .replicate(let peer):
-            guard let place = tracker.place(of: peer), tracker[place].awaitsEntries else { return }
-            tracker[place].awaitsEntries = false
-            guard tracker[place].next == request.first else {
+            guard let position = tracker.position(of: peer), tracker[position].awaitsEntries else { return }
+            tracker[position].awaitsEntries = false
+            guard tracker[position].next == request.first else {
                 // It answered in the meantime and needs others now.
-                sendAppend(place, evenEmpty: false)
+                sendAppend(position, evenEmpty: false)
                 return
             }
             try check(entries, for: request)
@@ -116,9 +116,9 @@ extension RaftCore {
                 append: entries,
                 bytes: entries.reduce(0) { $0 + $1.size },
                 previousTerm: previousTerm,
-                to: place
+                to: position
             )
-            while sendAppend(place, evenEmpty: false) {}
+            while sendAppend(position, evenEmpty: false) {}
         }
     }
 
@@ -135,7 +135,7 @@ extension RaftCore {
 
     /// A message to this replica was not delivered: stop sending ahead.
     package mutating func reportUnreachable(_ peer: ReplicaID) {
-        guard let place = tracker.place(of: peer), tracker[place].state == .replicate else { return }
-        tracker[place].becomeProbe()
+        guard let position = tracker.position(of: peer), tracker[position].state == .replicate else { return }
+        tracker[position].becomeProbe()
     }
 }

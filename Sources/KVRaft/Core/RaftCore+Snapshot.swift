@@ -13,20 +13,20 @@ package import KVBase
 extension RaftCore {
     // MARK: At the leader
 
-    mutating func askForSnapshot(_ place: Int) {
+    mutating func askForSnapshot(_ position: Int) {
         // One that was not heard from may be gone for good: a snapshot is too dear to try.
-        guard tracker[place].isRecentlyActive, log.applied > 0 else { return }
-        let peer = tracker[place].replica
-        tracker[place].becomeSnapshot(atLeast: log.applied)
+        guard tracker[position].isRecentlyActive, log.applied > 0 else { return }
+        let peer = tracker[position].replica
+        tracker[position].becomeSnapshot(atLeast: log.applied)
         output.snapshotsToSend.append(SnapshotRequest(replica: peer, atLeast: log.applied))
         trace(.snapshotNeeded(by: peer, atLeast: log.applied))
     }
 
     /// A follower whose log is whole asks for a snapshot of the state: its log goes on meanwhile, and its acknowledgements count.
-    mutating func askForRebuild(_ place: Int) {
+    mutating func askForRebuild(_ position: Int) {
         guard log.applied > 0 else { return }
-        let peer = tracker[place].replica
-        tracker[place].isRebuilding = true
+        let peer = tracker[position].replica
+        tracker[position].isRebuilding = true
         output.snapshotsToSend.append(SnapshotRequest(replica: peer, atLeast: log.applied))
         trace(.snapshotNeeded(by: peer, atLeast: log.applied))
     }
@@ -40,23 +40,24 @@ extension RaftCore {
         term snapshotTerm: Term,
         configuration: Configuration
     ) {
-        guard let place = tracker.place(of: peer), tracker[place].state == .snapshot || tracker[place].isRebuilding
+        guard let position = tracker.position(of: peer),
+            tracker[position].state == .snapshot || tracker[position].isRebuilding
         else { return }
         let snapshot = Message.Snapshot(index: index, term: snapshotTerm, configuration: configuration.encoded)
-        if tracker[place].state == .snapshot {
-            tracker[place].pendingSnapshot = index
-            tracker[place].next = max(index, tracker[place].match) + 1
-            tracker[place].snapshotMessage = snapshot
+        if tracker[position].state == .snapshot {
+            tracker[position].pendingSnapshot = index
+            tracker[position].next = max(index, tracker[position].match) + 1
+            tracker[position].snapshotMessage = snapshot
         }
         send(message(.snapshot(snapshot), to: peer))
     }
 
     /// A snapshot did not reach a follower or was refused there: it is probed again, from the next heartbeat on.
     package mutating func reportSnapshotFailed(_ peer: ReplicaID) {
-        guard let place = tracker.place(of: peer), tracker[place].state == .snapshot else { return }
-        tracker[place].pendingSnapshot = 0
-        tracker[place].becomeProbe()
-        tracker[place].isFlowPaused = true
+        guard let position = tracker.position(of: peer), tracker[position].state == .snapshot else { return }
+        tracker[position].pendingSnapshot = 0
+        tracker[position].becomeProbe()
+        tracker[position].isFlowPaused = true
     }
 
     // MARK: At the follower

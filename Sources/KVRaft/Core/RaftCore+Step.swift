@@ -13,7 +13,7 @@ extension RaftCore {
     package mutating func step(_ message: Message) throws(RaftError) {
         try check(message)
         // Before terms are looked at: a replica that was removed must not end this one's term.
-        if message.payload.kind.isAnswer, tracker.place(of: message.from) == nil { throw .unknownPeer(message.from) }
+        if message.payload.kind.isAnswer, tracker.position(of: message.from) == nil { throw .unknownPeer(message.from) }
         if message.term < term {
             answerLowerTerm(message)
             return
@@ -225,7 +225,7 @@ extension RaftCore {
         if heartbeatElapsed >= heartbeatInterval {
             heartbeatElapsed = 0
             askedToLeaveJoint = false
-            for place in tracker.replicas.indices { tracker[place].mayProbe = true }
+            for position in tracker.replicas.indices { tracker[position].mayProbe = true }
             if settings.leaseNanoseconds > 0, leaderReads.startRound() { lease.roundBegan(at: now) }
             broadcastHeartbeat(toVotersOnly: false)
         }

@@ -41,6 +41,6 @@ struct PendingWrites: Sendable {
 
     /// Entries from `index` on are rewritten.
     mutating func shorten(to index: LogIndex) {
-        for place in writes.indices where writes[place].last >= index { writes[place].last = index - 1 }
+        for position in writes.indices where writes[position].last >= index { writes[position].last = index - 1 }
     }
 }

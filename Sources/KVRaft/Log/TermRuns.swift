@@ -31,9 +31,9 @@ struct TermRuns: Sendable {
 
     /// Makes `index` the cut.
     mutating func cut(through index: LogIndex) {
-        let place = run(of: index)
-        let term = runs[place].term
-        runs.removeFirst(place)
+        let position = run(of: index)
+        let term = runs[position].term
+        runs.removeFirst(position)
         runs[0] = TermRun(first: index, term: term)
     }
 
@@ -44,25 +44,25 @@ struct TermRuns: Sendable {
     func highest(atMost term: Term, through index: LogIndex) -> (index: LogIndex, term: Term) {
         let cut = runs[0].first
         guard index >= cut else { return (index, 0) }
-        var place = run(of: index)
+        var position = run(of: index)
         var highest = index
-        while runs[place].term > term {
-            guard place > 0 else { return (cut > 0 ? cut - 1 : 0, 0) }
-            highest = runs[place].first - 1
-            place -= 1
+        while runs[position].term > term {
+            guard position > 0 else { return (cut > 0 ? cut - 1 : 0, 0) }
+            highest = runs[position].first - 1
+            position -= 1
         }
-        return (highest, runs[place].term)
+        return (highest, runs[position].term)
     }
 
     private func run(of index: LogIndex) -> Int {
         precondition(index >= runs[0].first, "index \(index) before the cut at \(runs[0].first)")
-        var place = runs.count - 1
-        if runs[place].first <= index { return place }
+        var position = runs.count - 1
+        if runs[position].first <= index { return position }
         // Runs are many only in a log of many elections, and most questions are about its end: halve.
         var low = 0
-        while low < place {
-            let middle = (low + place + 1) / 2
-            if runs[middle].first <= index { low = middle } else { place = middle - 1 }
+        while low < position {
+            let middle = (low + position + 1) / 2
+            if runs[middle].first <= index { low = middle } else { position = middle - 1 }
         }
         return low
     }

@@ -68,12 +68,12 @@ extension [ReplicaID] {
 
     /// Adds a replica to a sorted set.
     mutating func insertSorted(_ replica: ReplicaID) {
-        let place = firstIndex { $0 >= replica } ?? count
-        if place == count || self[place] != replica { insert(replica, at: place) }
+        let position = firstIndex { $0 >= replica } ?? count
+        if position == count || self[position] != replica { insert(replica, at: position) }
     }
 
     /// Takes a replica out of a set.
     mutating func removeSorted(_ replica: ReplicaID) {
-        if let place = firstIndex(of: replica) { remove(at: place) }
+        if let position = firstIndex(of: replica) { remove(at: position) }
     }
 }

@@ -36,8 +36,8 @@ struct ProgressTracker: Sendable {
             settings.plantedBugs.contains(.removedStillCounted) && !new.contains($0)
         }
         replicas = (new.replicas + removed).sorted().map { replica in
-            if let place = place(of: replica), !anew.contains(replica) {
-                var kept = replicas[place]
+            if let position = position(of: replica), !anew.contains(replica) {
+                var kept = replicas[position]
                 kept.isLearner = new.isLearner(replica)
                 return kept
             }
@@ -57,11 +57,11 @@ struct ProgressTracker: Sendable {
     /// Forgets all progress and votes, at the start of a term or a role.
     mutating func reset(lastIndex: LogIndex, settings: RaftSettings) {
         forgetVotes()
-        for place in replicas.indices {
-            replicas[place] = Progress(
-                replica: replicas[place].replica,
+        for position in replicas.indices {
+            replicas[position] = Progress(
+                replica: replicas[position].replica,
                 next: lastIndex + 1,
-                isLearner: replicas[place].isLearner,
+                isLearner: replicas[position].isLearner,
                 isRecentlyActive: false,
                 settings: settings
             )
@@ -74,37 +74,37 @@ struct ProgressTracker: Sendable {
     }
 
     /// Where a replica's progress stands.
-    func place(of replica: ReplicaID) -> Int? {
+    func position(of replica: ReplicaID) -> Int? {
         // By index: a closure would be given a copy of each progress, with a count of references for each array in it.
-        for place in replicas.indices where replicas[place].replica == replica { return place }
+        for position in replicas.indices where replicas[position].replica == replica { return position }
         return nil
     }
 
-    subscript(place: Int) -> Progress {
-        _read { yield replicas[place] }
-        _modify { yield &replicas[place] }
+    subscript(position: Int) -> Progress {
+        _read { yield replicas[position] }
+        _modify { yield &replicas[position] }
     }
 
     /// The highest index that the quorum holds.
     var committed: LogIndex {
         quorum.committed { replica in
-            guard let place = place(of: replica) else { return 0 }
-            return replicas[place].match
+            guard let position = position(of: replica) else { return 0 }
+            return replicas[position].match
         }
     }
 
     /// Whether the quorum was heard from since the last reset of `isRecentlyActive`; `own` counts always.
     func isQuorumActive(own: ReplicaID) -> Bool {
         let outcome = quorum.outcome { replica in
-            guard let place = place(of: replica) else { return nil }
-            return replica == own || replicas[place].isRecentlyActive
+            guard let position = position(of: replica) else { return nil }
+            return replica == own || replicas[position].isRecentlyActive
         }
         return outcome == .won
     }
 
     /// Forgets who was heard from; `own` is always there.
     mutating func startActivityInterval(own: ReplicaID) {
-        for place in replicas.indices { replicas[place].isRecentlyActive = replicas[place].replica == own }
+        for position in replicas.indices { replicas[position].isRecentlyActive = replicas[position].replica == own }
     }
 
     /// The highest read position that the quorum confirmed; `own` confirms everything.
@@ -114,10 +114,10 @@ struct ProgressTracker: Sendable {
     func promisedRead(own: ReplicaID) -> UInt64 { readPosition(own) { replicas[$0].promisedRead } }
 
     /// The highest position that the quorum reached, by what is known of the replica at a place; `own` reached all.
-    private func readPosition(_ own: ReplicaID, _ position: (Int) -> UInt64) -> UInt64 {
+    private func readPosition(_ own: ReplicaID, _ round: (Int) -> UInt64) -> UInt64 {
         quorum.committed { replica in
             guard replica != own else { return .max }
-            return place(of: replica).map(position) ?? 0
+            return position(of: replica).map(round) ?? 0
         }
     }
 

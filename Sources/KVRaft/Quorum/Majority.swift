@@ -33,12 +33,12 @@ package struct Majority: Sendable, Equatable {
             // LogIndex is trivial, so nothing is to be deinitialized.
             for (filled, voter) in voters.enumerated() {
                 let index = acknowledged(voter)
-                var place = filled
-                while place > 0, sorted[place - 1] < index {
-                    sorted.initializeElement(at: place, to: sorted[place - 1])
-                    place -= 1
+                var position = filled
+                while position > 0, sorted[position - 1] < index {
+                    sorted.initializeElement(at: position, to: sorted[position - 1])
+                    position -= 1
                 }
-                sorted.initializeElement(at: place, to: index)
+                sorted.initializeElement(at: position, to: index)
             }
             return sorted[count / 2]
         }

@@ -109,8 +109,8 @@ struct SessionRecord: Equatable {
     /// Takes a result in.
     /// - Returns: the sequences whose results are to be dropped.
     mutating func keep(_ sequence: UInt64, bytes: Int, lowestOutstanding: UInt64) -> [UInt64] {
-        let place = results.firstIndex { $0.sequence > sequence } ?? results.count
-        results.insert((sequence, bytes), at: place)
+        let position = results.firstIndex { $0.sequence > sequence } ?? results.count
+        results.insert((sequence, bytes), at: position)
         lowest = max(lowest, lowestOutstanding)
         var dropped: [UInt64] = []
         var total = results.reduce(0) { $0 + $1.bytes }

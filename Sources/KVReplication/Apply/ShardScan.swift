@@ -95,21 +95,21 @@ package enum ShardScan {
         }
         let limit = min(max(request.limit, 1), ScanRequest.limitMax)
         var bytes = 0
-        while let place = nearest(walks, request.isReversed) {
-            let stored = try walks[place].row()
-            if !clock.hides(stored, at: walks[place], of: shards[place]) {
+        while let position = nearest(walks, request.isReversed) {
+            let stored = try walks[position].row()
+            if !clock.hides(stored, at: walks[position], of: shards[position]) {
                 guard page.rows.count < limit, bytes < ScanRequest.pageBytesMax else {
                     page.hasMore = true
                     break
                 }
-                let key = [UInt8](walks[place].userKey)
+                let key = [UInt8](walks[position].userKey)
                 let value = request.keysOnly ? [] : [UInt8](stored.bytes)
                 bytes += key.count + value.count + 32
-                let ahead = shards[place].millisecondsAhead
+                let ahead = shards[position].millisecondsAhead
                 let expiresAt = stored.expiresAt == 0 ? 0 : max(stored.expiresAt, ahead + 1) - ahead
                 page.rows.append(ScanPage.Row(key: key, value: value, version: stored.version, expiresAt: expiresAt))
             }
-            try walks[place].step()
+            try walks[position].step()
         }
         return page
     }
@@ -170,14 +170,14 @@ package enum ShardScan {
     /// The walk that stands on the next row of all; nil where all have ended.
     private static func nearest<Store: RowStore>(_ walks: [ShardWalk<Store>], _ isReversed: Bool) -> Int? {
         var best: Int?
-        for place in walks.indices where walks[place].isInside {
+        for position in walks.indices where walks[position].isInside {
             guard let present = best else {
-                best = place
+                best = position
                 continue
             }
-            let isBefore = walks[place].userKey.lexicographicallyPrecedes(walks[present].userKey)
+            let isBefore = walks[position].userKey.lexicographicallyPrecedes(walks[present].userKey)
             // No key is in two shards, so "not before" is "after".
-            if isBefore != isReversed { best = place }
+            if isBefore != isReversed { best = position }
         }
         return best
     }

@@ -124,29 +124,29 @@ extension ShardStateMachine {
     ///
     /// The reply's value is all their replies.
     private func transact(_ requests: [Request], isAllOrNothing: Bool) throws(ApplyError) -> StagedReply {
-        for (place, request) in requests.enumerated() where request.operation == .check {
+        for (position, request) in requests.enumerated() where request.operation == .check {
             var answer = try performOnKeys(request)
             guard answer.outcome == .done else {
-                answer.integer = Int64(place)
+                answer.integer = Int64(position)
                 return answer
             }
         }
         let before = savepoint
         var encoded: [UInt8] = []
-        for (place, request) in requests.enumerated() {
+        for (position, request) in requests.enumerated() {
             var answer = request.operation == .check ? StagedReply(outcome: .done) : try performOnKeys(request)
             let isFull = answer.fault >= 0 && faults[answer.fault].code == .overloaded
             if isFull || isAllOrNothing && (answer.outcome == .failed || answer.outcome == .conditionFailed) {
                 goBack(to: before)
-                answer.integer = Int64(place)
+                answer.integer = Int64(position)
                 if answer.fault >= 0, !isFull {
                     let why = faults[answer.fault]
-                    let message = "request \(place) of the transaction failed, nothing was done: \(why.message)"
+                    let message = "request \(position) of the transaction failed, nothing was done: \(why.message)"
                     answer.fault = note(ServiceError(why.code, message))
                 }
                 return answer
             }
-            encode(answer, tag: UInt64(place), to: &encoded)
+            encode(answer, tag: UInt64(position), to: &encoded)
             guard encoded.count <= SessionLimits.transactionReplyBytesMax else {
                 goBack(to: before)
                 return failed(SessionLimits.longRepliesError)

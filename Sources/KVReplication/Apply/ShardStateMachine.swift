@@ -110,8 +110,8 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
             requests.removeAll(keepingCapacity: true)
         }
         try decodeCommands(entry, payload)
-        for place in commands.indices {
-            try prepare(requests[place], commands[place], wantsReply: wantsReplies)
+        for position in commands.indices {
+            try prepare(requests[position], commands[position], wantsReply: wantsReplies)
         }
         guard missing.isEmpty else {
             replies.removeAll(keepingCapacity: true)
@@ -176,20 +176,20 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
                 throw .unreadableCommand(index: entry.index, ordinal: command.ordinal, error)
             }
         }
-        for place in commands.indices where isServed(commands[place]) {
-            if Decision.readsRow(requests[place]) {
-                let key = BorrowedKey(requests[place].key)
+        for position in commands.indices where isServed(commands[position]) {
+            if Decision.readsRow(requests[position]) {
+                let key = BorrowedKey(requests[position].key)
                 // A thousand long values that are only removed must not all come into memory.
-                if Decision.readsValue(requests[place]) {
+                if Decision.readsValue(requests[position]) {
                     known[key] = .unread
                 } else if known[key] == nil {
                     known[key] = .unreadHead
                 }
-            } else if requests[place].operation.isCompound {
+            } else if requests[position].operation.isCompound {
                 do {
-                    try noteKeys(of: requests[place])
+                    try noteKeys(of: requests[position])
                 } catch {
-                    throw .unreadableCommand(index: entry.index, ordinal: commands[place].ordinal, error)
+                    throw .unreadableCommand(index: entry.index, ordinal: commands[position].ordinal, error)
                 }
             }
         }

@@ -28,7 +28,7 @@ extension ShardReader {
             body(.failed(ServiceError(.badRequest, "a transaction that cannot be read: \(error)")))
             return .answered
         }
-        for (place, request) in requests.enumerated() {
+        for (position, request) in requests.enumerated() {
             guard case .check(let condition) = request.body else { continue }
             var isKept = true
             let progress = try look(at: request.key, wantsValue: false, clocks, memoryOnly) { row in
@@ -39,15 +39,15 @@ extension ShardReader {
                         .conditionFailed,
                         version: row.version,
                         expiresAt: row.expiresAt,
-                        integer: Int64(place)
+                        integer: Int64(position)
                     )
                 )
             }
             guard progress == .answered, isKept else { return progress }
         }
         var replies: [UInt8] = []
-        for (place, request) in requests.enumerated() {
-            let tag = UInt64(place)
+        for (position, request) in requests.enumerated() {
+            let tag = UInt64(position)
             if request.operation == .check {
                 ReplyFormat.append(Reply(.done), tag: tag, to: &replies)
             } else {

@@ -43,11 +43,11 @@ package enum TabletRows {
 
     /// Writes the start of a user's row, which the user's bytes follow; returns its length.
     ///
-    /// - Precondition: `place` has room for `headerBytesMax`.
-    static func writeHeader(version: UInt64, expiresAt: UInt64, to place: UnsafeMutableRawBufferPointer) -> Int {
+    /// - Precondition: `destination` has room for `headerBytesMax`.
+    static func writeHeader(version: UInt64, expiresAt: UInt64, to destination: UnsafeMutableRawBufferPointer) -> Int {
         var count = 0
         func put(_ byte: UInt8) {
-            place[count] = byte
+            destination[count] = byte
             count += 1
         }
         func put(varint value: UInt64) {

@@ -64,7 +64,7 @@ package enum GroupManifestInspection {
         {
             report.findings.append(InspectionFinding(file: path, offset: file.size, length: 0, what: problem))
         }
-        if case .tornTail(let place) = file.verdict { report.tornTail = place }
+        if case .tornTail(let location) = file.verdict { report.tornTail = location }
         if report.state == nil, report.findings.isEmpty {
             report.findings.append(
                 InspectionFinding(file: path, offset: 0, length: file.size, what: "it holds no state")

@@ -4,21 +4,21 @@ import KVRaft
 
 /// What is known in memory of one group's log: its bounds, the terms, and where to start reading for an index.
 ///
-/// Places are sparse: one for about every `placeBytes` of log. Invariants:
-/// 1. Places ascend by index, strictly; the first covers `firstIndex`.
-/// 2. From a place on, taking each next index of the group where it first appears gives the group's entries, up to the next place:
-///    an overwritten suffix drops the places in it and begins with a place of its own, and so does each segment.
+/// Seek points are sparse: one for about every `seekPointBytes` of log. Invariants:
+/// 1. Seek points ascend by index, strictly; the first covers `firstIndex`.
+/// 2. From a seek point on, taking each next index of the group where it first appears gives the group's entries, up to the next seek point:
+///    an overwritten suffix drops the seek points in it and begins with a seek point of its own, and so does each segment.
 struct GroupLogIndex {
     /// Where the log begins.
     private(set) var cut = LogCut()
     /// The last entry; equal to the cut where there is none.
     private(set) var lastIndex: LogIndex = 0
     private(set) var hardState = HardState()
-    private(set) var places: [Place] = []
+    private(set) var seekPoints: [SeekPoint] = []
     private var terms: [TermStart] = []
 
     /// Where the record stands that has `first` as its first entry worth reading.
-    struct Place: Equatable {
+    struct SeekPoint: Equatable {
         let first: LogIndex
         let record: LogRecordLocation
     }
@@ -28,7 +28,7 @@ struct GroupLogIndex {
         let term: Term
     }
 
-    static let placeBytes: UInt64 = 16 * 1024
+    static let seekPointBytes: UInt64 = 16 * 1024
 
     var firstIndex: LogIndex { cut.index + 1 }
     var lastTerm: Term { terms.last?.term ?? cut.term }
@@ -63,12 +63,13 @@ struct GroupLogIndex {
             truncate(from: first)
         }
         let isFarEnough =
-            if let place = places.last {
-                place.record.number != record.number || record.position >= place.record.position + Self.placeBytes
+            if let seekPoint = seekPoints.last {
+                seekPoint.record.number != record.number
+                    || record.position >= seekPoint.record.position + Self.seekPointBytes
             } else {
                 true
             }
-        if isFarEnough || replaced != nil { places.append(Place(first: first, record: record)) }
+        if isFarEnough || replaced != nil { seekPoints.append(SeekPoint(first: first, record: record)) }
         for run in runTerms where run.term != terms.last?.term {
             terms.append(TermStart(first: run.first, term: run.term))
         }
@@ -81,7 +82,7 @@ struct GroupLogIndex {
     mutating func begin(after cut: LogCut) {
         self.cut = cut
         lastIndex = cut.index
-        places = []
+        seekPoints = []
         terms = []
     }
 
@@ -91,8 +92,8 @@ struct GroupLogIndex {
         guard cut.index > self.cut.index else { return }
         if cut.index >= lastIndex { return begin(after: cut) }
         self.cut = cut
-        let kept = places.lastIndex { $0.first <= cut.index + 1 } ?? 0
-        places.removeFirst(kept)
+        let kept = seekPoints.lastIndex { $0.first <= cut.index + 1 } ?? 0
+        seekPoints.removeFirst(kept)
         let keptTerm = terms.lastIndex { $0.first <= cut.index + 1 } ?? 0
         terms.removeFirst(keptTerm)
     }
@@ -104,22 +105,22 @@ struct GroupLogIndex {
         return terms.last { $0.first <= index }?.term
     }
 
-    /// Where to start reading for `index`, and the last index that this place is good for.
-    func place(for index: LogIndex) -> (place: Place, through: LogIndex)? {
+    /// Where to start reading for `index`, and the last index that this seek point is good for.
+    func seekPoint(for index: LogIndex) -> (seekPoint: SeekPoint, through: LogIndex)? {
         guard index > cut.index, index <= lastIndex else { return nil }
         var low = 0
-        var high = places.count
+        var high = seekPoints.count
         while low < high {
             let middle = (low + high) / 2
-            if places[middle].first <= index { low = middle + 1 } else { high = middle }
+            if seekPoints[middle].first <= index { low = middle + 1 } else { high = middle }
         }
         guard low > 0 else { return nil }
-        return (places[low - 1], low < places.count ? places[low].first - 1 : lastIndex)
+        return (seekPoints[low - 1], low < seekPoints.count ? seekPoints[low].first - 1 : lastIndex)
     }
 
     private mutating func truncate(from index: LogIndex) {
         if index <= cut.index { cut = LogCut(index: index - 1, term: 0) }
-        while let place = places.last, place.first >= index { places.removeLast() }
+        while let seekPoint = seekPoints.last, seekPoint.first >= index { seekPoints.removeLast() }
         while let start = terms.last, start.first >= index { terms.removeLast() }
         lastIndex = index - 1
     }

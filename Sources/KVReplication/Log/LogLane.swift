@@ -28,7 +28,7 @@ final class LogLane: @unchecked Sendable {
             let first: LogIndex
             let last: LogIndex
             let terms: [(first: LogIndex, term: Term)]
-            let place: LogRecordLocation
+            let location: LogRecordLocation
         }
         enum Done: Sendable {
             case append(NodeLogWork, [Run])
@@ -265,9 +265,15 @@ final class LogLane: @unchecked Sendable {
         let run = rest[..<end]
         rest = rest[end...]
         try makeRoom(NodeLogFormat.entriesHeaderBytes + size, &batch)
-        let place = try writer.appendRun(group, run, size: size)
+        let location = try writer.appendRun(group, run, size: size)
         let first = run[run.startIndex].index
-        return Batch.Run(group: group, first: first, last: first + UInt64(run.count) - 1, terms: terms, place: place)
+        return Batch.Run(
+            group: group,
+            first: first,
+            last: first + UInt64(run.count) - 1,
+            terms: terms,
+            location: location
+        )
     }
 
     /// Goes on in a new segment where `count` bytes do not fit; it opens with every group's state.

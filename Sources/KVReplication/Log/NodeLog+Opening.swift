@@ -42,7 +42,7 @@ package struct RecoveredLog: Sendable {
     ///
     /// Nil where none was.
     package var tornTail: LogLocation? {
-        if case .tornTail(let place) = verdict { place } else { nil }
+        if case .tornTail(let location) = verdict { location } else { nil }
     }
 }
 
@@ -185,8 +185,8 @@ struct LogReplay {
             try apply(record)
         } catch {
             let path = directory + "/" + LogFormat.segmentName(record.location.number)
-            let place = LogLocation(path: path, offset: record.location.offset, position: record.location.position)
-            throw .damaged(.corruption(place, provenDurableThrough: record.location.position, .badRecord))
+            let location = LogLocation(path: path, offset: record.location.offset, position: record.location.position)
+            throw .damaged(.corruption(location, provenDurableThrough: record.location.position, .badRecord))
         }
     }
 
@@ -274,10 +274,10 @@ struct LogReplay {
 extension LogVerdict {
     /// The verdict over a log that ends like this although more was in it.
     func lost(_ damage: LogDamage) -> LogVerdict {
-        guard case .cleanEnd(let place, _) = self else {
-            guard case .tornTail(let place) = self else { return self }
-            return .corruption(place, provenDurableThrough: place.position, damage)
+        guard case .cleanEnd(let location, _) = self else {
+            guard case .tornTail(let location) = self else { return self }
+            return .corruption(location, provenDurableThrough: location.position, damage)
         }
-        return .corruption(place, provenDurableThrough: place.position, damage)
+        return .corruption(location, provenDurableThrough: location.position, damage)
     }
 }

@@ -73,7 +73,7 @@ struct EntryReadPlan: Sendable {
     struct Step: Sendable {
         let from: LogIndex
         let through: LogIndex
-        let place: LogRecordLocation
+        let location: LogRecordLocation
     }
 
     let fileSystem: any FileSystem
@@ -95,8 +95,8 @@ struct EntryReadPlan: Sendable {
         var steps: [Step] = []
         var next = low
         while next < end {
-            guard let (place, through) = index.place(for: next) else { return nil }
-            steps.append(Step(from: next, through: min(through, end - 1), place: place.record))
+            guard let (seekPoint, through) = index.seekPoint(for: next) else { return nil }
+            steps.append(Step(from: next, through: min(through, end - 1), location: seekPoint.record))
             next = through + 1
         }
         self.fileSystem = fileSystem
@@ -109,9 +109,9 @@ struct EntryReadPlan: Sendable {
         var reader: LogSegmentReader?
         var openNumber: UInt32 = 0
         for step in steps {
-            if step.place.number != openNumber || reader == nil {
+            if step.location.number != openNumber || reader == nil {
                 reader = try open(step)
-                openNumber = step.place.number
+                openNumber = step.location.number
             }
             guard let reader else { throw .unavailable(step.from) }
             guard try read(step, reader, body) else { return }
@@ -119,14 +119,14 @@ struct EntryReadPlan: Sendable {
     }
 
     private func open(_ step: Step) throws(LogReadError) -> LogSegmentReader {
-        let path = directory + "/" + LogFormat.segmentName(step.place.number)
+        let path = directory + "/" + LogFormat.segmentName(step.location.number)
         do throws(FileError) {
             let reader = try LogSegmentReader(
                 try fileSystem.open(path, .read),
-                number: step.place.number,
+                number: step.location.number,
                 windowBlocks: 2
             )
-            reader.start = step.place.position - step.place.offset
+            reader.start = step.location.position - step.location.offset
             return reader
         } catch {
             // It was dropped since: what a follower needs of it comes as a snapshot.
@@ -141,11 +141,11 @@ struct EntryReadPlan: Sendable {
         _ reader: LogSegmentReader,
         _ body: (Entry) throws(LogReadError) -> Bool
     ) throws(LogReadError) -> Bool {
-        let path = directory + "/" + LogFormat.segmentName(step.place.number)
+        let path = directory + "/" + LogFormat.segmentName(step.location.number)
         func damage() -> LogReadError {
             .damaged(LogLocation(path: path, offset: reader.recordOffset, position: reader.start + reader.recordOffset))
         }
-        do { try reader.seek(to: step.place.offset) } catch { throw .file(error) }
+        do { try reader.seek(to: step.location.offset) } catch { throw .file(error) }
         var next = step.from
         while next <= step.through {
             guard reader.next() else {

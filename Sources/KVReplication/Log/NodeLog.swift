@@ -222,7 +222,7 @@ package final class NodeLog: @unchecked Sendable {
             for (number, entry) in piece.entries.enumerated() {
                 precondition(
                     entry.index == piece.entries[0].index + UInt64(number),
-                    "entry \(entry.index) at place \(number) of a run"
+                    "entry \(entry.index) at position \(number) of a run"
                 )
             }
             queuedBytes += piece.size
@@ -341,8 +341,8 @@ package final class NodeLog: @unchecked Sendable {
                 var index = groups[work.group] ?? GroupLogIndex()
                 if let hardState = work.hardState { index.set(hardState) }
                 for run in runs {
-                    let replaced = index.append(first: run.first, last: run.last, terms: run.terms, at: run.place)
-                    segments.note(work.group, last: run.last, in: run.place.number, replacing: replaced)
+                    let replaced = index.append(first: run.first, last: run.last, terms: run.terms, at: run.location)
+                    segments.note(work.group, last: run.last, in: run.location.number, replacing: replaced)
                 }
                 groups[work.group] = index
             case .reset(let group, let cut, _):

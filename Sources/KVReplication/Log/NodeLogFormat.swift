@@ -22,7 +22,6 @@ enum NodeLogFormat {
     static let entryHeaderBytes = 8 + 1 + 8 + 4 + 4
     static let stateBytes = 4 + 8 + 8 + 8
     static let groupStateBytes = stateBytes + 8 + 8
-    static let resetBytes = 4 + 8 + 8
     /// A run of entries is split where its record passes this, so that a reader of old entries reads little that it does not need.
     static let runBytesMax = 1 << 20
 
@@ -171,7 +170,7 @@ extension LogWriter {
     /// Appends entries with consecutive indexes as one record.
     func appendRun(_ group: GroupID, _ entries: ArraySlice<Entry>, size: Int) throws(LogError) -> LogRecordLocation {
         guard let first = entries.first else { preconditionFailure("a run of no entries") }
-        let place = try begin(.raftEntries, count: NodeLogFormat.entriesHeaderBytes + size)
+        let location = try begin(.raftEntries, count: NodeLogFormat.entriesHeaderBytes + size)
         withUnsafeTemporaryAllocation(byteCount: 32, alignment: 8) { scratch in
             scratch.storeBytes(of: group.rawValue.littleEndian, as: UInt32.self)
             scratch.storeBytes(of: first.index.littleEndian, toByteOffset: 4, as: UInt64.self)
@@ -188,6 +187,6 @@ extension LogWriter {
             }
         }
         try end()
-        return place
+        return location
     }
 }

@@ -67,13 +67,13 @@ struct NodeLogSegments {
 
     /// Notes a run of entries; where it replaced a suffix, the older segments hold nothing of the group from there on.
     mutating func note(_ group: GroupID, last: LogIndex, in number: UInt32, replacing replaced: LogIndex?) {
-        guard let place = segments.lastIndex(where: { $0.number == number }) else { return }
+        guard let position = segments.lastIndex(where: { $0.number == number }) else { return }
         if let replaced {
-            for index in 0..<place where segments[index].lastIndexes[group] ?? 0 >= replaced {
+            for index in 0..<position where segments[index].lastIndexes[group] ?? 0 >= replaced {
                 segments[index].lastIndexes[group] = replaced - 1
             }
         }
-        segments[place].lastIndexes[group] = last
+        segments[position].lastIndexes[group] = last
     }
 
     /// Notes that a group's log begins anew: nothing written so far holds anything of it.

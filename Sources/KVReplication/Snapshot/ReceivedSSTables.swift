@@ -63,7 +63,7 @@ struct ReceivedSSTables: Sendable {
     }
 
     /// Puts a table where its snapshot has it; here it stays until that is installed, if the disk knows hard links.
-    func place(_ name: String, at path: String) throws(FileError) {
+    func link(_ name: String, at path: String) throws(FileError) {
         let held = folder + "/" + name
         do throws(FileError) { try fileSystem.link(held, to: path) } catch { try fileSystem.rename(held, to: path) }
     }

@@ -104,11 +104,11 @@ struct SnapshotManifest: Equatable, Sendable {
         guard count <= filesMax else { throw .invalid(offset: reader.offset, what: "\(count) files") }
         var files: [File] = []
         for _ in 0..<count {
-            let place = reader.offset
+            let start = reader.offset
             let name = String(decoding: try reader.readLengthPrefixed(), as: UTF8.self)
             // It becomes part of a path: nothing but the names that tablets use.
             let isPlain = !name.isEmpty && name.utf8.allSatisfy(Self.isNameByte) && name != "." && name != ".."
-            guard isPlain else { throw .invalid(offset: place, what: "file name \(name)") }
+            guard isPlain else { throw .invalid(offset: start, what: "file name \(name)") }
             files.append(File(name: name, size: try reader.readVarint()))
         }
         return Part(shard: ShardID(shard), epoch: Epoch(epoch), files: files)

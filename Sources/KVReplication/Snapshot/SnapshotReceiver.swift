@@ -211,7 +211,7 @@ final class SnapshotReceiver: @unchecked Sendable {
             guard state.next == state.files.count else {
                 throw Refusal(reason: "the snapshot ends after \(state.next) of \(state.files.count) files")
             }
-            for (table, path) in state.held { try state.tables.place(table, at: folder + "/" + path) }
+            for (table, path) in state.held { try state.tables.link(table, at: folder + "/" + path) }
             for part in manifest.parts { try fileSystem.synchronizeDirectory("\(folder)/\(part.shard)") }
             try fileSystem.synchronizeDirectory(folder)
         }
@@ -273,24 +273,24 @@ final class SnapshotReceiver: @unchecked Sendable {
         var names: [String?] = Array(repeating: nil, count: files.count)
         var all: Set<String> = []
         // An older sender names no tables: then all of them come, and none is kept.
-        for (place, uid) in uids.enumerated() where uids.count == files.count && uid != 0 {
-            let name = ReceivedSSTables.name(uid: uid, size: files[place].size)
-            if SSTableCheck.isTable(files[place].path), all.insert(name).inserted { names[place] = name }
+        for (fileIndex, uid) in uids.enumerated() where uids.count == files.count && uid != 0 {
+            let name = ReceivedSSTables.name(uid: uid, size: files[fileIndex].size)
+            if SSTableCheck.isTable(files[fileIndex].path), all.insert(name).inserted { names[fileIndex] = name }
         }
         let (held, strayBytes) = try state.tables.keep(only: all, strays: strays)
-        for (place, file) in files.enumerated() {
+        for (fileIndex, file) in files.enumerated() {
             state.paths.insert(file.path)
-            if let name = names[place], held.contains(name) {
-                state.heldFiles.append(UInt32(place))
+            if let name = names[fileIndex], held.contains(name) {
+                state.heldFiles.append(UInt32(fileIndex))
                 state.held.append((name, file.path))
                 state.tableBytes += file.size
             } else {
                 let sent = SnapshotManifest.SentFile(
                     path: file.path,
                     size: file.size,
-                    tableUID: names[place] == nil ? 0 : uids[place]
+                    tableUID: names[fileIndex] == nil ? 0 : uids[fileIndex]
                 )
-                state.files.append((sent, names[place]))
+                state.files.append((sent, names[fileIndex]))
             }
         }
         return strayBytes

@@ -37,9 +37,9 @@ final class SnapshotSender: @unchecked Sendable {
     private var isReading = false
     private var isOver = false
     private var unsent: SnapshotChunk?
-    private var place: (file: Int, offset: UInt64) = (0, 0)
+    private var position: (file: Int, offset: UInt64) = (0, 0)
     /// Where each chunk that may be sent again begins, by its number; the first is the manifest.
-    private var places: [UInt64: (file: Int, offset: UInt64)] = [:]
+    private var positions: [UInt64: (file: Int, offset: UInt64)] = [:]
     /// Grows when chunks are sent again, so that a read of before is not taken for the next.
     private var reading: UInt64 = 0
     /// What is sent: all files but those that the receiver has.
@@ -57,7 +57,7 @@ final class SnapshotSender: @unchecked Sendable {
     private(set) var sentBytes: UInt64 = 0
     /// How many the receiver has.
     var arrivedBytes: UInt64 {
-        let next = places[acknowledged] ?? place
+        let next = positions[acknowledged] ?? position
         return heldBytes + bytesBefore[next.file] + next.offset
     }
 
@@ -105,8 +105,8 @@ final class SnapshotSender: @unchecked Sendable {
     private func leaveOut(_ held: [UInt32]) {
         let held = Set(held)
         // Only tables are known to be the same.
-        files = manifest.files.enumerated().filter { place, file in
-            file.tableUID == 0 || !held.contains(UInt32(place))
+        files = manifest.files.enumerated().filter { index, file in
+            file.tableUID == 0 || !held.contains(UInt32(index))
         }.map(\.element)
         bytesBefore = files.reduce(into: [0]) { $0.append(($0.last ?? 0) + $1.size) }
         heldBytes = totalBytes - (bytesBefore.last ?? 0)
@@ -134,7 +134,7 @@ final class SnapshotSender: @unchecked Sendable {
         if chunks == 0, acknowledged > 0 { return rewind(to: 0, now: now) }
         if chunks > acknowledged { lastHeard = now }
         if acknowledged == 0, chunks > 0 { leaveOut(held) }
-        for number in acknowledged..<max(acknowledged, chunks) { places[number] = nil }
+        for number in acknowledged..<max(acknowledged, chunks) { positions[number] = nil }
         acknowledged = max(acknowledged, chunks)
         if let total, acknowledged == total, !isDelivered {
             isDelivered = true
@@ -185,12 +185,12 @@ final class SnapshotSender: @unchecked Sendable {
         sentCount = number
         acknowledged = number
         if number == 0 {
-            places = [:]
-            place = (0, 0)
+            positions = [:]
+            position = (0, 0)
             leaveOut([])
             begin()
-        } else if let known = places[number] {
-            place = known
+        } else if let known = positions[number] {
+            position = known
         }
         sendMore()
     }
@@ -211,10 +211,10 @@ final class SnapshotSender: @unchecked Sendable {
 
     private func readNext() {
         isReading = true
-        places[sentCount] = place
+        positions[sentCount] = position
         let turn = reading
-        let (path, size) = (files[place.file].path, files[place.file].size)
-        let offset = place.offset
+        let (path, size) = (files[position.file].path, files[position.file].size)
+        let offset = position.offset
         let count = Int(min(UInt64(chunkBytes), size - offset))
         let (fileSystem, folder) = (fileSystem, folder)
         workers.submit { [weak self, home] in
@@ -232,11 +232,11 @@ final class SnapshotSender: @unchecked Sendable {
             isOver = true
             failed(error)
         case .success(let bytes):
-            let (path, size) = (files[place.file].path, files[place.file].size)
-            let offset = place.offset
+            let (path, size) = (files[position.file].path, files[position.file].size)
+            let offset = position.offset
             let endsFile = offset + UInt64(bytes.count) == size
-            let endsSnapshot = endsFile && place.file == files.count - 1
-            place = endsFile ? (place.file + 1, 0) : (place.file, offset + UInt64(bytes.count))
+            let endsSnapshot = endsFile && position.file == files.count - 1
+            position = endsFile ? (position.file + 1, 0) : (position.file, offset + UInt64(bytes.count))
             if endsSnapshot { total = sentCount + 1 }
             leave(chunk(path, offset: offset, bytes: bytes, endsFile: endsFile, endsSnapshot: endsSnapshot))
             sendMore()

@@ -107,8 +107,8 @@ final class InteractionNode {
     func step(_ message: Message) throws {
         let commit = core.commit
         // Here every answer to a heartbeat may start a probe, not one for each tick.
-        if message.kind == .heartbeatResponse, let place = core.tracker.place(of: message.from) {
-            core.tracker[place].mayProbe = true
+        if message.kind == .heartbeatResponse, let position = core.tracker.position(of: message.from) {
+            core.tracker[position].mayProbe = true
         }
         defer { resumeProbes(after: commit) }
         try core.step(message)
@@ -123,9 +123,9 @@ final class InteractionNode {
     /// With a commit, a follower that is probed is sent what it lacks; the core waits for the next proposal or heartbeat.
     private func resumeProbes(after commit: LogIndex) {
         guard core.role == .leader, core.commit > commit else { return }
-        for place in core.tracker.replicas.indices
-        where core.tracker[place].state == .probe && core.tracker[place].replica != replica {
-            core.sendAppend(place, evenEmpty: false)
+        for position in core.tracker.replicas.indices
+        where core.tracker[position].state == .probe && core.tracker[position].replica != replica {
+            core.sendAppend(position, evenEmpty: false)
         }
     }
 
@@ -197,7 +197,7 @@ final class InteractionNode {
         entries += new
     }
 
-    /// The snapshot is in place; returns what the core answers to that.
+    /// The snapshot is installed; returns what the core answers to that.
     func install(_ offer: SnapshotOffer) -> [Message] {
         cut = offer.index
         history.append(Snapshot(index: offer.index, term: offer.term, configuration: offer.configuration))

@@ -39,12 +39,12 @@ enum MessageText {
 
     static func lines(_ message: Message) -> [String] {
         var text = "\(message.from)->\(message.to) \(names[message.kind] ?? "") Term:\(message.term)"
-        let hasPlace: Bool =
+        let hasPosition: Bool =
             switch message.kind {
             case .append, .appendResponse, .vote, .preVote, .readIndexResponse: true
             default: false
             }
-        text += hasPlace ? " Log:\(message.logTerm)/\(message.index)" : " Log:0/0"
+        text += hasPosition ? " Log:\(message.logTerm)/\(message.index)" : " Log:0/0"
         if message.isRejected { text += " Rejected (Hint: \(message.rejectHint))" }
         let tellsCommit = [.append, .appendResponse, .heartbeat].contains(message.kind)
         if tellsCommit, message.commit > 0 { text += " Commit:\(message.commit)" }
@@ -127,9 +127,9 @@ enum MessageText {
     }
 
     private static func ownAnswers(_ task: InteractionNode.WriteTask) -> [String] {
-        let place = task.stored.map { "Term:\($0.term) Log:\($0.logTerm)/\($0.index)" }
+        let position = task.stored.map { "Term:\($0.term) Log:\($0.logTerm)/\($0.index)" }
         return (task.own.map(Self.lines) ?? [])
-            + (place.map { ["AppendThread->\(task.replica) MsgStorageAppendResp \($0)"] } ?? [])
+            + (position.map { ["AppendThread->\(task.replica) MsgStorageAppendResp \($0)"] } ?? [])
     }
 
     static func apply(_ replica: ReplicaID, _ page: [Entry], isAnswer: Bool) -> [String] {

@@ -142,14 +142,14 @@ private let keys = (0..<20).map { "k" + String($0 + 10) } + ["a", "mortal1", "mo
     let reader = ShardReader(shard: ShardID(0), store: store)
     let bytes = batch.bytes
     func read(
-        _ place: Int,
+        _ position: Int,
         _ logged: UInt64,
         _ wall: UInt64,
         memoryOnly: Bool = true
     ) throws -> (
         ShardReader<MemoryRowStore>.Progress, OwnedReply?
     ) {
-        let item = batch.items[place]
+        let item = batch.items[position]
         var copy: OwnedReply?
         let progress = try bytes.withUnsafeBytes { (buffer) throws in
             let range = Int(item.offset)..<Int(item.offset + item.length)

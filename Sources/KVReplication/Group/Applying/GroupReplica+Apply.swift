@@ -114,10 +114,10 @@ extension GroupReplica {
             var reader = EntryReader(payload)
             // It was applied, so it can be read.
             while let command = try? reader.next() {
-                let place = Int(command.ordinal)
-                guard positions.contains(place) else { continue }
+                let position = Int(command.ordinal)
+                guard positions.contains(position) else { continue }
                 withClientMoments(command.request(in: payload)) {
-                    observer?.shardMoves($0, item: pipeline.items[place], origin: origins[place])
+                    observer?.shardMoves($0, item: pipeline.items[position], origin: origins[position])
                 }
             }
         }

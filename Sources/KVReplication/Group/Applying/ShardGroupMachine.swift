@@ -60,11 +60,11 @@ package final class ShardGroupMachine: GroupStateMachine {
     ///
     /// Between two entries.
     func take(_ arrived: HostedTablet) {
-        let place = tablets.firstIndex { $0.shard >= arrived.shard } ?? tablets.count
-        if place < tablets.count, tablets[place].shard == arrived.shard {
-            tablets[place] = arrived
+        let position = tablets.firstIndex { $0.shard >= arrived.shard } ?? tablets.count
+        if position < tablets.count, tablets[position].shard == arrived.shard {
+            tablets[position] = arrived
         } else {
-            tablets.insert(arrived, at: place)
+            tablets.insert(arrived, at: position)
         }
         let machine = ShardStateMachine(shard: arrived.shard, store: arrived.tablet, epoch: arrived.epoch)
         machine.plantedBugs = plantedBugs

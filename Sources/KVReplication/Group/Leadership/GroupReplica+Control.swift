@@ -23,8 +23,8 @@ extension GroupReplica {
             return
         }
         // If the log refuses it, the node tries again.
-        guard let place = try? propose(.commands, command) else { return }
-        leadership.controlProposed(at: place.index, term: place.term)
+        guard let proposed = try? propose(.commands, command) else { return }
+        leadership.controlProposed(at: proposed.index, term: proposed.term)
         host.turnEnd.ask()
     }
 
@@ -35,10 +35,10 @@ extension GroupReplica {
             return origin.fail(ServiceError(.badRequest, "the command is none that can be logged: \(error)"))
         }
         do {
-            let place = try propose(.commands, command)
+            let proposed = try propose(.commands, command)
             var filled = Proposals.Filling()
             filled.origins = [origin]
-            proposals.wait(filled, index: place.index, term: place.term)
+            proposals.wait(filled, index: proposed.index, term: proposed.term)
         } catch RaftError.notLeader, RaftError.transferring {
             origin.fail(ServiceError(.notLeader, "this node does not lead group \(id)", leader: leaderNode))
         } catch {

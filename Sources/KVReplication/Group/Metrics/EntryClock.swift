@@ -30,19 +30,19 @@ struct EntryClock {
 
     /// Everything through `index` is durable here, by a write that began and ended at these times.
     mutating func sync(through index: LogIndex, began: UInt64, ended: UInt64) {
-        for place in open.indices {
-            guard open[place].index <= index else { return }
-            guard open[place].synced == 0 else { continue }
-            open[place].began = began
-            open[place].synced = ended
+        for position in open.indices {
+            guard open[position].index <= index else { return }
+            guard open[position].synced == 0 else { continue }
+            open[position].began = began
+            open[position].synced = ended
         }
     }
 
     /// Everything through `index` is committed and about to be applied.
     mutating func commit(through index: LogIndex, now: UInt64) {
-        for place in open.indices {
-            guard open[place].index <= index else { return }
-            if open[place].committed == 0 { open[place].committed = now }
+        for position in open.indices {
+            guard open[position].index <= index else { return }
+            if open[position].committed == 0 { open[position].committed = now }
         }
     }
 

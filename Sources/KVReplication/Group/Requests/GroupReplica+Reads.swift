@@ -120,8 +120,8 @@ extension GroupReplica {
             host.turnEnd.ask()
         } else if let payload = expiryReads.entryToPropose {
             // Overloaded: the next turn tries again.
-            guard let place = try? propose(.commands, payload) else { return }
-            expiryReads.timeProposed(at: place.index)
+            guard let proposed = try? propose(.commands, payload) else { return }
+            expiryReads.timeProposed(at: proposed.index)
             host.turnEnd.ask()
         }
     }

@@ -66,9 +66,9 @@ extension GroupReplica {
                 continue
             }
             do {
-                let place = try propose(.commands, payload)
-                proposals.wait(filled, index: place.index, term: place.term)
-                clockProposal(filled, index: place.index, term: place.term)
+                let proposed = try propose(.commands, payload)
+                proposals.wait(filled, index: proposed.index, term: proposed.term)
+                clockProposal(filled, index: proposed.index, term: proposed.term)
             } catch {
                 proposals.forget(bytes: filled.bytes)
                 for origin in filled.origins {
@@ -85,8 +85,8 @@ extension GroupReplica {
     func propose(_ kind: EntryKind, _ payload: [UInt8]) throws -> (index: LogIndex, term: Term) {
         let time = logTime
         catchUp()
-        let place = try core.propose([ProposedEntry(kind: kind, time: time, payload: payload, group: id)])
-        return (place.first, place.term)
+        let proposed = try core.propose([ProposedEntry(kind: kind, time: time, payload: payload, group: id)])
+        return (proposed.first, proposed.term)
     }
 
     /// Returns unproposed writes and unconfirmed reads to the router.

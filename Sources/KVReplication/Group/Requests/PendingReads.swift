@@ -57,12 +57,12 @@ struct PendingReads {
         @discardableResult
         private func visitWhile(_ body: (RoutedRequest, Origin) -> Bool) -> Int {
             bytes.withUnsafeBytes { buffer in
-                for (place, read) in items.enumerated() {
+                for (position, read) in items.enumerated() {
                     let view = UnsafeRawBufferPointer(
                         rebasing: buffer[read.offset..<(read.offset + Int(read.item.length))]
                     )
                     let request = RoutedRequest(bytes: view, item: read.item, shard: read.shard, epoch: read.epoch)
-                    if !body(request, read.origin) { return place + 1 }
+                    if !body(request, read.origin) { return position + 1 }
                 }
                 return items.count
             }
@@ -141,8 +141,8 @@ struct PendingReads {
 
     /// Takes reads that may be served at this applied index.
     mutating func takeServable(applied: LogIndex) -> Batch? {
-        guard let place = confirmed.firstIndex(where: { $0.index <= applied }) else { return nil }
-        let batch = confirmed.remove(at: place).batch
+        guard let position = confirmed.firstIndex(where: { $0.index <= applied }) else { return nil }
+        let batch = confirmed.remove(at: position).batch
         count -= batch.items.count
         return batch
     }
@@ -185,8 +185,8 @@ struct PendingReads {
         for context in rounds.filter({ $0.value.isLate(at: now) }).keys.sorted() {
             takeRound(context)?.fail("no majority confirmed leadership in time; try again")
         }
-        while let place = confirmed.firstIndex(where: { $0.batch.isLate(at: now) }) {
-            let batch = confirmed.remove(at: place).batch
+        while let position = confirmed.firstIndex(where: { $0.batch.isLate(at: now) }) {
+            let batch = confirmed.remove(at: position).batch
             count -= batch.items.count
             batch.fail("this node did not apply in time what the read has to see; try again")
         }

@@ -29,8 +29,8 @@ struct Proposals {
                 var reader = EntryReader(payload)
                 // What the builder wrote can be read: an error ends the loop and would be found by the builder's tests.
                 while let command = try? reader.next() {
-                    let place = Int(command.ordinal)
-                    body(command.request(in: payload), items[place], origins[place])
+                    let position = Int(command.ordinal)
+                    body(command.request(in: payload), items[position], origins[position])
                 }
             }
         }
@@ -122,11 +122,11 @@ struct Proposals {
     /// They stay in the log and may still take effect. Those that were never proposed hear `unproposed`, or "overloaded".
     mutating func expire(at now: UInt64, unproposed: ServiceError? = nil) {
         expireFilling(at: now, unproposed)
-        for place in waiters.indices {
-            guard waiters[place].deadline <= now else { break }
-            guard waiters[place].origins != nil else { continue }
-            fail(waiters[place])
-            waiters[place].origins = nil
+        for position in waiters.indices {
+            guard waiters[position].deadline <= now else { break }
+            guard waiters[position].origins != nil else { continue }
+            fail(waiters[position])
+            waiters[position].origins = nil
         }
     }
 

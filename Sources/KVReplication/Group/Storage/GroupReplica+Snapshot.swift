@@ -143,8 +143,8 @@ extension GroupReplica {
         }
         pipeline.beginInstalling()
         let first = store.state.nextNumber
-        let names = manifest.parts.enumerated().map { place, part in
-            GroupManifestState.TabletName(shard: part.shard, epoch: part.epoch, number: first + UInt64(place))
+        let names = manifest.parts.enumerated().map { offset, part in
+            GroupManifestState.TabletName(shard: part.shard, epoch: part.epoch, number: first + UInt64(offset))
         }
         let (fileSystem, openTablet, directory) = (host.fileSystem, openTablet, store.directory)
         workers.submit { [host] in

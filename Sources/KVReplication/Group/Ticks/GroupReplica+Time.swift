@@ -70,12 +70,12 @@ extension GroupReplica {
     /// Which commands of an entry are transactions.
     func transactions(in entry: Entry) -> Set<Int> {
         entry.payload.withUnsafeBytes { payload in
-            var (places, reader): (Set<Int>, EntryReader) = ([], EntryReader(payload))
+            var (positions, reader): (Set<Int>, EntryReader) = ([], EntryReader(payload))
             // An entry that cannot be read is refused when it is applied.
             while let command = try? reader.next() {
-                if Request.isTransaction(command.request(in: payload)) { places.insert(Int(command.ordinal)) }
+                if Request.isTransaction(command.request(in: payload)) { positions.insert(Int(command.ordinal)) }
             }
-            return places
+            return positions
         }
     }
 }
