@@ -75,10 +75,13 @@ private final class JoinHandler: ChannelInboundHandler, @unchecked Sendable {
         do {
             guard var frame = try decoder.next(&arrived) else { return }
             guard frame.envelope.goodbye.reason.isEmpty, frame.envelope.verdict.reason.isEmpty else {
-                return fail("it said: \(frame.envelope.goodbye.reason)\(frame.envelope.verdict.reason)", context)
+                return fail(
+                    "refused the request: \(frame.envelope.goodbye.reason)\(frame.envelope.verdict.reason)",
+                    context
+                )
             }
             guard let bytes = frame.payload.readBytes(length: Int(frame.envelope.joinBytes)) else {
-                return fail("an answer that ends early", context)
+                return fail("the answer is truncated", context)
             }
             promise.succeed(try JoinAnswer(decoding: bytes))
             context.close(promise: nil)
@@ -88,7 +91,10 @@ private final class JoinHandler: ChannelInboundHandler, @unchecked Sendable {
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        fail("closed the connection without an answer; is it a member's peer address, of this version?", context)
+        fail(
+            "closed the connection without an answer; check that this is the peer address of a member with a compatible version",
+            context
+        )
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {

@@ -94,9 +94,9 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
                 let open = [link.dialing, link.outgoing, link.incoming, link.incomingBulk, link.bulk.connection]
                 ends += open.compactMap { $0?.channel?.closeFuture }
                 link.isUp = false
-                link.closeAll("the node stops", isStopping: true)
+                link.closeAll("the node is stopping", isStopping: true)
             }
-            for stranger in strangers.values { stranger.abandon("the node stops", isStopping: true) }
+            for stranger in strangers.values { stranger.abandon("the node is stopping", isStopping: true) }
             strangers = [:]
             if let server {
                 ends.append(server.closeFuture)
@@ -126,7 +126,7 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
 
     package func setPeer(_ node: NodeID, address: String) {
         guard let parsed = PeerAddress(address) else {
-            return logger.error("node \(node) cannot be dialled: '\(address)' is no address")
+            return logger.error("node \(node) cannot be reached: '\(address)' is not a valid address")
         }
         setPeer(node, address: parsed)
     }
@@ -182,7 +182,9 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
         let sizes = messages.map(\.wireBytesMax)
         guard sizes.allSatisfy({ $0 <= settings.frameBytesMax }) else {
             // Whoever makes messages keeps below that; the others of this turn are not to suffer.
-            logger.error("a message of \(sizes.max() ?? 0) bytes to node \(link.node) outgrows a frame and is dropped")
+            logger.error(
+                "a message of \(sizes.max() ?? 0) bytes to node \(link.node) was dropped because it exceeds the frame size limit"
+            )
             let others = messages.filter { $0.wireBytesMax <= settings.frameBytesMax }
             return !others.isEmpty && send(others, link, outgoing)
         }
@@ -311,7 +313,9 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
         let wasUp = link.isUp
         link.isUp = false
         if !wasUp, link.lastProblem != closure.reason {
-            logger.info("a connection with node \(link.node) ended before both ways stood: \(closure.reason)")
+            logger.info(
+                "a connection with node \(link.node) closed before both directions were established: \(closure.reason)"
+            )
         }
         link.lastProblem = closure.reason
         // Where the process is gone nobody is there to hear a goodbye.
@@ -325,7 +329,13 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
     private func bringUp(_ link: PeerLink) {
         guard link.isWhole, !link.isUp, let hello = link.outgoing?.hello, let caller = link.incoming else { return }
         guard hello.incarnation == caller.hello?.incarnation else {
-            takeDown(link, PeerClosure(closedByPeer: false, reason: "node \(link.node) shows two incarnations at once"))
+            takeDown(
+                link,
+                PeerClosure(
+                    closedByPeer: false,
+                    reason: "node \(link.node) is connected with two different incarnations"
+                )
+            )
             return
         }
         guard hello.process == caller.hello?.process else {
@@ -355,7 +365,7 @@ extension NIOPeerTransport: PeerConnectionOwner {
         receiver?.admit(hello) { [ownNode] verdict in
             // The receiver knows best why not.
             guard verdict == .admitted, !isKnown else { return completion(verdict) }
-            completion(.refused("node \(hello.node) is no peer of node \(ownNode): add it with kvctl member add"))
+            completion(.refused("node \(hello.node) is not a peer of node \(ownNode): add it with kvctl member add"))
         }
     }
 
@@ -428,7 +438,7 @@ extension NIOPeerTransport: PeerConnectionOwner {
             // Who is not let in comes again within a second.
             guard lastStranger.reason != closure.reason || .now() > lastStranger.time + .minutes(1) else { return }
             lastStranger = (closure.reason, .now())
-            logger.warning("a connection of a stranger was closed: \(closure.reason)")
+            logger.warning("a connection from an unidentified caller was closed: \(closure.reason)")
             return
         }
         if connection === link.outgoing || connection === link.incoming {
@@ -452,7 +462,7 @@ extension NIOPeerTransport: PeerConnectionOwner {
             link.incomingBulk = nil
         } else if closure.isRefusal, link.lastRefusal != closure.reason {
             link.lastRefusal = closure.reason
-            logger.error("a connection from node \(node): \(closure.reason)")
+            logger.error("a connection from node \(node) failed: \(closure.reason)")
         }
     }
 }

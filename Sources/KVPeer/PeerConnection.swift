@@ -206,12 +206,12 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
                 take(envelope.ping)
             } else {
                 guard role == .accepting, !envelope.messages.isEmpty else {
-                    throw .invalid("nothing that belongs there")
+                    throw .invalid("unexpected content")
                 }
                 owner?.connection(self, received: try PeerMessage.decode(frame))
             }
         case .admitting:
-            throw .invalid("something said before a verdict")
+            throw .invalid("a message before the end of the handshake")
         case .closed:
             return
         }
@@ -283,7 +283,7 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
         guard let channel, let named = settings.certifiedNodes?(channel), !named.isEmpty, !named.contains(theirs.node)
         else { return nil }
         let ids = named.map(\.description).joined(separator: ", ")
-        return "node \(theirs.node) shows a certificate of node \(ids)"
+        return "node \(theirs.node) presented the certificate of node \(ids)"
     }
 
     /// What no receiver need be asked about.
@@ -296,11 +296,12 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
         if let reason = foreignCertificate(theirs) { return reason }
         switch role {
         case .dialing(let node) where node != theirs.node:
-            return "node \(node) was expected at this address, node \(theirs.node) answered: check cluster.nodes"
+            return "node \(node) was expected at this address, but node \(theirs.node) answered: check cluster.nodes"
         case .accepting where wanted != own.node.rawValue:
-            return "this is node \(own.node), node \(wanted) was wanted: check cluster.nodes of node \(theirs.node)"
+            return
+                "this is node \(own.node), but the caller expected node \(wanted): check cluster.nodes of node \(theirs.node)"
         case .accepting where theirs.node == own.node:
-            return "this is node \(own.node) too: every node needs an id of its own"
+            return "both nodes have id \(own.node): every node needs an id of its own"
         case .dialing, .accepting:
             return nil
         }

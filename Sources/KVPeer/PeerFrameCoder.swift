@@ -109,7 +109,7 @@ struct PeerFrameDecoder {
         do {
             return PeerFrame(envelope: try WireEnvelope(serializedBytes: envelopeBytes), payload: body)
         } catch {
-            throw .invalid("an envelope that is no Protocol Buffers message")
+            throw .invalid("an envelope that is not a Protocol Buffers message")
         }
     }
 

@@ -44,9 +44,9 @@ package enum PeerFrameError: Error, Equatable, Sendable, CustomStringConvertible
             found.starts(with: [0x16, 0x03])
                 ? "the other side speaks TLS, and this node's peer.tls is off"
                 : "the connection begins with \(found), not with the peer protocol's magic: is it another program?"
-        case .oversized(let bytes, let limit): "a frame of \(bytes) bytes; at most \(limit) are taken"
+        case .oversized(let bytes, let limit): "a frame of \(bytes) bytes; the limit is \(limit)"
         case .badLength(let frame, let envelope): "a frame of \(frame) bytes with an envelope of \(envelope)"
-        case .badChecksum(let expected, let found): "a frame whose checksum is \(found) where \(expected) was announced"
+        case .badChecksum(let expected, let found): "a frame with checksum \(found), expected \(expected)"
         case .invalid(let what): "a frame with \(what)"
         }
     }

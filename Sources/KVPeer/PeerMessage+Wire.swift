@@ -100,7 +100,7 @@ extension PeerMessage {
         messages.reserveCapacity(frame.envelope.messages.count)
         for wire in frame.envelope.messages { messages.append(try PeerMessage(wire, payload: &payload)) }
         guard payload.readableBytes == 0 else {
-            throw .invalid("\(payload.readableBytes) bytes that no message claims")
+            throw .invalid("\(payload.readableBytes) bytes that belong to no message")
         }
         return messages
     }
@@ -109,7 +109,7 @@ extension PeerMessage {
 extension ByteBuffer {
     fileprivate mutating func takePayload(_ count: UInt32) throws(PeerFrameError) -> [UInt8] {
         guard let bytes = readBytes(length: Int(count)) else {
-            throw .invalid("a payload of \(count) bytes where \(readableBytes) are left")
+            throw .invalid("a payload of \(count) bytes, but only \(readableBytes) bytes left")
         }
         return bytes
     }
@@ -218,7 +218,7 @@ extension Message {
         guard
             columns.terms.count == count, columns.kinds.count == count, columns.times.count == count,
             columns.checksums.count == count, columns.payloadBytes.count == count
-        else { throw .invalid("columns of entries of different lengths, the first of \(count)") }
+        else { throw .invalid("entry columns of different lengths, expected \(count) each") }
         var entries: [Entry] = []
         entries.reserveCapacity(count)
         for row in 0..<count {

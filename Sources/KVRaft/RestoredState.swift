@@ -103,7 +103,9 @@ package struct RestoredState: Sendable {
         next = evictedThrough + 1
         for entry in entries {
             guard entry.index == next, entry.term >= term else {
-                throw .malformed("entry \(entry.term)/\(entry.index) where \(next) of term \(term) or above belongs")
+                throw .malformed(
+                    "entry \(entry.term)/\(entry.index) found, expected index \(next) with term \(term) or higher"
+                )
             }
             next += 1
             term = entry.term

@@ -129,7 +129,7 @@ extension EndToEnd {
                 try cluster.useCertificate(of: 2, on: 3)
                 try cluster.start(3)
                 let isSaid = Poll.until(20) {
-                    cluster.nodes.contains { cluster.log($0.id).contains("node 3 shows a certificate of node 2") }
+                    cluster.nodes.contains { cluster.log($0.id).contains("node 3 presented the certificate of node 2") }
                 }
                 #expect(isSaid, "\(cluster.log(1).suffix(1_000))\n\(cluster.log(3).suffix(1_000))")
                 #expect(try cluster.curl(3, [], "/readyz") != "200")

@@ -140,7 +140,7 @@ final class SimulationRun: @unchecked Sendable {
             if !options.expectsRebuild,
                 let found = host.node?.quarantines.first(where: {
                     $0.reason.contains("differs")
-                        || !isDiskAtFault && !$0.reason.contains("is not to be had on this node")
+                        || !isDiskAtFault && !$0.reason.contains("is not available on this node")
                 })
             {
                 invariants.report(

@@ -205,7 +205,7 @@ struct PeerConnectionTests {
     @Test func `great frames are taken only after the handshake`() throws {
         let ends = try Ends()
         try ends.inChannel.writeInbound(ByteBuffer(bytes: PeerFrameFormat.magic + [0, 0, 2, 0]))
-        #expect(ends.acceptor.closures.map(\.reason) == ["a frame of 131076 bytes; at most 65536 are taken"])
+        #expect(ends.acceptor.closures.map(\.reason) == ["a frame of 131076 bytes; the limit is 65536"])
     }
 
     @Test func `messages before the handshake and from the accepting side are refused`() throws {
@@ -223,7 +223,7 @@ struct PeerConnectionTests {
         let late = try Ends()
         try late.shakeHands()
         try late.outChannel.writeInbound(frame)
-        #expect(late.dialler.closures.map(\.reason) == ["a frame with nothing that belongs there"])
+        #expect(late.dialler.closures.map(\.reason) == ["a frame with unexpected content"])
         #expect(late.dialler.received.isEmpty)
     }
 }

@@ -132,6 +132,8 @@ struct PeerFrameTests {
             }
         }
         let unclaimed = PeerFrame(envelope: WireEnvelope(), payload: ByteBuffer(string: "x"))
-        #expect(throws: PeerFrameError.invalid("1 bytes that no message claims")) { try PeerMessage.decode(unclaimed) }
+        #expect(throws: PeerFrameError.invalid("1 bytes that belong to no message")) {
+            try PeerMessage.decode(unclaimed)
+        }
     }
 }

@@ -82,9 +82,9 @@ struct PeerTransportTests {
     @Test func `a node that is no peer is refused, and another node at an address too`() async throws {
         let (one, two) = (try await TestNode(1), try await TestNode(2))
         try await one.knows(two)
-        await one.journal.waitForLog("refused by the peer: node 1 is no peer of node 2")
+        await one.journal.waitForLog("refused by the peer: node 1 is not a peer of node 2")
         try await one.knows(NodeID(3), port: two.port)
-        await one.journal.waitForLog("refused by the peer: this is node 2, node 3 was wanted")
+        await one.journal.waitForLog("refused by the peer: this is node 2, but the caller expected node 3")
         try await one.stop()
         try await two.stop()
     }
@@ -194,7 +194,7 @@ struct PeerTransportTests {
         let channel = try await ClientBootstrap(group: one.loop).connect(host: "127.0.0.1", port: one.port).get()
         try await channel.writeAndFlush(ByteBuffer(string: text))
         try await channel.closeFuture.get()
-        await one.journal.waitForLog("a connection of a stranger was closed: ")
+        await one.journal.waitForLog("a connection from an unidentified caller was closed: ")
         #expect(try await two.send([Samples.messages[2]], to: one.id))
         await one.journal.wait(for: .received([Samples.messages[2]], two.id))
         try await one.stop()

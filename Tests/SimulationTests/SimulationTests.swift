@@ -261,7 +261,7 @@ struct SimulationTests {
         let outcome = try DamagedFounderRun.run(seed: 3)
         #expect(outcome.quarantines == [])
         #expect(outcome.served.allSatisfy { $0 > 300 })
-        #expect(outcome.alarms.contains { $0.contains("a table that a snapshot was to be made of is damaged") })
+        #expect(outcome.alarms.contains { $0.contains("a table needed for a snapshot is damaged") })
     }
 
     @Test func `a node whose files are an older copy takes no part, also when it is started again`() throws {
@@ -271,7 +271,7 @@ struct SimulationTests {
             // What one group finds out stops them all: they have one log.
             #expect(Set(stops.keys) == [.controller, GroupID(1)])
             #expect(Set(stops.values).count == 1)
-            #expect(stops.values.allSatisfy { $0.contains("and its log ends at") }, "\(stops)")
+            #expect(stops.values.allSatisfy { $0.contains("but its log ends at") }, "\(stops)")
         }
         #expect(outcome.served > 300)
     }

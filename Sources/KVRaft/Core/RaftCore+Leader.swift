@@ -11,7 +11,7 @@ extension RaftCore {
         guard role == .leader else { throw .notLeader(leader) }
         guard let own = tracker.position(of: replica) else { throw .notMember }
         if let transferTarget { throw .transferring(transferTarget) }
-        guard !proposed.isEmpty else { throw .malformed("a proposal of no entries") }
+        guard !proposed.isEmpty else { throw .malformed("a proposal without entries") }
         let first = log.lastIndex + 1
         var bytes = 0
         var change: LogIndex?

@@ -115,7 +115,7 @@ extension RaftCore {
         defer { promise() }
         switch role {
         case .leader:
-            throw .malformed("\(sender) claims to lead term \(term), too")
+            throw .malformed("\(sender) also claims to lead term \(term)")
         case .candidate, .preCandidate:
             becomeFollower(term: term, leader: sender)
         case .follower:

@@ -126,7 +126,10 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
     package func forEachReply(_ body: (_ ordinal: UInt32, _ reply: borrowing Reply) -> Void) {
         for machine in touched { machine.forEachReply(body) }
         for stray in strays {
-            body(stray.ordinal, .failed(ServiceError(.moving, "shard \(stray.shard) is not of this group; retry")))
+            body(
+                stray.ordinal,
+                .failed(ServiceError(.moving, "shard \(stray.shard) does not belong to this group; retry"))
+            )
         }
     }
 

@@ -114,7 +114,7 @@ package enum ApplyError: Error, Equatable, Sendable, CustomStringConvertible {
         case .damagedRow(let shard, let error): "a row of shard \(shard) is damaged (\(error)); rebuild it from a peer"
         case .storage(let shard, let error): "shard \(shard): \(error)"
         case .arrival(let shard, let group):
-            "shard \(shard) came from group \(group) with this entry: go on from a tablet that was made after it"
+            "shard \(shard) came from group \(group) with this entry: resume from a tablet that was created after this entry"
         case .newerFeatureLevel(let level, let supported):
             "the cluster uses feature level \(level), this version supports \(supported): run a newer version"
         }

@@ -73,7 +73,9 @@ struct SessionRecord: Equatable {
 
     init(_ row: UnsafeRawBufferPointer) throws(DecodingError) {
         var reader = ByteReader(row)
-        guard try reader.readByte() == Self.version else { throw .invalid(offset: 0, what: "a session's version") }
+        guard try reader.readByte() == Self.version else {
+            throw .invalid(offset: 0, what: "unknown version of a session record")
+        }
         lifeMilliseconds = try reader.readVarint()
         lastUsed = try reader.readVarint()
         lowest = try reader.readVarint()
@@ -142,7 +144,9 @@ struct TokenRecord {
 
     init(_ row: UnsafeRawBufferPointer) throws(DecodingError) {
         var reader = ByteReader(row)
-        guard try reader.readByte() == Self.version else { throw .invalid(offset: 0, what: "a token's version") }
+        guard try reader.readByte() == Self.version else {
+            throw .invalid(offset: 0, what: "unknown version of a token record")
+        }
         expiresAt = try reader.readVarint()
         hash = try reader.readLittleEndian()
         reply = try reader.readBytes(reader.remaining)

@@ -54,7 +54,7 @@ package struct ShardReader<Store: RowStore>: Sendable {
         case .head: return try look(at: request.key, wantsValue: false, clocks, memoryOnly, body)
         case .transaction(let requests): return try view(requests, clocks, memoryOnly: memoryOnly, body)
         default:
-            body(.failed(ServiceError(.badRequest, "operation \(request.operation) is no read")))
+            body(.failed(ServiceError(.badRequest, "operation \(request.operation) is not a read")))
             return .answered
         }
     }

@@ -141,7 +141,8 @@ extension ShardStateMachine {
                 answer.integer = Int64(position)
                 if answer.fault >= 0, !isFull {
                     let why = faults[answer.fault]
-                    let message = "request \(position) of the transaction failed, nothing was done: \(why.message)"
+                    let message =
+                        "request \(position) of the transaction failed, so nothing was changed: \(why.message)"
                     answer.fault = note(ServiceError(why.code, message))
                 }
                 return answer
@@ -255,8 +256,8 @@ extension ShardStateMachine {
             return failed(
                 ServiceError(
                     .unknownOutcome,
-                    "the session is unknown here or has expired: this request was not done now, whether it was"
-                        + " before is not known"
+                    "the session is unknown here or has expired: this attempt was not applied, but an earlier"
+                        + " attempt may have been"
                 )
             )
         }
@@ -265,7 +266,7 @@ extension ShardStateMachine {
             return failed(
                 ServiceError(
                     .unknownOutcome,
-                    "result \(stamp.sequence) of the session is no longer kept: this request was not done now"
+                    "result \(stamp.sequence) of the session is no longer kept: this attempt was not applied"
                 )
             )
         }
@@ -294,7 +295,7 @@ extension ShardStateMachine {
         return failed(
             ServiceError(
                 .unknownOutcome,
-                "the request was done once; its reply of \(value.count) bytes was too long to be kept for a retry"
+                "the request was already applied; its reply of \(value.count) bytes was too long to be kept for a retry"
             )
         )
     }

@@ -25,7 +25,7 @@ extension ShardReader {
         do {
             requests = try Request.requests(ofTransaction: bytes)
         } catch {
-            body(.failed(ServiceError(.badRequest, "a transaction that cannot be read: \(error)")))
+            body(.failed(ServiceError(.badRequest, "the transaction cannot be decoded: \(error)")))
             return .answered
         }
         for (position, request) in requests.enumerated() {

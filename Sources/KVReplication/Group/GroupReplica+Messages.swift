@@ -40,8 +40,8 @@ extension GroupReplica {
             noticeLostLog(last: last, needed: needed)
         } catch .committedElsewise(let index) {
             stop(
-                "node \(node) leads it with another entry \(index) than the one that is committed here: most of its replicas lost what they had"
-                    + " acknowledged, as by older copies of their files. This data directory may hold the only copy of writes: keep it, see 'A replica"
+                "node \(node) leads the group, but its entry \(index) differs from the one committed here. Most replicas lost"
+                    + " acknowledged entries, for example by starting from older copies of their files. This data directory may hold the only copy of those writes: keep it, and see 'A replica"
                     + " knows more than its leader' in docs/operations/members.md"
             )
         } catch {

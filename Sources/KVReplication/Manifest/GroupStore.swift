@@ -55,7 +55,7 @@ package final class GroupStore: @unchecked Sendable {
             let isNew = !fileSystem.exists(path)
             // The manifest is durable before the first tablet is made: tablets without it are a loss, not left-overs.
             if isNew, let name = try fileSystem.list(directory).first(where: { !$0.hasPrefix("MANIFEST") }) {
-                throw Failure.damaged("\(path) is missing although \(directory)/\(name) is there")
+                throw Failure.damaged("\(path) is missing although \(directory)/\(name) exists")
             }
             let state = isNew ? initial() : try read(path, fileSystem)
             let file = ManifestFile(fileSystem: fileSystem, directory: directory)

@@ -150,13 +150,13 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         switch error {
         // These pass by themselves, as soon as the group has applied or flushed something.
         case is SnapshotReceiver.Refusal, StorageError.memtablesFull, StorageError.ingesting, StorageError.closed:
-            .postponed("it cannot be made: \(error)")
-        default: .refused("it cannot be made: \(error)")
+            .postponed("the snapshot cannot be created: \(error)")
+        default: .refused("the snapshot cannot be created: \(error)")
         }
     }
 
     private func outgrown(_ bytes: UInt64) -> String {
-        "the log kept for it grew to \(bytes) bytes, past log.retained_max: raise it, or "
+        "the log retained for the snapshot grew to \(bytes) bytes, past log.retained_max: raise that limit or "
             + "peer.bulk_bytes_per_second, or lower the load"
     }
 
@@ -184,7 +184,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
             failed: { [weak self] error in
                 self?.end(target, group, replica, succeeded: false)
                 guard case StorageError.corruption = error else { return }
-                self?.judge("a table that a snapshot was to be made of is damaged: \(error)", group, target)
+                self?.judge("a table needed for a snapshot is damaged: \(error)", group, target)
             }
         )
         outgoing[target] = sender
@@ -239,7 +239,12 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         case .installed: end(target, groups[progress.group], replicas[target], succeeded: true)
         case .refused:
             let isSaid = !progress.reason.isEmpty
-            note(.refused(isSaid ? progress.reason : "it cannot install it, and says why in its log"), target)
+            note(
+                .refused(
+                    isSaid ? progress.reason : "the receiver cannot install the snapshot; see its log for the reason"
+                ),
+                target
+            )
             end(target, groups[progress.group], replicas[target], succeeded: false)
         }
     }

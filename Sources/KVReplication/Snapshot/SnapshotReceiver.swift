@@ -97,7 +97,9 @@ final class SnapshotReceiver: @unchecked Sendable {
         lastHeard = now
         // That all is there did not reach the sender.
         guard !isComplete else { return reportProgress() }
-        guard queue.count < Self.queueMax else { return refuse("more than \(Self.queueMax) chunks wait to be written") }
+        guard queue.count < Self.queueMax else {
+            return refuse("more than \(Self.queueMax) chunks are waiting to be written")
+        }
         queue.append(chunk)
         writeNext()
     }
@@ -228,7 +230,7 @@ final class SnapshotReceiver: @unchecked Sendable {
     ) throws {
         let path = folder + "/" + file.path
         guard try SSTableCheck.uid(fileSystem, path) == file.tableUID else {
-            throw Refusal(reason: "\(file.path) is another table than the manifest says")
+            throw Refusal(reason: "\(file.path) is not the table that the manifest lists")
         }
         try state.tables.take(path, as: table)
         state.held.append((table, file.path))
@@ -246,14 +248,17 @@ final class SnapshotReceiver: @unchecked Sendable {
         }
         let manifest = try SnapshotManifest(decoding: chunk.bytes)
         guard manifest.index == chunk.index, manifest.term == chunk.term else {
-            throw Refusal(reason: "the manifest is of another index")
+            throw Refusal(reason: "the manifest's index differs from the snapshot's")
         }
         try fileSystem.removeTree(folder)
         let strayBytes = try sort(manifest.files, uids: chunk.tableUIDs, state, strays: strays(folder))
         let needed = state.files.reduce(0) { $0 + $1.file.size }
         let free = try fileSystem.freeSpace(parentDirectory(of: folder)) + strayBytes
         guard needed < free else {
-            throw Refusal(reason: "its disk has \(free) bytes free, the snapshot takes \(needed): make room there")
+            throw Refusal(
+                reason:
+                    "its disk has \(free) bytes free, but the snapshot needs \(needed): free disk space on that node"
+            )
         }
         try fileSystem.createDirectory(folder)
         for part in manifest.parts { try fileSystem.createDirectory("\(folder)/\(part.shard)") }

@@ -109,7 +109,7 @@ package struct JoinAnswer: Sendable, Equatable {
             throw .invalid(offset: reader.offset, what: "\(shards) shards")
         }
         guard let state = State(rawValue: try reader.readByte()) else {
-            throw .invalid(offset: reader.offset, what: "the state of a join")
+            throw .invalid(offset: reader.offset, what: "unknown join state")
         }
         let text = String(decoding: try reader.readLengthPrefixed(), as: UTF8.self)
         var answer = JoinAnswer(cluster: cluster, shardCount: Int(shards), state: state, text: text)

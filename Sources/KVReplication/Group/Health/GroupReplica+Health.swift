@@ -99,6 +99,6 @@ extension GroupReplica {
     }
 
     private func difference(_ sample: ReplicaHealth.Sample) -> String {
-        "its state at entry \(sample.index) differs from what a majority of the replicas has"
+        "its state at entry \(sample.index) differs from that of a majority of the replicas"
     }
 }

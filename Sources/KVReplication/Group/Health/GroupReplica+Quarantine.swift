@@ -16,7 +16,7 @@ extension GroupReplica {
     /// The error for requests during a quarantine.
     package var quarantineError: ServiceError? {
         quarantine.map {
-            ServiceError(.unavailable, "group \(id) is rebuilt on this node from the leader's snapshot: \($0)")
+            ServiceError(.unavailable, "group \(id) is being rebuilt on this node from the leader's snapshot: \($0)")
         }
     }
 
@@ -28,7 +28,7 @@ extension GroupReplica {
         guard host.fileSystem.exists(quarantinePath) else { return nil }
         // The file counts even if it cannot be read.
         let reason = (try? host.fileSystem.readAll(quarantinePath)).map { String(decoding: $0, as: UTF8.self) }
-        return reason ?? "it was to be rebuilt when the node stopped"
+        return reason ?? "a rebuild was pending when the node stopped"
     }
 
     /// After a restart, resumes a recorded quarantine, or stops again if acknowledged entries were lost.
@@ -64,7 +64,7 @@ extension GroupReplica {
         if isKept { try? host.fileSystem.replace(quarantinePath, with: Array(reason.utf8)) }
         catchUp()
         core.beginRebuild()
-        failApplying("the group is rebuilt on this node: \(reason)")
+        failApplying("the group is being rebuilt on this node: \(reason)")
         proposals.failAllWaiters()
         giveBack()
         if let quarantineError { barriers.failAll(quarantineError) }
@@ -104,8 +104,8 @@ extension GroupReplica {
     /// The replica must stop: its vote could elect a leader that lacks acknowledged writes.
     func noticeLostLog(last: LogIndex, needed: LogIndex) {
         let reason =
-            "it acknowledged entries through \(needed), and its log ends at \(last): its files are an older copy, or the disk lost what it had"
-            + " synced. Give this host a new data directory: 'kvctl member replace'"
+            "it acknowledged entries through \(needed), but its log ends at \(last): its files are an older copy, or the disk lost"
+            + " synced data. Give this host a new data directory: 'kvctl member replace'"
         loseLog(reason)
     }
 

@@ -32,7 +32,7 @@ extension GroupReplica {
     package func proposeControl(_ command: [UInt8], origin: Origin) {
         if let stopReason { return origin.fail(stoppedError(stopReason)) }
         do { try machine.check(command) } catch {
-            return origin.fail(ServiceError(.badRequest, "the command is none that can be logged: \(error)"))
+            return origin.fail(ServiceError(.badRequest, "the command is invalid: \(error)"))
         }
         do {
             let proposed = try propose(.commands, command)
@@ -42,7 +42,7 @@ extension GroupReplica {
         } catch RaftError.notLeader, RaftError.transferring {
             origin.fail(ServiceError(.notLeader, "this node does not lead group \(id)", leader: leaderNode))
         } catch {
-            origin.fail(ServiceError(.overloaded, "group \(id) takes no command now (\(error)); try again"))
+            origin.fail(ServiceError(.overloaded, "group \(id) cannot accept a command now (\(error)); try again"))
         }
         host.turnEnd.ask()
     }

@@ -99,14 +99,14 @@ extension GroupReplica {
         }
         let voters = core.configuration.voters.filter { membership.node(of: $0) == node }
         guard let target = voters.max() else {
-            throw ServiceError(.conflict, "node \(node) has no voter of group \(id), so it cannot lead it")
+            throw ServiceError(.conflict, "node \(node) cannot lead group \(id) because it is not a voter")
         }
         catchUp()
         do {
             try core.transferLeadership(to: target)
             leadership.transferStarted(to: node)
         } catch {
-            throw ServiceError(.conflict, "group \(id) cannot be handed to node \(node): \(error)")
+            throw ServiceError(.conflict, "leadership of group \(id) cannot be transferred to node \(node): \(error)")
         }
         host.turnEnd.ask()
     }

@@ -43,14 +43,14 @@ extension GroupReplica {
         let source = observer?.source(of: arrival.shard, arrival.epoch, in: group) ?? .awaited
         switch source {
         case .awaited: block(forNanoseconds: Self.moveCheckNanoseconds)
-        case .gone(let reason): quarantine("shard \(arrival.shard) is not to be had on this node: \(reason)")
+        case .gone(let reason): quarantine("shard \(arrival.shard) is not available on this node: \(reason)")
         case .ready(let frozen):
             let mark = frozen.tablet.mark
             guard
                 (mark.revision == revision && mark.chainedHash == chainedHash)
                     || settings.plantedBugs.contains(.skipsMoveCheck)
             else {
-                quarantine("group \(group) on this node has another shard \(arrival.shard) than the others")
+                quarantine("this node's copy of shard \(arrival.shard) in group \(group) differs from the majority's")
                 return false
             }
             take(frozen, as: arrival, entry)

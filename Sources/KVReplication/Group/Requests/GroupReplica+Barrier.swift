@@ -67,7 +67,9 @@ extension GroupReplica {
         }
         if let quarantineError { return completion(quarantineError) }
         guard barriers.count < settings.barriersMax else {
-            completion(ServiceError(.overloaded, "\(barriers.count) scans wait already; try again, or send less"))
+            completion(
+                ServiceError(.overloaded, "\(barriers.count) scans are already waiting; try again, or reduce the load")
+            )
             return
         }
         let context = reads.makeContext()
@@ -80,7 +82,7 @@ extension GroupReplica {
                 completion
             )
         } catch {
-            completion(ServiceError(.noLeader, "group \(id) has no leader that this node knows of; try again"))
+            completion(ServiceError(.noLeader, "group \(id) has no leader known to this node; try again"))
         }
         host.turnEnd.ask()
     }

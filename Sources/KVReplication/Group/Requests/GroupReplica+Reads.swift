@@ -136,7 +136,7 @@ extension GroupReplica {
     /// Answers "timed out" to reads that waited too long for the time to be logged.
     func failLateExpiryReads(at now: UInt64) {
         for read in expiryReads.takeLate(at: now) {
-            let text = "group \(id) did not log the time in time, by which the key may be expired; try again"
+            let text = "group \(id) timed out while confirming whether the key has expired; try again"
             read.origin.fail(ServiceError(.timeout, text))
         }
     }

@@ -20,7 +20,9 @@ extension GroupReplica {
         } else {
             let waiting = reads.count + expiryReads.count
             guard waiting < settings.readsWaitingMax else {
-                origin.fail(ServiceError(.overloaded, "\(waiting) reads wait already; try again, or send less"))
+                origin.fail(
+                    ServiceError(.overloaded, "\(waiting) reads are already waiting; try again, or reduce the load")
+                )
                 return
             }
             reads.add(request, origin: origin, isLeased: settings.leases && request.item.consistency == .lease)
@@ -36,7 +38,8 @@ extension GroupReplica {
 
     private var writeRefusal: ServiceError {
         if pressure.isFull { return diskFullError }
-        let text = "\(proposals.bytes) bytes wait for their commit already; try again, or send less"
+        let text =
+            "\(proposals.bytes) bytes of writes are already waiting to be committed; try again, or reduce the load"
         return ServiceError(.overloaded, text)
     }
 
@@ -46,7 +49,7 @@ extension GroupReplica {
             ? "the disks of too many nodes are" : "the disk of the leader is"
         return ServiceError(
             .diskFull,
-            "\(whose) full: delete keys, free space or add some; writes resume by themselves"
+            "\(whose) full: delete keys, or free or add disk space; writes resume automatically"
         )
     }
 
@@ -73,7 +76,7 @@ extension GroupReplica {
                 proposals.forget(bytes: filled.bytes)
                 for origin in filled.origins {
                     origin.fail(
-                        ServiceError(.overloaded, "the log takes no more before some of it is committed; try again")
+                        ServiceError(.overloaded, "the log has too many uncommitted entries; try again")
                     )
                 }
             }

@@ -188,7 +188,7 @@ struct PendingReads {
         while let position = confirmed.firstIndex(where: { $0.batch.isLate(at: now) }) {
             let batch = confirmed.remove(at: position).batch
             count -= batch.items.count
-            batch.fail("this node did not apply in time what the read has to see; try again")
+            batch.fail("timed out: this node has not yet applied the writes that this read must see; try again")
         }
     }
 }

@@ -139,7 +139,7 @@ struct Proposals {
                     error
                         ?? ServiceError(
                             .overloaded,
-                            "storage is behind with flushing and compaction; try again, or send less"
+                            "storage is behind with flushing and compaction; try again, or reduce the load"
                         )
                 )
             }

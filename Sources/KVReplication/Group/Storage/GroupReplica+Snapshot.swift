@@ -32,7 +32,9 @@ extension GroupReplica {
         guard !pipeline.isInstalling, stopReason == nil, !isQuarantined, index >= store.state.membershipIndex,
             machine.tablets.allSatisfy({ $0.tablet.mark.appliedIndex <= index }), let term = core.term(at: index)
         else {
-            return completion(.failure(SnapshotReceiver.Refusal(reason: "the group has no state to copy now")))
+            return completion(
+                .failure(SnapshotReceiver.Refusal(reason: "the group's state cannot be copied right now"))
+            )
         }
         let names = machine.tablets.map(\.name)
         // One more than tablets: a group may have none.
@@ -240,7 +242,7 @@ extension GroupReplica {
         }
         membership = received
         pipeline.discardEntries()
-        failApplying("this node went on from a snapshot that may hold it")
+        failApplying("this node installed a snapshot and cannot tell the result")
         proposals.failAllWaiters()
         core.snapshotInstalled()
         health.reset()
