@@ -14,7 +14,7 @@ import KVStorage
 ///    machine. Then its revision counter jumps, so that no version is given out again that the old cluster gave out after the backup. Where
 ///    shards were in several groups, or had moved, each tablet is then given its place in the one new log.
 /// 4. The groups' manifests: all shards in group 1 with the new members, its log cut at the index that the tablets hold.
-/// 5. `node.yaml`, which makes it a data directory: the new cluster, the new life, the lives of the other members. Then `RESTORING` goes.
+/// 5. `node.yaml`, which makes it a data directory: the new cluster and a random incarnation. Then `RESTORING` goes.
 ///
 /// A crash leaves either a directory that no node starts from and the next attempt clears, or a whole one.
 package struct BackupRestore {
@@ -164,7 +164,11 @@ package struct BackupRestore {
     private func isComplete(_ directory: String, _ node: NodeID, _ plan: RestorePlan) throws(FileError) -> Bool {
         let path = directory + "/node.yaml"
         guard fileSystem.exists(path), fileSystem.exists(directory + "/" + Self.marker) else { return false }
-        guard try fileSystem.readAll(path) == Array(identity(node, plan).text.utf8) else { return false }
+        let bytes = try fileSystem.readAll(path)
+        // `begin` refuses a damaged identity, as it does that of another node.
+        guard let found = try? NodeIdentity(parsing: bytes), found.cluster == plan.cluster, found.node == node else {
+            return false
+        }
         try fileSystem.remove(directory + "/" + Self.marker)
         try fileSystem.synchronizeDirectory(directory)
         return true
@@ -196,12 +200,14 @@ package struct BackupRestore {
         try fileSystem.synchronizeDirectory(directory)
     }
 
+    /// Each restore draws a new incarnation, so that members recognize a host that is restored again as one that lost its data.
     private func identity(_ node: NodeID, _ plan: RestorePlan) -> NodeIdentity {
-        var identity = NodeIdentity(cluster: plan.cluster, node: node, incarnation: plan.incarnation(of: node))
-        // The cluster's id is not what the configuration would make, and everybody knows everybody's life already.
+        let incarnation = Incarnation(environment.randomness.next() | 1)
+        var identity = NodeIdentity(cluster: plan.cluster, node: node, incarnation: incarnation)
+        // As after a join, the cluster's id does not follow from the configuration.
         identity.isJoined = true
         identity.isFormed = true
-        for other in plan.members.keys where other != node { identity.peers[other] = plan.incarnation(of: other) }
+        identity.isNewlyRestored = true
         return identity
     }
 

@@ -1,5 +1,4 @@
 package import KVBase
-import KVReplication
 
 /// What a backup is restored into: a new cluster with an id of its own, and where its members are.
 ///
@@ -8,7 +7,7 @@ import KVReplication
 ///     versions_from: 1766423341000000                  microseconds since 1970 when the plan was made; absent in format 1
 ///     member.1: 10.0.0.1:7400 /var/lib/kv              peer address and data directory of node 1
 ///
-/// The same file serves on every host: the members' incarnations follow from the cluster's id.
+/// The same file is used on every host.
 package struct RestorePlan: Equatable, Sendable {
     /// A member of the new cluster.
     package struct Member: Equatable, Sendable {
@@ -39,15 +38,6 @@ package struct RestorePlan: Equatable, Sendable {
         self.cluster = cluster
         self.members = members
         self.versionsFrom = versionsFrom
-    }
-
-    /// The life of a member's data directory.
-    package func incarnation(of node: NodeID) -> Incarnation {
-        var hash = ContentHash()
-        hash.add(cluster.high)
-        hash.add(cluster.low)
-        hash.add(node.rawValue)
-        return Incarnation(hash.value | 1)
     }
 
     /// The file's text.

@@ -73,7 +73,10 @@ package final class Node: KeyValueService, @unchecked Sendable {
         )
         identity = parts.identityStore.identity
         identityStore = parts.identityStore
-        participation = Participation(identity)
+        participation = Participation(
+            identity,
+            hasSeenElection: parts.groups.contains { $0.id == .controller && $0.core.term > 0 }
+        )
         storage = NodeStorage(parts, checkedBytesPerSecond: settings.checkedBytesPerSecond, environment: environment)
         controller = parts.controller
         shardMap = parts.controller.state.shardMap ?? parts.initialShardMap

@@ -20,10 +20,19 @@ import Testing
         let second = try #require(try IdentityStore.stored(in: "/new2", saved.disk))
         #expect(first.cluster == SavedBackup.plan.cluster && second.cluster == first.cluster)
         #expect(first.cluster != SavedBackup.cluster)
-        #expect(first.peers == [NodeID(2): second.incarnation])
-        #expect(second.peers == [NodeID(1): first.incarnation])
+        #expect(first.isNewlyRestored && second.isNewlyRestored)
         let state = try #require(GroupManifestInspection.read(saved.disk, "/new1/groups/1").state)
         #expect(state.cutIndex == SavedBackup.index && state.cutTerm == 3)
+    }
+
+    @Test func `a member that is restored again with the same plan has another incarnation`() throws {
+        let saved = try SavedBackup()
+        _ = try saved.restore()
+        let first = try #require(try IdentityStore.stored(in: "/new1", saved.disk))
+        try saved.disk.removeTree("/new1")
+        _ = try saved.restore()
+        let second = try #require(try IdentityStore.stored(in: "/new1", saved.disk))
+        #expect(first.incarnation != second.incarnation)
     }
 
     /// Each restore has a plan with a later time, so versions do not repeat either if one backup is restored twice.

@@ -93,7 +93,7 @@ extension Node {
 
     /// What keeps this node from the members that it has not met.
     private var unmet: String {
-        let missing = settings.members.map(\.id).filter { $0 != settings.node && !isConnected($0) }
+        let missing = unmetFounders
         // One reason is enough: they refuse it for the same.
         if let refusing = missing.first(where: { peers.refusals[$0] != nil }), let reason = peers.refusals[refusing] {
             return "node \(refusing) refuses it: \(reason)"

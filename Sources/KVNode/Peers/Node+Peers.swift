@@ -121,15 +121,20 @@ extension Node: PeerReceiver {
     /// Whether a request can be sent to a node now.
     func isConnected(_ node: NodeID) -> Bool { connected[node] != nil }
 
+    /// The founding members that are not connected; after a restore the plan names them, whatever the configuration lists.
+    var unmetFounders: [NodeID] {
+        (identity.isNewlyRestored ? voterNodes : settings.members.map(\.id)).filter { !isReachable($0) }
+    }
+
     /// Starts to take part once every founding member has met this node and stored its incarnation.
     ///
     /// From then on all members recognize a host that lost its data, so it can never vote as if it had its log.
     /// See docs/design.md, "Identity and membership".
     func formIfComplete() {
         guard !isFormed else { return }
-        let missing = settings.members.filter { $0.id != settings.node && connected[$0.id] == nil }
+        let missing = unmetFounders
         guard missing.isEmpty || settings.plantedBugs.contains(.wipedVoter) else {
-            log.info("waiting to meet every member for the first time", metadata: ["missing": "\(missing.map(\.id))"])
+            log.info("waiting to meet every member for the first time", metadata: ["missing": "\(missing)"])
             return
         }
         guard !participation.isForming else { return }

@@ -11,9 +11,10 @@ struct Participation {
     /// Whether another process runs as this node, and the cluster continues with that process.
     private(set) var isCopy = false
 
-    init(_ identity: NodeIdentity) {
+    /// `hasSeenElection` overrules `isNewlyRestored`, which the first release neither heeds nor clears.
+    init(_ identity: NodeIdentity, hasSeenElection: Bool) {
         // Group 0 knows the incarnation of a joining node before it gives the node a replica.
-        isFormed = identity.isFormed || identity.isJoined
+        isFormed = identity.isNewlyRestored ? hasSeenElection : identity.isFormed || identity.isJoined
     }
 
     /// Whether the node has neither taken part nor decided to.

@@ -159,6 +159,12 @@ package final class IdentityStore: @unchecked Sendable {
     ///
     /// `completion` is called on the home scheduler after it is on stable storage.
     package func markFormed(completion: @escaping @Sendable ((any Error)?) -> Void) {
-        durable.change({ $0.isFormed = true }, completion: completion)
+        durable.change(
+            {
+                $0.isFormed = true
+                $0.isNewlyRestored = false
+            },
+            completion: completion
+        )
     }
 }

@@ -12,6 +12,7 @@ package import KVBase
 ///     log: 32 hexadecimal digits        the cluster under which the log was begun, where it was another; else the line is absent
 ///     peer.0: 16 hexadecimal digits     the digest of the cluster's name; no node is node 0, and older versions refuse unknown lines
 ///     peer.2: 16 hexadecimal digits     the incarnation of each peer that was met
+///     peer.1: 16 hexadecimal digits     under the node's own id: the directory was restored, and has not met every member yet
 ///     checksum: 8 hexadecimal digits    CRC32C of all lines before
 package struct NodeIdentity: Equatable, Sendable {
     /// The format of data directories that this version writes and reads.
@@ -38,6 +39,14 @@ package struct NodeIdentity: Equatable, Sendable {
     package var nameDigest: UInt64? {
         get { peers[Self.nobody]?.rawValue }
         set { peers[Self.nobody] = newValue.map { Incarnation($0) } }
+    }
+
+    /// Whether the directory was restored from a backup and must still meet every member before it takes part.
+    ///
+    /// `isFormed` cannot say this: a directory that is not formed counts as empty, and may be discarded.
+    package var isNewlyRestored: Bool {
+        get { peers[node] != nil }
+        set { peers[node] = newValue ? incarnation : nil }
     }
 
     private static let nobody = NodeID(0)
