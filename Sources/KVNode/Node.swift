@@ -125,6 +125,7 @@ package final class Node: KeyValueService, @unchecked Sendable {
             )
         )
         for group in sortedGroups { group.resumeQuarantine() }
+        resumeSuperseded()
         syncPeers()
         syncGroups()
         snapshots.onGivenUp = { [weak self] target, reason in

@@ -385,6 +385,10 @@ extension NIOPeerTransport: PeerConnectionOwner {
         if let node = connection.peer { receiver?.peerSaysDuplicate(node, reason: reason) }
     }
 
+    func peerIsInOtherCluster(_ hello: PeerHello, dialedAs member: NodeID?) {
+        receiver?.peerIsInOtherCluster(hello, dialedAs: member)
+    }
+
     func connectionIsReady(_ connection: PeerConnection) {
         strangers[ObjectIdentifier(connection)] = nil
         guard let node = connection.hello?.node, let link = links[node] else {

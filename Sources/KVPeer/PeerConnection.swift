@@ -27,6 +27,8 @@ protocol PeerConnectionOwner: AnyObject {
     func peerRefuses(_ connection: PeerConnection, reason: String)
     /// The peer says that this process is a copy of a node that runs.
     func peerSaysDuplicate(_ connection: PeerConnection, reason: String)
+    /// The peer belongs to another cluster; called whichever side refuses first.
+    func peerIsInOtherCluster(_ hello: PeerHello, dialedAs member: NodeID?)
     /// Both sides admitted each other.
     func connectionIsReady(_ connection: PeerConnection)
     /// What this host's clock shows, in milliseconds since 1970.
@@ -232,6 +234,11 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
         var theirs = try PeerHello(envelope.hello)
         theirs.source = channel?.remoteAddress?.ipAddress ?? ""
         hello = theirs
+        if envelope.hello.purpose != .join, theirs.cluster != owner?.ownHello?.cluster,
+            foreignCertificate(theirs) == nil
+        {
+            owner?.peerIsInOtherCluster(theirs, dialedAs: role == .accepting ? nil : peer)
+        }
         if role != .accepting {
             guard envelope.hasVerdict else { throw .invalid("a hello without a verdict") }
             guard try isAdmitted(envelope.verdict) else { return }

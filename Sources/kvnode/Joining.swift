@@ -68,7 +68,7 @@ struct Joining {
                     continue
                 }
                 guard !answer.members.isEmpty else {
-                    tell(answer.text + "; one of its first nodes starts without --join", of: address, &told)
+                    tell(answer.text, of: address, &told)
                     continue
                 }
                 if identity == nil || identity?.cluster != answer.cluster {

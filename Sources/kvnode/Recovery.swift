@@ -30,13 +30,9 @@ struct Recovery {
             let report = try Node.inspectForRecovery(settings, environment: machine.environment, log: log)
             return show(report)
         }
-        let random = machine.environment.randomness
-        let cluster = ClusterID(high: random.next() | 1, low: random.next())
-        try await withCheckedThrowingContinuation { (done: CheckedContinuation<Void, any Error>) in
+        let cluster: ClusterID = try await withCheckedThrowingContinuation { done in
             do {
-                try Node.recover(settings, as: cluster, environment: machine.environment, log: log) { error in
-                    if let error { done.resume(throwing: error) } else { done.resume() }
-                }
+                try Node.recover(settings, environment: machine.environment, log: log) { done.resume(with: $0) }
             } catch {
                 done.resume(throwing: error)
             }

@@ -251,7 +251,8 @@ extension EndToEnd {
                 )
                 let node = try cluster.node(1)
                 #expect(try HTTPExchange.send("GET", "/readyz", port: node.http).status == 200)
-                #expect(try cluster.kvctl("alarm", node: 1).code == 0)
+                let alarms = try cluster.kvctl("alarm", node: 1).everything
+                #expect(alarms.contains("cluster_diverged") && !alarms.contains("alone_among_others"), "\(alarms)")
                 try cluster.script("kill", "2")
                 try add(4, cluster)
                 #expect(try voters(cluster) == ["1", "4"])

@@ -57,7 +57,7 @@ package enum RecoveryRun {
             host.isWanted = host === survivor
             cluster.crash(host, .keepAll)
         }
-        if let error = cluster.recover(survivor, as: ClusterID(high: 7, low: 7)) {
+        if let error = cluster.recover(survivor) {
             throw SimulationViolation("liveness", "it cannot be recovered: \(error)")
         }
         cluster.start(survivor)

@@ -214,7 +214,7 @@ final class SimulatedCluster: @unchecked Sendable {
     }
 
     /// Makes a host that is down a cluster of its own, as `kvnode --recover` does; returns why that cannot be.
-    func recover(_ host: Host, as id: ClusterID) -> (any Error)? {
+    func recover(_ host: Host) -> (any Error)? {
         guard let settings = settings[host.id] else { return nil }
         let environment = makeEnvironment(for: host)
         defer {
@@ -227,8 +227,8 @@ final class SimulatedCluster: @unchecked Sendable {
         }
         let box = Box()
         do {
-            try Node.recover(settings, as: id, environment: environment, log: logger(of: host)) {
-                box.result = .some($0)
+            try Node.recover(settings, environment: environment, log: logger(of: host)) {
+                if case .failure(let error) = $0 { box.result = error } else { box.result = .some(nil) }
             }
         } catch { return error }
         for _ in 0..<1_000 where box.result == nil { world.run(for: .milliseconds(10)) }

@@ -40,6 +40,7 @@ struct PeerConnectionTests {
             completion(JoinAnswer(cluster: TestNode.cluster, shardCount: 1, state: .unknown, text: ""))
         }
         func peerSaysRemoved(_ connection: PeerConnection, reason: String) {}
+        func peerIsInOtherCluster(_ hello: PeerHello, dialedAs member: NodeID?) {}
         func peerRefuses(_ connection: PeerConnection, reason: String) {}
         func peerSaysDuplicate(_ connection: PeerConnection, reason: String) { duplicates.append(reason) }
         func connectionIsReady(_ connection: PeerConnection) { ready += 1 }

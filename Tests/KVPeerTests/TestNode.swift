@@ -109,6 +109,7 @@ final class TestReceiver: PeerReceiver {
     }
 
     func peerSaysRemoved(_ node: NodeID, reason: String) { journal.add(.saidRemoved(node, reason)) }
+    func peerIsInOtherCluster(_ hello: PeerHello, dialedAs member: NodeID?) {}
     func peerRefuses(_ node: NodeID, reason: String) { journal.add(.refuses(node)) }
     func peerSaysDuplicate(_ node: NodeID, reason: String) { journal.add(.saidDuplicate(node, reason)) }
 

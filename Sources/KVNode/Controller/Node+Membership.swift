@@ -80,7 +80,7 @@ extension Node {
         guard !isRemoved, !isStopping else { return }
         participation.markRemoved()
         let text =
-            "node \(settings.node) was removed from the cluster (\(reason)); stop it and keep or delete its data directory"
+            "node \(settings.node) was removed from the cluster (\(reason)); stop it and move its data directory aside"
         health.raise(.removed, text)
         log.critical("\(text)")
         identityStore.markRemoved { [log] error in

@@ -42,7 +42,7 @@ extension Node {
 
     /// What this node has may be old: it is not ready before it has asked.
     func loseTouch(_ reason: String) {
-        guard readiness.loseTouch(), !isStopping, !isRemoved, !isCopy else { return }
+        guard readiness.loseTouch(), !isStopping, !participation.isRetired else { return }
         log.notice("not ready until this node has caught up", metadata: ["reason": "\(reason)"])
     }
 

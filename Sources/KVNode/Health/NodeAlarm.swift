@@ -40,6 +40,10 @@ package enum NodeAlarm: String, Sendable, CaseIterable {
     case aloneAmongOthers = "alone_among_others"
     /// Two processes say that they are the same node.
     case nodeDuplicated = "node_duplicated"
+    /// A recovered cluster has replaced this node's cluster, so the node serves no requests.
+    case superseded
+    /// A recovery split the cluster's history, and nodes of the other side are running.
+    case clusterDiverged = "cluster_diverged"
     /// A host's clock is wrong, behind or ahead: the name is older than what it covers.
     case clockBehind = "clock_behind"
 }
@@ -111,7 +115,7 @@ extension Node {
                 (.notFormed, "this node has not met every member yet and takes no part before it has: \(unmet)")
             )
         }
-        if isFormed, isBehind, !isStopping, !isRemoved, !isCopy, !sortedGroups.contains(where: isLeaderless) {
+        if isFormed, isBehind, !isStopping, !participation.isRetired, !sortedGroups.contains(where: isLeaderless) {
             found.append((.catchingUp, behindText))
         }
         if host.log.isDiskFull {
@@ -124,7 +128,7 @@ extension Node {
             found.append((.snapshotGivenUp, text))
         }
         for group in sortedGroups {
-            if isFormed, !isStopping, !isRemoved, !isCopy, group.stopReason == nil, group.quarantine == nil,
+            if isFormed, !isStopping, !participation.isRetired, group.stopReason == nil, group.quarantine == nil,
                 isLeaderless(group)
             {
                 let text =
@@ -160,10 +164,15 @@ extension Node {
         if !aloneAmongOthers.isEmpty {
             let names = aloneAmongOthers.map { "\($0)" }.joined(separator: ", ")
             let text =
-                "this node is a cluster by itself, and node \(names) of another cluster takes it for a member: where this host lost its data, what is"
-                + " written here is lost to the others. Stop it, remove its data directory, start it with --join, and 'kvctl member replace"
-                + " \(settings.node) \(settings.node)' at one of them"
+                "this node is a cluster by itself, but node \(names) of another cluster treats it as a member. If this node has the data that"
+                + " you want, for example after a restore, stop those nodes. If this host lost its data, stop it, move its data directory"
+                + " aside, start it with --join and run 'kvctl member replace \(settings.node) \(settings.node) HOST:PORT' in the other cluster"
             found.append((.aloneAmongOthers, text))
+        }
+        if !participation.isSuperseded {
+            for text in peers.related.alarmTexts(now: clock.monotonicNanoseconds) {
+                found.append((.clusterDiverged, text))
+            }
         }
         for (node, original, copy) in peers.duplicates.copies(now: clock.monotonicNanoseconds) {
             let text =

@@ -1,4 +1,5 @@
 package import KVBase
+import KVEnvironment
 import KVReplication
 package import Logging
 
@@ -48,10 +49,9 @@ extension Node {
     /// - Throws: `NodeError` where the directory cannot be opened, or what it holds is known to be wrong.
     package static func recover(
         _ settings: NodeSettings,
-        as cluster: ClusterID,
         environment: NodeEnvironment,
         log: Logger,
-        completion: @escaping @Sendable ((any Error)?) -> Void
+        completion: @escaping @Sendable (Result<ClusterID, any Error>) -> Void
     ) throws {
         var alone = settings
         alone.standsAlone = true
@@ -62,18 +62,31 @@ extension Node {
                 "the state of group \(group.id) in \(settings.dataDirectory) is not to be believed (\(fault)): recover from another node"
             )
         }
-        environment.home.execute { node.standAlone(node.sortedGroups[...], cluster, completion) }
+        environment.home.execute { node.standAlone(node.sortedGroups[...], completion) }
     }
 
     private func standAlone(
         _ left: ArraySlice<GroupReplica>,
-        _ cluster: ClusterID,
-        _ completion: @escaping @Sendable ((any Error)?) -> Void
+        _ completion: @escaping @Sendable (Result<ClusterID, any Error>) -> Void
     ) {
-        guard let group = left.first else { return identityStore.changeCluster(to: cluster, completion: completion) }
+        guard let group = left.first else { return becomeNewCluster(completion) }
         group.standAlone { [self] error in
-            if let error { completion(error) } else { standAlone(left.dropFirst(), cluster, completion) }
+            if let error { completion(.failure(error)) } else { standAlone(left.dropFirst(), completion) }
         }
+    }
+
+    private func becomeNewCluster(_ completion: @escaping @Sendable (Result<ClusterID, any Error>) -> Void) {
+        let cluster = identity.cluster.successor(random: environment.randomness.next())
+        identityStore.changeCluster(to: cluster) { [self] error in
+            if let error { return completion(.failure(error)) }
+            completion(Result { try removeSupersededMarker() }.map { cluster })
+        }
+    }
+
+    private func removeSupersededMarker() throws {
+        guard environment.fileSystem.exists(supersededPath) else { return }
+        try environment.fileSystem.remove(supersededPath)
+        try environment.fileSystem.synchronizeDirectory(settings.dataDirectory)
     }
 
     private var recoveryReport: RecoveryReport {

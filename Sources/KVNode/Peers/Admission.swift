@@ -10,8 +10,9 @@ enum Admission: Equatable {
     enum Refusal: Equatable {
         /// This process is a copy of its node and talks to nobody.
         case ownProcessIsCopy
-        /// The peer is in the cluster from which this one was recovered.
-        case formerCluster
+        /// A recovered cluster has replaced this node's cluster.
+        case ownClusterIsSuperseded
+        case relatedCluster(Lineage)
         case otherCluster
         case sameNodeID
         case removed
@@ -42,8 +43,9 @@ enum Admission: Equatable {
         let (own, state) = (facts.identity, facts.controller)
         if facts.participation.isCopy { return .refused(.ownProcessIsCopy) }
         if hello.cluster != own.cluster {
-            return .refused(hello.cluster == own.logCluster ? .formerCluster : .otherCluster)
+            return .refused(Lineage.of(hello, own, state).map(Refusal.relatedCluster) ?? .otherCluster)
         }
+        if facts.participation.isSuperseded { return .refused(.ownClusterIsSuperseded) }
         if hello.node == own.node { return .refused(.sameNodeID) }
         if state.isRemoved(hello.node, hello.incarnation) { return .refused(.removed) }
         if !facts.isMember { return .refused(state.cluster == nil ? .notConfigured : .notMember) }
@@ -78,10 +80,18 @@ extension Admission.Refusal {
         switch self {
         case .ownProcessIsCopy:
             return "the process that answered is a copy of node \(own), which runs elsewhere; stop the copy"
-        case .formerCluster:
+        case .ownClusterIsSuperseded:
             return
-                "node \(peer) belongs to the cluster from which node \(own) was recovered. Stop node \(peer). To use its host"
-                + " again, move its data directory aside, start it with --join and run 'kvctl member add'"
+                "a recovered cluster has replaced the cluster of nodes \(own) and \(peer): see the alarm superseded on node \(own)"
+        case .relatedCluster(.predecessor):
+            return
+                "node \(peer) belongs to the cluster from which node \(own) was recovered. To join the recovered cluster, a host needs"
+                + " an empty data directory and --join; keep its old directory"
+        case .relatedCluster(.successor):
+            return
+                "node \(peer) belongs to a cluster that was recovered from the cluster of node \(own): see 'kvctl alarm'"
+        case .relatedCluster(.sibling):
+            return "nodes \(peer) and \(own) belong to two clusters that were recovered separately: see 'kvctl alarm'"
         case .otherCluster:
             return
                 "node \(peer) belongs to cluster \(hello.cluster), node \(own) to \(identity.cluster): compare cluster.name,"

@@ -196,8 +196,15 @@ extension Node {
                 .init(node: $0.key, address: $0.value.addresses["peer"] ?? "", incarnation: $0.value.incarnation)
             }
         )
+        guard !participation.isSuperseded else {
+            // A host ignores the cluster of an answer that has no members.
+            answer.members = []
+            answer.text =
+                "node \(settings.node) was superseded by a recovered cluster; give --join a member of that cluster"
+            return answer
+        }
         guard state.cluster != nil else {
-            answer.text = "the cluster has not formed yet"
+            answer.text = "the cluster has not formed yet; start its founding nodes without --join"
             return answer
         }
         guard hello.protocolRange.overlaps(PeerProtocol.supported) else {

@@ -10,6 +10,10 @@ struct Participation {
     private(set) var isRemoved = false
     /// Whether another process runs as this node, and the cluster continues with that process.
     private(set) var isCopy = false
+    /// Whether a recovered cluster has replaced this node's cluster.
+    private(set) var isSuperseded = false
+    /// Whether the file that records `isSuperseded` is written, or being written.
+    private var hasMarker = false
 
     /// `hasSeenElection` overrules `isNewlyRestored`, which the first release neither heeds nor clears.
     init(_ identity: NodeIdentity, hasSeenElection: Bool) {
@@ -19,6 +23,9 @@ struct Participation {
 
     /// Whether the node has neither taken part nor decided to.
     var isBlank: Bool { !isFormed && !isForming }
+
+    /// Whether the node has stopped serving for the rest of this process's life.
+    var isRetired: Bool { isRemoved || isCopy || isSuperseded }
 
     mutating func beginForming() { isForming = true }
 
@@ -30,4 +37,15 @@ struct Participation {
     mutating func markRemoved() { isRemoved = true }
 
     mutating func markCopy() { isCopy = true }
+
+    mutating func markSuperseded() { isSuperseded = true }
+
+    /// Returns whether the caller must write the file that records `isSuperseded`.
+    mutating func claimMarker() -> Bool {
+        defer { hasMarker = true }
+        return !hasMarker
+    }
+
+    /// The file could not be written.
+    mutating func releaseMarker() { hasMarker = false }
 }

@@ -5,6 +5,8 @@ import KVReplication
 struct Peers {
     /// The least time between two handovers of group 0 that refusals cause.
     private static let handoverPauseNanoseconds: UInt64 = 10_000_000_000
+    /// How long a member has to connect while a recovered copy of it calls from another address.
+    private static let originalWaitNanoseconds: UInt64 = 5_000_000_000
 
     /// The hello of each connected member.
     private(set) var connected: [NodeID: PeerHello] = [:]
@@ -12,6 +14,9 @@ struct Peers {
     private(set) var refusals: [NodeID: String] = [:]
     private(set) var strangers = StrangeCallers()
     private(set) var duplicates: DuplicateProcesses
+    private(set) var related = RelatedClusters()
+    /// The members that have been connected since this process started.
+    private var seenRunning: Set<NodeID> = []
     private var lastHandover: UInt64?
 
     /// The transport closes a silent connection after `idleNanoseconds`.
@@ -19,6 +24,7 @@ struct Peers {
 
     mutating func noteConnected(_ hello: PeerHello) {
         connected[hello.node] = hello
+        seenRunning.insert(hello.node)
         refusals[hello.node] = nil
     }
 
@@ -30,6 +36,24 @@ struct Peers {
     /// A host calls under a member's id, but with another data directory.
     mutating func noteOtherIncarnation(_ hello: PeerHello, now: UInt64) {
         strangers.asksToJoin(hello.node, hello.incarnation, now: now)
+    }
+
+    /// Records a node of a related cluster, and returns whether that cluster has replaced this one.
+    ///
+    /// It has if a successor answers at a member's address. A call proves less, since it may come from a practice copy, or from anybody. A call
+    /// counts only if it shows the incarnation of a member that this process has never seen running.
+    mutating func noteRelated(
+        _ hello: PeerHello,
+        _ lineage: Lineage,
+        dialedAs member: NodeID?,
+        own: NodeIdentity,
+        now: UInt64
+    ) -> Bool {
+        let seenNanoseconds = related.note(hello, lineage, now: now)
+        guard lineage == .successor else { return false }
+        if let member { return connected[member] == nil }
+        return own.peers[hello.node] == hello.incarnation && !seenRunning.contains(hello.node)
+            && seenNanoseconds >= Self.originalWaitNanoseconds
     }
 
     /// Returns whether a refusal may cause a handover of group 0 now, and if so starts the next pause.

@@ -83,6 +83,12 @@ extension Node {
     /// Why this node no longer serves requests; nil while it does.
     var retirement: ServiceError? {
         if isStopping { return stoppingError }
+        if participation.isSuperseded {
+            return ServiceError(
+                .unavailable,
+                "node \(settings.node) was superseded by a recovered cluster; use a node of that cluster"
+            )
+        }
         if isCopy {
             return ServiceError(
                 .unavailable,

@@ -36,6 +36,8 @@ package protocol PeerReceiver: AnyObject, Sendable {
     func peerRefuses(_ node: NodeID, reason: String)
     /// A peer says that another process with this node's identity is connected to it and answers: this one is a copy.
     func peerSaysDuplicate(_ node: NodeID, reason: String)
+    /// A node of another cluster said hello. `member` is the node whose address was dialed, or nil if the other node called.
+    func peerIsInOtherCluster(_ hello: PeerHello, dialedAs member: NodeID?)
     /// A connection stands, both sides admitted each other.
     func peerConnected(_ hello: PeerHello)
     /// The last connection to a node went away. `closedByPeer`: its end was closed (the process died or stopped), not a time-out or

@@ -1,0 +1,53 @@
+import KVBase
+import KVController
+import KVReplication
+
+/// How recoveries relate a peer's cluster to this node's cluster.
+enum Lineage: Equatable {
+    /// This cluster was recovered from the peer's.
+    case predecessor
+    /// The peer's cluster was recovered from this one.
+    case successor
+    /// Both were recovered from the same cluster.
+    case sibling
+
+    /// Returns nil if the peer is in the same cluster, or in an unrelated one.
+    static func of(_ hello: PeerHello, _ own: NodeIdentity, _ state: ControllerState) -> Lineage? {
+        let other = hello.cluster
+        guard other != own.cluster else { return nil }
+        // The log and group 0 keep the id under which they began.
+        if other == own.logCluster || other == state.cluster || own.cluster.descends(from: other) {
+            return .predecessor
+        }
+        if other.descends(from: own.cluster) { return .successor }
+        if other.sharesAncestor(with: own.cluster) { return .sibling }
+        // The first release drew the id at random. But a data directory that has taken part changes its cluster only by a recovery.
+        guard state.cluster != nil, !hello.isBlank else { return nil }
+        if own.peers[hello.node] == hello.incarnation { return .successor }
+        guard
+            state.nodes[hello.node]?.incarnation == hello.incarnation || state.isRemoved(hello.node, hello.incarnation)
+        else { return nil }
+        return state.cluster == own.cluster ? .successor : .sibling
+    }
+}
+
+// The id of a recovered cluster names its ancestors, so that the hello of every member shows them:
+//
+//     high: 64 random bits     low: 32-bit digest of the parent's id · the upper half of the parent's `low`
+
+extension ClusterID {
+    /// The id for a cluster that is recovered from this one.
+    func successor(random: UInt64) -> ClusterID {
+        ClusterID(high: random | 1, low: digest << 32 | low >> 32)
+    }
+
+    fileprivate func descends(from other: ClusterID) -> Bool { ancestors.contains(other.digest) }
+
+    fileprivate func sharesAncestor(with other: ClusterID) -> Bool {
+        ancestors.contains(where: other.ancestors.contains)
+    }
+
+    private var ancestors: [UInt64] { [low >> 32, low & 0xffff_ffff].filter { $0 != 0 } }
+
+    private var digest: UInt64 { UInt64(CRC32C.checksum(Array(description.utf8)) | 1) }
+}
