@@ -40,13 +40,13 @@ package struct BackupFolder: Sendable {
         guard let last = names.last else {
             return BackupError(
                 .usage,
-                "\(path) is no backup, or one that was never completed: it has no manifest.json"
+                "\(path) is not a backup, or was never completed: it has no manifest.json"
             )
         }
         let shown = names.suffix(Self.namesShown).joined(separator: ", ")
         return BackupError(
             .usage,
-            "\(path) is a folder of \(names.count) backups and none itself: name one of them, as \(last)"
+            "\(path) is a folder of \(names.count) backups, not a backup: name one of them, such as \(last)"
                 + (names.count > 1 ? " (there are\(names.count > Self.namesShown ? " …" : "") \(shown))" : "")
         )
     }
@@ -91,7 +91,7 @@ package struct BackupFolder: Sendable {
                 if size != file.size {
                     findings.append("\(name) has \(size) bytes, \(file.size) expected")
                 } else if checksum != file.crc32c {
-                    findings.append("\(name) is not what was backed up")
+                    findings.append("\(name) does not match its recorded checksum")
                 }
             } catch { findings.append("\(error)") }
         }
@@ -118,10 +118,10 @@ package struct BackupFolder: Sendable {
             var buffer = [UInt8](repeating: 0, count: Self.pieceBytes)
             var (offset, checksum): (UInt64, UInt32) = (0, 0)
             while true {
-                let place = offset
+                let position = offset
                 let count = try buffer.withUnsafeMutableBufferPointer { (bytes) throws(FileError) -> Int in
                     let view = UnsafeMutableRawBufferPointer(bytes)
-                    let count = try source.read(into: view, at: place)
+                    let count = try source.read(into: view, at: position)
                     let found = UnsafeRawBufferPointer(rebasing: view[..<count])
                     checksum = CRC32C.checksum(found, seed: checksum)
                     if count > 0 { try body(found) }
@@ -156,7 +156,7 @@ package struct BackupFolder: Sendable {
         guard size == file.size, checksum == file.crc32c else {
             throw BackupError(
                 .damage,
-                "\(path)/\(name) is not what was backed up (\(size) bytes, \(file.size) expected): restore from another backup"
+                "\(path)/\(name) does not match its recorded checksum (\(size) bytes, \(file.size) expected): restore from another backup"
             )
         }
         do throws(FileError) { try fresh.synchronize() } catch { throw BackupError(.file, "\(error)") }

@@ -74,7 +74,7 @@ package struct BackupLogIndex: Codable, Equatable, Sendable {
     private var fault: String? {
         var ends: [UInt32: UInt64] = [:]
         for file in files {
-            guard BackupManifest.isPlain(file.name) else { return "file name '\(file.name)'" }
+            guard BackupManifest.isPlain(file.name) else { return "invalid file name '\(file.name)'" }
             guard file.first > 0, file.first <= file.last else { return "\(file.name) ends before it begins" }
             if let end = ends[file.group], file.first <= 1 || file.first - 1 != end {
                 return "\(file.name) begins at index \(file.first), the file before it ends at \(end)"
@@ -99,7 +99,7 @@ extension BackupFolder {
         }
         let index = try BackupLogIndex(decoding: bytes, logIndexPath)
         guard try index.manifest == manifestChecksum() else {
-            throw BackupError(.damage, "\(logIndexPath) is another backup's")
+            throw BackupError(.damage, "\(logIndexPath) belongs to another backup")
         }
         return index
     }
@@ -123,24 +123,26 @@ extension BackupFolder {
                 let names = (try? fileSystem.list(path + "/log")) ?? []
                 guard let stray = names.first(where: { $0.hasSuffix(".log") }) else { return [] }
                 return [
-                    "log/\(stray) is there, but not \(BackupLogIndex.fileName), which records it: nothing of it is restored."
-                        + " 'kvctl snapshot log' fetches and records it anew"
+                    "log/\(stray) cannot be restored, because \(BackupLogIndex.fileName) is missing."
+                        + " Run 'kvctl snapshot log' to fetch the log again"
                 ]
             }
             for group in manifest.groups {
                 let log = RetainedLog(self, group.group)
                 let files = index.files(of: group.group)
                 if let first = files.first?.first, first != group.index + 1 {
-                    return ["\(BackupLogIndex.fileName) begins at index \(first), behind \(group.index)"]
+                    return [
+                        "\(BackupLogIndex.fileName) begins at index \(first), but the backup ends at \(group.index)"
+                    ]
                 }
                 let found = try log.extent(after: group.index)
                 if let last = files.last?.last, found.last != last {
-                    return ["the log behind the backup ends at index \(found.last), \(last) expected"]
+                    return ["the saved log ends at index \(found.last), \(last) expected"]
                 }
             }
             let known = Set(manifest.groups.map(\.group))
             if let other = index.files.first(where: { !known.contains($0.group) }) {
-                return ["\(other.name) is of group \(other.group), which the backup has not"]
+                return ["\(other.name) belongs to group \(other.group), which is not in the backup"]
             }
             return []
         } catch { return ["\(error)"] }

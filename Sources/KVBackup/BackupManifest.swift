@@ -159,23 +159,23 @@ package struct BackupManifest: Codable, Equatable, Sendable {
 
     /// What is wrong with it; nil where nothing is.
     package var fault: String? {
-        guard ClusterID(cluster) != nil else { return "'\(cluster)' is no cluster's id" }
-        guard (1...16_384).contains(shardCount) else { return "\(shardCount) shards" }
+        guard ClusterID(cluster) != nil else { return "'\(cluster)' is not a cluster id" }
+        guard (1...16_384).contains(shardCount) else { return "invalid shard count \(shardCount)" }
         var shards: Set<UInt32> = []
         for group in groups {
             guard group.group != 0, group.index > 0, group.term > 0 else { return "group \(group.group) has no index" }
             for tablet in group.tablets {
                 guard Int(tablet.shard) < shardCount, shards.insert(tablet.shard).inserted else {
-                    return "shard \(tablet.shard) twice, or not among \(shardCount)"
+                    return "shard \(tablet.shard) is listed twice, or is not one of the \(shardCount) shards"
                 }
                 guard tablet.appliedIndex <= group.index else { return "shard \(tablet.shard) is ahead of its group" }
-                for file in tablet.files where !Self.isPlain(file.name) { return "file name '\(file.name)'" }
+                for file in tablet.files where !Self.isPlain(file.name) { return "invalid file name '\(file.name)'" }
                 guard Set(tablet.files.map(\.name)).count == tablet.files.count else {
                     return "shard \(tablet.shard) names a file twice"
                 }
             }
         }
-        guard shards.count == shardCount else { return "\(shards.count) of \(shardCount) shards" }
+        guard shards.count == shardCount else { return "only \(shards.count) of \(shardCount) shards are listed" }
         return nil
     }
 

@@ -63,7 +63,7 @@ package struct BackupRestore {
         guard ClusterID(manifest.cluster) != plan.cluster else {
             throw BackupError(
                 .usage,
-                "the plan names the cluster that the backup is of: a restored one needs an id of its own"
+                "the plan has the id of the cluster that was backed up: create a new plan with 'kvctl snapshot plan'"
             )
         }
         let shards = try Self.shards(of: manifest, RestorePoint(backup, manifest).cuts(end))
@@ -111,7 +111,7 @@ package struct BackupRestore {
         if let (one, _) = zip(found, found.dropFirst()).first(where: { $0.tablet.shard == $1.tablet.shard }) {
             throw BackupError(.damage, "the backup has shard \(one.tablet.shard) in more than one group")
         }
-        return found.enumerated().map { place, shard in
+        return found.enumerated().map { index, shard in
             Shard(
                 tablet: shard.tablet,
                 group: shard.group,
@@ -119,7 +119,7 @@ package struct BackupRestore {
                 name: GroupManifestState.TabletName(
                     shard: ShardID(shard.tablet.shard),
                     epoch: firstEpoch,
-                    number: UInt64(place) + 1
+                    number: UInt64(index) + 1
                 )
             )
         }
@@ -146,7 +146,10 @@ package struct BackupRestore {
             throw error
         } catch {
             guard (error as? FileError)?.reason == .locked else { throw BackupError(.file, "\(error)") }
-            throw BackupError(.usage, "\(directory) is in use: another restore makes it, or a node runs in it")
+            throw BackupError(
+                .usage,
+                "\(directory) is in use by another restore or a running node: stop that process first"
+            )
         }
     }
 
@@ -157,7 +160,7 @@ package struct BackupRestore {
     private func checkIsFree(_ directory: String) throws {
         let names = try fileSystem.list(directory)
         guard names.contains(Self.marker) || names.allSatisfy(Self.mayStay) else {
-            throw BackupError(.usage, "\(directory) is not empty: name another, or move it away")
+            throw BackupError(.usage, "\(directory) is not empty: choose another directory, or move this one aside")
         }
     }
 
@@ -179,7 +182,10 @@ package struct BackupRestore {
         try checkIsFree(directory)
         let names = try fileSystem.list(directory)
         guard !names.contains("node.yaml") else {
-            throw BackupError(.usage, "\(directory) is the data directory of a node: name another, or move it away")
+            throw BackupError(
+                .usage,
+                "\(directory) is the data directory of a node: choose another directory, or move this one aside"
+            )
         }
         for name in names where name != Self.marker && !Self.mayStay(name) {
             try fileSystem.removeTree(directory + "/" + name)
@@ -260,7 +266,7 @@ package struct BackupRestore {
             guard case .success = made.value else {
                 throw BackupError(
                     .file,
-                    "\(path) cannot be written anew: \(made.value.map { "\($0)" } ?? "not finished")"
+                    "\(path) cannot be rewritten: \(made.value.map { "\($0)" } ?? "not finished")"
                 )
             }
             try fileSystem.removeTree(path)

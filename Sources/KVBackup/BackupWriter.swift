@@ -40,9 +40,11 @@ package struct BackupWriter {
             }
         }
         self.known = known
-        guard BackupManifest.isPlain(name) else { throw BackupError(.usage, "'\(name)' is no name for a backup") }
+        guard BackupManifest.isPlain(name) else {
+            throw BackupError(.usage, "'\(name)' is not a valid backup name: use a plain file name")
+        }
         guard !fileSystem.exists(repository.path + "/" + name) else {
-            throw BackupError(.usage, "\(repository.path)/\(name) is there already")
+            throw BackupError(.usage, "\(repository.path)/\(name) already exists: choose another --name")
         }
         do throws(FileError) {
             try fileSystem.createDurableDirectory(repository.path)
@@ -55,7 +57,10 @@ package struct BackupWriter {
             try fileSystem.createDirectory(folder.path + "/data")
         } catch {
             guard error.reason != .locked else {
-                throw BackupError(.usage, "\(repository.path)/\(name) is being made by another process")
+                throw BackupError(
+                    .usage,
+                    "\(repository.path)/\(name) is being written by another process: wait, or choose another --name"
+                )
             }
             throw BackupError(.file, "\(error)")
         }
@@ -113,9 +118,9 @@ package struct BackupWriter {
         /// Adds a piece.
         package func add(_ bytes: [UInt8]) throws(BackupError) {
             do throws(FileError) {
-                let place = size
+                let position = size
                 try bytes.withUnsafeBufferPointer { (buffer) throws(FileError) in
-                    try file.write(UnsafeRawBufferPointer(buffer), at: place)
+                    try file.write(UnsafeRawBufferPointer(buffer), at: position)
                 }
             } catch { throw BackupError(.file, "\(error)") }
             checksum = CRC32C.checksum(bytes, seed: checksum)
@@ -132,7 +137,7 @@ package struct BackupWriter {
 
     /// Begins a file that is not taken from the backup before.
     package func incoming(group: UInt32, shard: UInt32, name: String) throws(BackupError) -> Incoming {
-        guard BackupManifest.isPlain(name) else { throw BackupError(.damage, "'\(name)' is no file name") }
+        guard BackupManifest.isPlain(name) else { throw BackupError(.damage, "'\(name)' is not a valid file name") }
         do throws(FileError) {
             let path = folder.path + "/" + BackupManifest.path(group, shard, name)
             return Incoming(try fileSystem.open(path, .createNew))
@@ -141,7 +146,7 @@ package struct BackupWriter {
 
     /// Writes the manifest and gives the backup its name; returns its path.
     package func finish(_ manifest: BackupManifest) throws(BackupError) -> String {
-        if let fault = manifest.fault { throw BackupError(.damage, "what the node sent is no backup: \(fault)") }
+        if let fault = manifest.fault { throw BackupError(.damage, "the node sent an invalid backup: \(fault)") }
         let bytes = try manifest.encoded()
         do throws(FileError) {
             for group in manifest.groups {

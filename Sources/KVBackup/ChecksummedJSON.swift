@@ -10,7 +10,7 @@ enum ChecksummedJSON {
             let line = Array(try encoder.encode(value)) + [UInt8(ascii: "\n")]
             return line + Array("crc32c \(digits(CRC32C.checksum(line)))\n".utf8)
         } catch {
-            throw BackupError(.usage, "\(Value.self) cannot be written: \(error)")
+            throw BackupError(.usage, "cannot encode \(Value.self): \(error)")
         }
     }
 
@@ -18,22 +18,28 @@ enum ChecksummedJSON {
     /// - Throws: `damage` where the bytes are not what was written, `usage` for another format.
     static func decode<Value: Decodable>(_ bytes: [UInt8], format: Int, _ path: String) throws(BackupError) -> Value {
         guard let end = bytes.firstIndex(of: UInt8(ascii: "\n")) else {
-            throw BackupError(.damage, "\(path) is cut short: it has no whole line")
+            throw BackupError(.damage, "\(path) is truncated: it has no complete line; use another backup")
         }
         let line = Array(bytes[...end])
         guard Array(bytes[(end + 1)...]) == Array("crc32c \(digits(CRC32C.checksum(line)))\n".utf8) else {
-            throw BackupError(.damage, "\(path) does not fit its checksum: it is damaged or cut short")
+            throw BackupError(
+                .damage,
+                "\(path) does not match its checksum: it is damaged or truncated; use another backup"
+            )
         }
         do {
             let version = try JSONDecoder().decode(Version.self, from: Data(line)).format
             guard version == format else {
-                throw BackupError(.usage, "\(path) has format \(version); this version reads \(format)")
+                throw BackupError(
+                    .usage,
+                    "\(path) has format \(version), but this version reads format \(format): use the kvctl that wrote it"
+                )
             }
             return try JSONDecoder().decode(Value.self, from: Data(line))
         } catch let error as BackupError {
             throw error
         } catch {
-            throw BackupError(.damage, "\(path) is not what a backup has there: \(error)")
+            throw BackupError(.damage, "\(path) cannot be decoded: \(error)")
         }
     }
 

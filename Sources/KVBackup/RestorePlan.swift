@@ -16,7 +16,7 @@ package struct RestorePlan: Equatable, Sendable {
         /// Where its data goes.
         package var directory: String
 
-        /// A member at these places.
+        /// A member with this address and directory.
         package init(peer: String, directory: String) {
             self.peer = peer
             self.directory = directory
@@ -62,12 +62,15 @@ package struct RestorePlan: Equatable, Sendable {
                 throw BackupError(.usage, "line \(number + 1) of the plan is not 'key: value'")
             }
             guard values.updateValue(value, forKey: String(first.dropLast())) == nil else {
-                throw BackupError(.usage, "line \(number + 1) of the plan says '\(first.dropLast())' again")
+                throw BackupError(.usage, "line \(number + 1) of the plan repeats '\(first.dropLast())'")
             }
         }
         let format = values.removeValue(forKey: "format")
         guard format == "1" || format == "2" else {
-            throw BackupError(.usage, "the plan does not begin with 'format: 2' (or 1, of earlier releases)")
+            throw BackupError(
+                .usage,
+                "the plan does not begin with 'format: 2' or 'format: 1'; create a plan with 'kvctl snapshot plan'"
+            )
         }
         guard let cluster = values.removeValue(forKey: "cluster").flatMap({ ClusterID($0) }) else {
             throw BackupError(.usage, "the plan names no cluster; 'kvctl snapshot plan' makes one with a new id")
@@ -89,13 +92,16 @@ package struct RestorePlan: Equatable, Sendable {
         for (key, value) in values.sorted(by: { $0.key < $1.key }) {
             let words = value.split(separator: " ")
             guard key.hasPrefix("member."), let node = UInt64(key.dropFirst(7)), node > 0, words.count == 2 else {
-                throw BackupError(.usage, "'\(key): \(value)' is no member; expected 'member.N: HOST:PORT DIRECTORY'")
+                throw BackupError(
+                    .usage,
+                    "'\(key): \(value)' is not a valid member; expected 'member.N: HOST:PORT DIRECTORY'"
+                )
             }
             members[NodeID(node)] = Member(peer: String(words[0]), directory: String(words[1]))
         }
         guard !members.isEmpty else { throw BackupError(.usage, "the plan names no member") }
         guard Set(members.values.map(\.peer)).count == members.count else {
-            throw BackupError(.usage, "two members of the plan have one peer address")
+            throw BackupError(.usage, "two members of the plan have the same peer address")
         }
     }
 
@@ -116,7 +122,8 @@ package struct RestorePlan: Equatable, Sendable {
             guard let other = owners.updateValue(node, forKey: directory) else { continue }
             throw BackupError(
                 .usage,
-                "members \(other) and \(node) of the plan have the same data directory, \(directory): on the host of each give --member N"
+                "members \(other) and \(node) of the plan have the same data directory, \(directory): restore each"
+                    + " on its own host with --member N"
             )
         }
     }

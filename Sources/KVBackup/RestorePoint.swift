@@ -41,14 +41,18 @@ struct RestorePoint {
         case .index(let index):
             let held = groups.first?.index ?? 0
             guard index >= held else {
-                throw BackupError(.usage, "the backup holds index \(held) already: restore an older one for \(index)")
+                throw BackupError(
+                    .usage,
+                    "the backup is already at index \(held): restore an older backup to reach index \(index)"
+                )
             }
             return index == held
         case .time(let wanted):
             guard wanted >= time else {
                 throw BackupError(
                     .usage,
-                    "the backup holds entries through \(backupTimeText(time)) already: restore an older one for \(backupTimeText(wanted))"
+                    "the backup already has entries through \(backupTimeText(time)):"
+                        + " restore an older backup to reach \(backupTimeText(wanted))"
                 )
             }
             return false
@@ -64,17 +68,17 @@ struct RestorePoint {
         guard let reached = record?.reachedMs(of: group.group) else {
             throw BackupError(
                 .usage,
-                "no log was saved behind the backup, which holds index \(group.index), \(backupTimeText(time)): 'kvctl snapshot log"
-                    + " \(backup.path)' saves it as long as nodes keep it; without --until the backup is restored as it is"
+                "no log was saved for this backup, which is at index \(group.index), \(backupTimeText(time)): 'kvctl snapshot log"
+                    + " \(backup.path)' saves the log while the nodes still have it. Without --until the backup is restored as it is"
             )
         }
-        let name = groups.count == 1 ? "the log behind the backup" : "the log of group \(group.group) behind the backup"
+        let name = groups.count == 1 ? "the saved log" : "the saved log of group \(group.group)"
         let last = record?.files(of: group.group).last?.last ?? group.index
         if case .time(let wanted) = end, wanted > reached {
             throw BackupError(
                 .usage,
                 "\(name) ends at index \(last), \(backupTimeText(reached)), before"
-                    + " \(backupTimeText(wanted)): '--until end' takes all there is, 'kvctl snapshot log' fetches more"
+                    + " \(backupTimeText(wanted)): '--until end' restores the whole saved log, and 'kvctl snapshot log' fetches more"
             )
         }
         var target = LogCut(index: group.index, term: group.term)
@@ -91,8 +95,8 @@ struct RestorePoint {
                     ? "\(target.index)', \(backupTimeText(targetTime))" : "\(backupTimeText(targetTime))'"
                 throw BackupError(
                     .usage,
-                    "shard \(order.shard) moves to another group at index \(entry.index), \(backupTimeText(entry.time)), and what was"
-                        + " written there is not in this log: '--until \(point), is the latest point that can be restored"
+                    "shard \(order.shard) moves to another group at index \(entry.index), \(backupTimeText(entry.time)), and its"
+                        + " later writes are not in this log: '--until \(point), is the latest point that can be restored"
                 )
             }
             target = LogCut(index: entry.index, term: entry.term)
@@ -104,7 +108,7 @@ struct RestorePoint {
             throw BackupError(
                 .usage,
                 "\(name) ends at index \(target.index), \(backupTimeText(reached)), before index \(index):"
-                    + " '--until end' takes all there is, 'kvctl snapshot log' fetches more"
+                    + " '--until end' restores the whole saved log, and 'kvctl snapshot log' fetches more"
             )
         }
         return target

@@ -41,7 +41,10 @@ package struct RetainedLog {
         try update { index throws(BackupError) in
             let end = index.files(of: group.rawValue).last?.last ?? start
             guard end + 1 == first else {
-                throw BackupError(.usage, "\(folder.path): the log ends at index \(end) by now; give the command again")
+                throw BackupError(
+                    .usage,
+                    "\(folder.path): the saved log changed and now ends at index \(end); run the command again"
+                )
             }
             try write(pages, to: path)
             let (size, checksum) = try folder.read(path) { _ in }
@@ -75,7 +78,8 @@ package struct RetainedLog {
             let isHeld = error.reason == .locked
             throw BackupError(
                 isHeld ? .usage : .file,
-                isHeld ? "another 'kvctl snapshot log' adds to \(folder.path): let it end" : "\(error)"
+                isHeld
+                    ? "another 'kvctl snapshot log' is writing to \(folder.path): wait until it finishes" : "\(error)"
             )
         }
         defer { lock.release() }
@@ -136,7 +140,7 @@ package struct RetainedLog {
             guard file.first <= next else {
                 throw BackupError(
                     .damage,
-                    "the log behind the backup has a gap: \(next) to \(file.first - 1) are missing"
+                    "the saved log has a gap: entries \(next) to \(file.first - 1) are missing"
                 )
             }
             let path = directory + "/" + file.name
@@ -180,7 +184,7 @@ package struct RetainedLog {
         guard size == file.size, checksum == file.crc32c else {
             throw BackupError(
                 .damage,
-                "\(path) is not what was saved (\(size) bytes, \(file.size) expected): indexes \(file.first) to \(file.last) of the log"
+                "\(path) does not match its recorded checksum (\(size) bytes, \(file.size) expected): indexes \(file.first) to \(file.last) of the log"
             )
         }
     }
@@ -192,10 +196,10 @@ package struct RetainedLog {
     ) throws(BackupError) -> [Entry] {
         let record: NodeLogRecord
         do throws(DecodingError) { record = try read() } catch {
-            throw BackupError(.damage, "\(size) bytes of the log do not read: \(error)")
+            throw BackupError(.damage, "\(size) bytes of the log cannot be decoded: \(error)")
         }
         guard case .entries(let found, let entries) = record, found == group else {
-            throw BackupError(.damage, "a record of the log holds something else than entries of group \(group)")
+            throw BackupError(.damage, "a record of the log holds something other than entries of group \(group)")
         }
         return entries
     }
@@ -210,10 +214,10 @@ package struct RetainedLog {
         var last = last
         for entry in entries {
             guard entry.index == last + 1 else {
-                throw BackupError(.damage, "entry \(entry.index) of the log follows \(last)")
+                throw BackupError(.damage, "entry \(entry.index) of the log is out of order: it follows entry \(last)")
             }
             guard entry.holdsChecksum(group: group) else {
-                throw BackupError(.damage, "entry \(entry.index) of the log does not fit its checksum")
+                throw BackupError(.damage, "entry \(entry.index) of the log does not match its checksum")
             }
             last = entry.index
         }

@@ -37,7 +37,7 @@ enum HostProcess {
         guard geteuid() == 0, stat(directory, &status) == 0, status.st_uid != 0 else { return }
         guard setgroups(0, nil) == 0, setgid(status.st_gid) == 0, setuid(status.st_uid) == 0 else {
             throw NodeError(
-                "\(directory) belongs to user \(status.st_uid), who this process cannot become (\(String(cString: strerror(errno)))): run it as"
+                "\(directory) belongs to user \(status.st_uid), and this process cannot switch to that user (\(String(cString: strerror(errno)))): run it as"
                     + " that user"
             )
         }

@@ -5,7 +5,7 @@ struct HostReadings: Sendable, Equatable {
     /// Room on a disk.
     struct Disk: Sendable, Equatable {
         /// What it holds: `data`, `log`.
-        var place: String
+        var location: String
         var free: UInt64
         var size: UInt64
     }
@@ -22,14 +22,14 @@ struct HostReadings: Sendable, Equatable {
     /// Asks the system.
     ///
     /// May block on a slow disk.
-    static func take(_ places: [(name: String, path: String)]) -> HostReadings {
+    static func take(_ locations: [(name: String, path: String)]) -> HostReadings {
         var found = HostReadings()
-        for place in places {
+        for location in locations {
             var disk = statvfs()
-            guard statvfs(place.path, &disk) == 0 else { continue }
+            guard statvfs(location.path, &disk) == 0 else { continue }
             let unit = UInt64(disk.f_frsize)
             found.disks.append(
-                Disk(place: place.name, free: UInt64(disk.f_bavail) * unit, size: UInt64(disk.f_blocks) * unit)
+                Disk(location: location.name, free: UInt64(disk.f_bavail) * unit, size: UInt64(disk.f_blocks) * unit)
             )
         }
         found.residentBytes = HostProcess.residentBytes

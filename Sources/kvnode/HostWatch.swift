@@ -34,14 +34,14 @@ final class HostWatch: Sendable {
 
     private let node: Node
     private let workers: any WorkerPool
-    private let places: [(name: String, path: String)]
+    private let locations: [(name: String, path: String)]
     private let state: Mutex<State>
 
     init(_ configuration: NodeConfiguration, _ node: Node, workers: any WorkerPool, log: Logger) {
         self.node = node
         self.workers = workers
         let data = configuration.node.dataDirectory
-        places = [("data", data), ("log", configuration.log.directory ?? data)]
+        locations = [("data", data), ("log", configuration.log.directory ?? data)]
         state = Mutex(State(configuration.alarms))
         sayWhatDoesNotFit(configuration, log)
     }
@@ -57,7 +57,7 @@ final class HostWatch: Sendable {
         }
         guard isFree else { return }
         workers.submit { [self] in
-            let readings = HostReadings.take(places)
+            let readings = HostReadings.take(locations)
             let alarms = state.withLock { state in
                 state.isLooking = false
                 state.readings = readings
@@ -65,7 +65,7 @@ final class HostWatch: Sendable {
             }
             for (alarm, text) in alarms { node.setHostAlarm(alarm, text) }
             node.setHostDisks(
-                readings.disks.map { NodeStatus.Disk(place: $0.place, freeBytes: $0.free, sizeBytes: $0.size) }
+                readings.disks.map { NodeStatus.Disk(place: $0.location, freeBytes: $0.free, sizeBytes: $0.size) }
             )
         }
     }
@@ -75,10 +75,10 @@ final class HostWatch: Sendable {
         for disk in readings.disks {
             // The mark rises where room falls: it is raised below the bound and cleared a quarter above it.
             let bound = Double(min(state.diskFreeBytes, disk.size / 10))
-            let isLow = state.disks[disk.place, default: Watermark(raiseAt: -bound, clearBelow: -bound * 1.25)]
+            let isLow = state.disks[disk.location, default: Watermark(raiseAt: -bound, clearBelow: -bound * 1.25)]
                 .update(-Double(disk.free))
             guard isLow, bound > 0 else { continue }
-            short.append("\(disk.free >> 20) MiB of \(disk.size >> 20) are left on the disk of the \(disk.place)")
+            short.append("\(disk.free >> 20) of \(disk.size >> 20) MiB are free on the \(disk.location) disk")
         }
         let memory = share(readings.residentBytes, readings.memoryLimitBytes)
         // Clients get no further than this: the rest is for files.
@@ -87,17 +87,17 @@ final class HostWatch: Sendable {
         let isMemoryHigh = state.memory.update(memory)
         let areDescriptorsLow = state.descriptors.update(descriptors)
         return [
-            (.diskLow, short.isEmpty ? nil : short.joined(separator: "; ") + ": free space or add some"),
+            (.diskLow, short.isEmpty ? nil : short.joined(separator: "; ") + ": free up space or enlarge the disk"),
             (
                 .memoryHigh,
                 isMemoryHigh
-                    ? "the process takes \(readings.residentBytes >> 20) MiB of \(readings.memoryLimitBytes >> 20): lower"
-                        + " storage.memory_budget or give it more" : nil
+                    ? "the process uses \(readings.residentBytes >> 20) of \(readings.memoryLimitBytes >> 20) MiB: lower"
+                        + " storage.memory_budget or raise the memory limit" : nil
             ),
             (
                 .descriptorsLow,
                 areDescriptorsLow
-                    ? "\(readings.openDescriptors) file descriptors are open, and from \(forClients) on new clients wait: raise the limit"
+                    ? "\(readings.openDescriptors) file descriptors are open, and new clients must wait at \(forClients): raise the limit"
                         + " (\(readings.descriptorsMax); LimitNOFILE, ulimit -n) or lower limits.connections" : nil
             ),
         ]
@@ -111,14 +111,14 @@ final class HostWatch: Sendable {
         let wanted = configuration.limits.connections * 2
         if descriptors < wanted {
             log.warning(
-                "limits.connections is more than the open files allow: raise their limit (LimitNOFILE, ulimit -n) or lower it",
+                "limits.connections exceeds the limit of open files: lower it, or raise that limit (LimitNOFILE, ulimit -n)",
                 metadata: ["connections": "\(configuration.limits.connections)", "open_files": "\(descriptors)"]
             )
         }
         let memory = HostReadings.memoryLimit
         if UInt64(configuration.storage.memoryBudgetBytes) > memory / 10 * 9 {
             log.warning(
-                "storage.memory_budget is more than this process can have: lower it, or give the process more",
+                "storage.memory_budget exceeds the memory limit of this process: lower it, or raise that limit",
                 metadata: [
                     "budget_mib": "\(configuration.storage.memoryBudgetBytes >> 20)", "memory_mib": "\(memory >> 20)",
                 ]

@@ -45,7 +45,7 @@ struct Joining {
         var identity: NodeIdentity?
         switch try Node.joinProgress(settings, environment.fileSystem) {
         case .done:
-            log.info("the node is a member already: --join is ignored")
+            log.info("the node is already a member: --join is ignored")
             return nil
         case .begun(let known): identity = known
         case .fresh: break

@@ -11,33 +11,41 @@ import KVPosix
 struct KVNodeCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "kvnode",
-        abstract: "A node of the key-value store.",
-        discussion: "Every setting can be set in the file, by a variable (KVNODE_RAFT_HEARTBEAT=100ms) or with --set.",
+        abstract: "Run a node of the key-value store.",
+        discussion:
+            "Every setting can be set in the file, by an environment variable (KVNODE_RAFT_HEARTBEAT=100ms) or with --set.",
         version: ProductVersion.text
     )
 
-    @Option(name: .long, help: "The configuration file; config/kvnode.yaml names every setting.")
+    @Option(name: .long, help: "Read this configuration file; config/kvnode.yaml lists every setting.")
     var config: String
-    @Option(name: .long, help: "Where everything is stored, instead of node.data_dir.")
+    @Option(name: .long, help: "Store data in this directory. Overrides node.data_dir.")
     var dataDir: String?
     @Option(
         name: .long,
-        help: ArgumentHelp("Where to serve the Redis protocol, instead of resp.listen.", valueName: "host:port")
+        help: ArgumentHelp("Serve the Redis protocol at this address. Overrides resp.listen.", valueName: "host:port")
     )
     var resp: String?
-    @Option(name: .long, help: ArgumentHelp("Where to serve HTTP, instead of http.listen.", valueName: "host:port"))
+    @Option(
+        name: .long,
+        help: ArgumentHelp("Serve HTTP at this address. Overrides http.listen.", valueName: "host:port")
+    )
     var http: String?
-    @Option(name: .long, help: ArgumentHelp("Where to serve gRPC, instead of grpc.listen.", valueName: "host:port"))
+    @Option(
+        name: .long,
+        help: ArgumentHelp("Serve gRPC at this address. Overrides grpc.listen.", valueName: "host:port")
+    )
     var grpc: String?
     @Option(
         name: .long,
-        help: ArgumentHelp("Where to listen for other nodes, instead of peer.listen.", valueName: "host:port")
+        help: ArgumentHelp("Listen for other nodes at this address. Overrides peer.listen.", valueName: "host:port")
     )
     var peer: String?
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "Joins the cluster of the member with this peer address, where the data directory is new; see 'kvctl member add'.",
+            "Join a cluster through the member at this peer address. Ignored if the node is already a member."
+                + " See 'kvctl member add'.",
             valueName: "host:port"
         )
     )
@@ -45,23 +53,26 @@ struct KVNodeCommand: AsyncParsableCommand {
     @Flag(
         name: .long,
         help:
-            "Has no effect: a node with its data directory belongs to its cluster whatever addresses cluster.nodes has."
+            "Do nothing; kept for compatibility. A node can change its address without this flag."
     )
     var moved = false
-    @Option(name: .long, help: ArgumentHelp("Sets any setting; may be given more than once.", valueName: "path=value"))
+    @Option(name: .long, help: ArgumentHelp("Override a setting. May be repeated.", valueName: "path=value"))
     var set: [String] = []
-    @Flag(name: .long, help: "Checks the configuration, prints ok and ends.")
+    @Flag(name: .long, help: "Check the configuration, print ok and exit.")
     var checkConfig = false
-    @Flag(name: .long, help: "Prints every setting with where its value comes from, and ends.")
+    @Flag(name: .long, help: "Print every setting and the source of its value, and exit.")
     var printConfig = false
 
-    @Option(name: .long, help: "Asks the node that runs with this configuration, and ends: livez, readyz, hand-over.")
+    @Option(
+        name: .long,
+        help: "Send a probe to the node that runs with this configuration, and exit: livez, readyz, hand-over."
+    )
     var probe: Probe?
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "With --probe: a file with the line name:password, or with a token; hand-over needs an administrator where clients must say who"
-                + " they are. Default: auth.bootstrap_file.",
+            "Read name:password or a token for --probe from this file. If login is required,"
+                + " hand-over needs an administrator. Default: auth.bootstrap_file.",
             valueName: "file"
         )
     )
@@ -69,10 +80,10 @@ struct KVNodeCommand: AsyncParsableCommand {
 
     @Flag(
         name: .long,
-        help: "Where a majority is lost for good: shows what this data directory could go on with alone, and ends."
+        help: "Show what can be recovered from this data directory, and exit. Use it if a majority is permanently lost."
     )
     var recover = false
-    @Flag(name: .long, help: "With --recover: makes this node a cluster of its own with what it holds.")
+    @Flag(name: .long, help: "Make this node a new single-node cluster with the data that it has. Requires --recover.")
     var acceptDataLoss = false
 
     /// The exit codes beside 0.
@@ -108,7 +119,7 @@ struct KVNodeCommand: AsyncParsableCommand {
                 + [Node.directoryFault(settings, PosixFileSystem())].compactMap { $0 }
             // The files may come later, or be another host's.
             print(
-                (["ok" + (faults.isEmpty ? "" : ", but with the files that are here it would not start:")] + faults)
+                (["ok" + (faults.isEmpty ? "" : ", but the node would not start with the files on this host:")] + faults)
                     .joined(separator: "\n")
             )
             return
@@ -136,7 +147,7 @@ struct KVNodeCommand: AsyncParsableCommand {
         do {
             bytes = try PosixFileSystem().readAll(config)
         } catch {
-            complain("kvnode: \(error); name the file by --config")
+            complain("kvnode: \(error); give the configuration file with --config")
             throw ExitCode(Exit.configuration)
         }
         let named = [

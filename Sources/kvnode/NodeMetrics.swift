@@ -69,8 +69,8 @@ final class NodeMetrics: Sendable {
         registry.gauge(.certificateExpiry).set(Double(certificates?.expiry.ends ?? 0))
         registry.gauge(.memoryLimitBytes).set(Double(host.memoryLimitBytes))
         for disk in host.disks {
-            registry.gauge(.diskFreeBytes, disk.place).set(Double(disk.free))
-            registry.gauge(.diskSizeBytes, disk.place).set(Double(disk.size))
+            registry.gauge(.diskFreeBytes, disk.location).set(Double(disk.free))
+            registry.gauge(.diskSizeBytes, disk.location).set(Double(disk.size))
         }
     }
 

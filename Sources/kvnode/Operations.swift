@@ -69,7 +69,7 @@ final class Operations: OperationsService {
         if let refusal { throw refusal }
         log.notice("a setting was changed", metadata: ["setting": "\(name)", "value": "\(value)"])
         guard let changed = settings.first(where: { $0.name == name }) else {
-            throw ServiceError(.internalError, "the setting \(name) was changed and is not there")
+            throw ServiceError(.internalError, "the setting \(name) was changed, but cannot be read back")
         }
         return changed
     }
@@ -81,7 +81,7 @@ final class Operations: OperationsService {
             return ServiceError(.notFound, "there is no setting '\(name)'\(hint)")
         case .isFixed:
             let live = LoadedConfiguration.livePaths.sorted().joined(separator: ", ")
-            return ServiceError(.conflict, "\(name) is read at the start only; what can change are \(live)")
+            return ServiceError(.conflict, "\(name) cannot change without a restart; these settings can: \(live)")
         case .wrong(let text): return ServiceError(.badRequest, text)
         }
     }

@@ -35,9 +35,9 @@ enum Probe: String, CaseIterable, ExpressibleByArgument, Decodable {
                     Self.exchange("POST", "/admin/v1/leadership", body: "{}", proof, at: address, isSecure)
                 )
             } catch let error as ProbeError where error.description.hasPrefix("401") {
-                let file = credentials.map { "\($0) does not have an administrator's present password or token" }
+                let file = credentials.map { "\($0) does not contain an administrator's current password or token" }
                 throw ProbeError(
-                    "\(error); \(file ?? "no file names an administrator"): name one by --probe-credentials"
+                    "\(error); \(file ?? "no credentials were given"): give an administrator's credentials with --probe-credentials"
                 )
             }
         }
@@ -79,7 +79,7 @@ enum Probe: String, CaseIterable, ExpressibleByArgument, Decodable {
         let socket = try connect(to: address)
         defer { close(socket) }
         guard send(socket, bytes, bytes.count, Int32(MSG_NOSIGNAL)) == bytes.count else {
-            throw ProbeError("\(address) does not take a request")
+            throw ProbeError("cannot send the request to \(address)")
         }
         var answer: [UInt8] = []
         var part = [UInt8](repeating: 0, count: 4096)
@@ -117,7 +117,9 @@ enum Probe: String, CaseIterable, ExpressibleByArgument, Decodable {
         var hints = addrinfo()
         hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
         var found: UnsafeMutablePointer<addrinfo>?
-        guard getaddrinfo(host, "\(address.port)", &hints, &found) == 0 else { throw ProbeError("\(host) is unknown") }
+        guard getaddrinfo(host, "\(address.port)", &hints, &found) == 0 else {
+            throw ProbeError("cannot resolve \(host): check http.listen")
+        }
         defer { freeaddrinfo(found) }
         var next = found
         while let candidate = next?.pointee {
@@ -132,7 +134,7 @@ enum Probe: String, CaseIterable, ExpressibleByArgument, Decodable {
             if Glibc.connect(socket, candidate.ai_addr, candidate.ai_addrlen) == 0 { return socket }
             close(socket)
         }
-        throw ProbeError("nothing listens at \(address): the node does not run, or http.listen differs")
+        throw ProbeError("nothing listens at \(address): the node is not running, or http.listen differs")
     }
 }
 

@@ -24,7 +24,9 @@ struct Recovery {
         let log = Logger(label: "kvnode") { _ in SwiftLogNoOpLogHandler() }
         let settings = configuration.nodeSettings
         guard try Node.isFormed(settings, machine.environment.fileSystem) else {
-            throw NodeError("\(settings.dataDirectory) holds no member of a cluster: there is nothing to recover")
+            throw NodeError(
+                "\(settings.dataDirectory) is not the data directory of a cluster member: there is nothing to recover"
+            )
         }
         guard acceptsDataLoss else {
             let report = try Node.inspectForRecovery(settings, environment: machine.environment, log: log)
@@ -37,10 +39,14 @@ struct Recovery {
                 done.resume(throwing: error)
             }
         }
-        print("node \(settings.node) is cluster \(cluster) of its own now: start it as usual, without --recover.")
-        print("Then 'kvctl member remove' the others, and add hosts with empty data directories and --join.")
         print(
-            "Make a new backup as soon as it runs ('kvctl snapshot save'): the log of this cluster does not fit backups of the one that was."
+            "node \(settings.node) is now the only voter of the new cluster \(cluster). Start it as usual, without --recover."
+        )
+        print(
+            "Then remove the other nodes with 'kvctl member remove', and add hosts with empty data directories and --join."
+        )
+        print(
+            "Make a new backup as soon as the node runs ('kvctl snapshot save'): the new cluster's log cannot extend older backups."
         )
     }
 
@@ -49,19 +55,19 @@ struct Recovery {
         for group in report.groups {
             let voters = group.voters.map(\.description).joined(separator: ", ")
             print(
-                "group \(group.id): log ends at \(group.lastIndex) of term \(group.lastTerm), a majority is known to have held"
-                    + " \(group.commit); voters are on nodes \(voters)"
+                "group \(group.id): log ends at \(group.lastIndex) of term \(group.lastTerm), known to be committed"
+                    + " through \(group.commit); voters are on nodes \(voters)"
             )
             if let fault = group.fault {
-                print("group \(group.id): not to be believed, \(fault); recover from another node")
+                print("group \(group.id): the data cannot be trusted (\(fault)); recover from another node")
             }
         }
         print(
             """
-            Compare all directories that are left, and take the one with the highest term, then the highest end. What others \
-            confirmed beyond that is lost; what stands above the known majority may never have been confirmed and becomes so.
-            Copy the directory first. Then give the same command with --accept-data-loss. Never start the others' directories again: \
-            they are of the old cluster and are refused.
+            Compare all remaining data directories. Choose the one whose log has the highest term, then the highest end, and recover only \
+            that one. Writes beyond the end of its log are lost. Uncommitted writes in its log take effect.
+            Copy the directory first. Then run the same command with --accept-data-loss. Keep the other old nodes stopped: until they \
+            reach the recovered node, they can take writes that it never sees.
             """
         )
     }

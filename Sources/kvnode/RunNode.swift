@@ -179,7 +179,7 @@ private func stopAtSignal(_ stopper: GracefulStop) async {
 /// What others reload at a hang-up: certificates; settings that may change while the node runs are changed by `kvctl config set`.
 private func renewAtSignal(_ security: Security, _ log: Logger) async {
     for await _ in await UnixSignalsSequence(trapping: .sighup) {
-        log.notice("SIGHUP: certificates are looked at again; for settings use 'kvctl config set'")
+        log.notice("SIGHUP: reloading certificates; to change settings, use 'kvctl config set'")
         security.renewNow()
     }
 }

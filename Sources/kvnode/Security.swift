@@ -76,7 +76,7 @@ struct Security: Service {
             guard let path else { return nil }
             do { _ = try credentials(path) } catch {
                 return
-                    "\(setting): \(error); it names a file whose first line is name:password, readable for this node alone"
+                    "\(setting): \(error); the file's first line must be name:password, and only this node's user should be able to read it"
             }
             return nil
         }
@@ -87,7 +87,7 @@ struct Security: Service {
         let settings = configuration.authentication
         if let path = settings.recoveryFile {
             make(path, isRecovery: true)
-            log.warning("auth.recovery_file is set: remove it once you are in", metadata: ["path": "\(path)"])
+            log.warning("auth.recovery_file is set: remove it as soon as you can log in", metadata: ["path": "\(path)"])
         } else if let path = settings.bootstrapFile {
             make(path, isRecovery: false)
         }
@@ -99,11 +99,12 @@ struct Security: Service {
             authenticator.hash(password) { [node, log] result in
                 switch result {
                 case .success(let hash): node.makeAdministrator(name, hash: hash, isRecovery: isRecovery)
-                case .failure(let error): log.error("no administrator", metadata: ["error": "\(error.message)"])
+                case .failure(let error):
+                    log.error("cannot create the administrator", metadata: ["error": "\(error.message)"])
                 }
             }
         } catch {
-            log.error("no administrator", metadata: ["error": "\(error)"])
+            log.error("cannot create the administrator", metadata: ["error": "\(error)"])
         }
     }
 
@@ -111,7 +112,7 @@ struct Security: Service {
     private static func credentials(_ path: String) throws -> (name: String, password: [UInt8]) {
         let line = SavedText.firstLine(try PosixFileSystem().readAll(path))
         guard let colon = line.firstIndex(of: UInt8(ascii: ":")) else {
-            throw StartError("\(path) has no such line")
+            throw StartError("\(path) does not begin with name:password")
         }
         let name = String(decoding: line[..<colon], as: UTF8.self)
         let password = [UInt8](line[(colon + 1)...])
@@ -144,7 +145,7 @@ struct Security: Service {
         let now = Int64(clock.wallMilliseconds / 1_000)
         node.setHostAlarm(.certificateExpiring, contexts.expiry.warning(at: now))
         let refusal = contexts.fault.map {
-            "\($0). The certificates from before serve on, and the next start fails: put files in place that belong together"
+            "\($0). The previous certificates stay in use, but the next start will fail: install matching files"
         }
         node.setHostAlarm(.certificateRefused, refusal)
     }

@@ -81,7 +81,7 @@ enum StandardError {
             }
             if untold > 0 {
                 Logger(label: "kvnode").warning(
-                    "log lines were dropped: nobody read standard error in time",
+                    "log lines were dropped: standard error was not read fast enough",
                     metadata: ["lines": "\(untold)"]
                 )
             } else if lines.isEmpty {

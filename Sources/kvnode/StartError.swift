@@ -14,9 +14,9 @@ struct StartError: Error, CustomStringConvertible {
         let system = error as? IOError
         let advice =
             switch system?.errnoCode {
-            case EADDRINUSE: "the port is in use: stop what listens there, or set \(listener).listen to another"
-            case EACCES: "not permitted: set \(listener).listen to a port from 1024 on"
-            case EADDRNOTAVAIL: "this machine has no such address: set \(listener).listen to one of its own"
+            case EADDRINUSE: "the port is in use: stop the program that uses it, or change \(listener).listen"
+            case EACCES: "not permitted: set \(listener).listen to port 1024 or higher"
+            case EADDRNOTAVAIL: "this machine has no such address: set \(listener).listen to a local address"
             default: "\(error): check \(listener).listen"
             }
         description = "cannot listen at \(address) for \(listener): \(advice)"

@@ -78,10 +78,11 @@ extension EndToEnd {
                 try succeed(cluster.kvctl("snapshot", "save", repository.file("r").path, "--name", "one"))
                 let parent = try cluster.kvctl("snapshot", "verify", repository.file("r").path)
                 #expect(
-                    parent.code == 1 && parent.errors.contains("name one of them, as \(repository.file("r/one").path)")
+                    parent.code == 1
+                        && parent.errors.contains("name one of them, such as \(repository.file("r/one").path)")
                 )
                 let again = try cluster.kvctl("snapshot", "save", repository.file("r").path, "--name", "one")
-                #expect(again.code == 1 && again.errors.contains("is there already"))
+                #expect(again.code == 1 && again.errors.contains("already exists"))
                 let node = try cluster.node(1)
                 let backup = repository.file("r/one")
                 let plan = repository.file("plan.yaml")

@@ -194,7 +194,7 @@ extension EndToEnd {
                 let ballast = node.data + "/ballast"
                 #expect(FileManager.default.createFile(atPath: ballast, contents: Data(repeating: 1, count: 41 << 20)))
                 #expect(Poll.until(20) { alarm() == 1 })
-                #expect(try HTTPExchange.send("GET", "/readyz", port: node.http).text.contains("disk of the data"))
+                #expect(try HTTPExchange.send("GET", "/readyz", port: node.http).text.contains("on the data disk"))
                 #expect(try cluster.kvctl("alarm").code == 6)
                 // The bound changes while the node runs: below it the alarm is gone, and back again with the old one.
                 #expect(try cluster.kvctl("config", "set", "alarms.disk_free", "0B").code == 0)

@@ -94,7 +94,12 @@ import Testing
         #expect(!saved.disk.exists("/backups/left.partial"))
         try saved.save("second", base: nil, node: "/node")
         #expect(saved.disk.exists("/backups/running.partial"))
-        #expect(throws: BackupError(.usage, "/backups/running is being made by another process")) {
+        #expect(
+            throws: BackupError(
+                .usage,
+                "/backups/running is being written by another process: wait, or choose another --name"
+            )
+        ) {
             try BackupWriter(saved.disk, repository: SavedBackup.repository, name: "running", base: nil)
         }
         running.abandon()

@@ -63,7 +63,7 @@ import Testing
         #expect(try BackupFolder(saved.disk, SavedBackup.path).verify() == [])
         for end: WALReplay.ReplayEnd in [.committed, .index(11), .time(11_000)] {
             let refusal = #expect(throws: BackupError.self) { try saved.restore(until: end) }
-            #expect(refusal?.description.contains("no log was saved behind the backup, which holds index 10") == true)
+            #expect(refusal?.description.contains("no log was saved for this backup, which is at index 10") == true)
             #expect(!saved.disk.exists("/new1"))
         }
         #expect(try saved.restore(until: .index(10)).index == 10)
@@ -74,7 +74,7 @@ import Testing
         let saved = try SavedBackup()
         let refusal = #expect(throws: BackupError.self) { try saved.restore(until: .time(60_000)) }
         let text =
-            "ends at index 16, 1970-01-01T00:00:16.000Z, before 1970-01-01T00:01:00.000Z: '--until end' takes all"
+            "ends at index 16, 1970-01-01T00:00:16.000Z, before 1970-01-01T00:01:00.000Z: '--until end' restores"
         #expect(refusal?.description.contains(text) == true, "\(String(describing: refusal))")
         #expect(try saved.restore(until: .time(16_000)).index == 16)
     }

@@ -95,10 +95,10 @@ import Testing
             #expect(!saved.disk.exists("/new1"))
             return try #require(error).description
         }
-        #expect(try refusal(.committed).contains("no log was saved behind the backup"))
+        #expect(try refusal(.committed).contains("no log was saved for this backup"))
         #expect(try refusal(.index(18)).contains("in 2 groups, each with a log of its own: give '--until' a time"))
         try saved.addLog(11...14, group: 2)
-        #expect(try refusal(.time(14_001)).contains("the log of group 2 behind the backup ends at index 21"))
+        #expect(try refusal(.time(14_001)).contains("the saved log of group 2 ends at index 21"))
         // Nothing more was written there, and that is known.
         try saved.log(of: 2).reaches(15_500)
         #expect(try refusal(.time(15_501)).contains("ends at index 21, 1970-01-01T00:00:15.500Z"))

@@ -45,8 +45,8 @@ struct DuplicateProcessesTests {
             )
         }
         let found = duplicates.copies(now: Self.second)
-        #expect(found.map(\.original) == ["kv3:7400, heard from 10.0.0.3"])
-        #expect(found.map(\.copy) == ["kv3:7400, heard from 10.0.0.9"])
+        #expect(found.map(\.original) == ["kv3:7400, connecting from 10.0.0.3"])
+        #expect(found.map(\.copy) == ["kv3:7400, connecting from 10.0.0.9"])
         #expect(duplicates.copies(now: 31 * Self.second).isEmpty)
 
         var copy = hello(process: 4)

@@ -352,7 +352,7 @@ struct SimulationTests {
             #expect(outcome.peers[what]?.contains(text) == true, "\(outcome)")
         }
         #expect(outcome.joining["stranger"]?.contains("kvctl member add 9 HOST:PORT") == true)
-        #expect(outcome.joining["lost data"]?.contains("is a member already, with another data directory") == true)
+        #expect(outcome.joining["lost data"]?.contains("is already a member, with another data directory") == true)
         #expect(outcome.peers["lost data"]?.contains("this host lost its data") == true)
         #expect(outcome.peers["cluster"]?.contains("belongs to cluster") == true)
         #expect(outcome.replacing.contains("is running with its data, and another host asks to join under its id"))

@@ -112,7 +112,7 @@ extension Node {
         var found = health.eventAlarms
         if !isFormed {
             found.append(
-                (.notFormed, "this node has not met every member yet and takes no part before it has: \(unmet)")
+                (.notFormed, "this node cannot serve until it has met every member: \(unmet)")
             )
         }
         if isFormed, isBehind, !isStopping, !participation.isRetired, !sortedGroups.contains(where: isLeaderless) {
@@ -120,11 +120,14 @@ extension Node {
         }
         if host.log.isDiskFull {
             found.append(
-                (.logDiskFull, "the log's disk is full: this node takes no writes but deletes until there is room")
+                (
+                    .logDiskFull,
+                    "the log's disk is full: this node refuses all writes except deletions. Delete keys or free up space"
+                )
             )
         }
         for (target, reason) in snapshots.givenUp.sorted(by: { $0.key < $1.key }) {
-            let text = "the snapshot of group \(target.group) for node \(target.node) was given up: \(reason)"
+            let text = "the snapshot of group \(target.group) for node \(target.node) was abandoned: \(reason)"
             found.append((.snapshotGivenUp, text))
         }
         for group in sortedGroups {
@@ -132,22 +135,22 @@ extension Node {
                 isLeaderless(group)
             {
                 let text =
-                    "group \(group.id) has no leader that this node knows, and serves no writes here: a majority of its nodes must run and"
+                    "group \(group.id) has no leader that this node knows, so writes fail here: a majority of its nodes must be running and"
                     + " reach each other\(unreached(in: group))"
                 found.append((.leaderless, text))
             }
             if let reason = group.quarantine {
-                found.append((.replicaQuarantined, "group \(group.id) is rebuilt on this node: \(reason)"))
+                found.append((.replicaQuarantined, "group \(group.id) is being rebuilt on this node: \(reason)"))
             }
             if let seconds = group.commitStalledSeconds {
                 let text =
-                    "group \(group.id), which this node leads, has committed nothing for \(seconds) s although writes wait: hand leadership"
-                    + " over (kvctl member transfer-leader), and see what the logs of this node and its followers say"
+                    "group \(group.id), which this node leads, has committed nothing for \(seconds) s although writes are waiting:"
+                    + " run 'kvctl member transfer-leader', and check the logs of this node and its followers"
                 found.append((.commitStalled, text))
             }
             for node in group.differingNodes {
                 let text =
-                    "group \(group.id) on node \(node) holds another state than the majority, or than this leader"
+                    "group \(group.id) on node \(node) has data that differs from the majority's or this leader's: check that node's log and disk"
                 found.append((.replicaQuarantined, text))
             }
             for hosted in group.tablets {
@@ -155,7 +158,7 @@ extension Node {
                 found.append((.tabletFailing, "group \(group.id) shard \(hosted.shard): \(problem)"))
             }
             if let problem = group.adoptionProblem {
-                let text = "group \(group.id) cannot take a shard over, and tries again: \(problem)"
+                let text = "group \(group.id) cannot take over a shard and will retry: \(problem)"
                 found.append((.tabletFailing, text))
             }
         }
@@ -176,8 +179,8 @@ extension Node {
         }
         for (node, original, copy) in peers.duplicates.copies(now: clock.monotonicNanoseconds) {
             let text =
-                "node \(node) runs twice, at \(original) and at \(copy): a machine or its data directory was copied. The first goes on; stop the"
-                + " second, or give it an empty data directory and a node.id of its own"
+                "node \(node) runs twice, at \(original) and at \(copy): a machine or its data directory was copied. The cluster uses"
+                + " the first process. Stop the second, or give it an empty data directory and its own node.id"
             found.append((.nodeDuplicated, text))
         }
         return found + health.hostAlarms

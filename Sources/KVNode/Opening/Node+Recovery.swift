@@ -59,7 +59,7 @@ extension Node {
         for group in node.sortedGroups {
             guard let fault = group.rebuildReason else { continue }
             throw NodeError(
-                "the state of group \(group.id) in \(settings.dataDirectory) is not to be believed (\(fault)): recover from another node"
+                "the state of group \(group.id) in \(settings.dataDirectory) cannot be trusted (\(fault)): recover from another node"
             )
         }
         environment.home.execute { node.standAlone(node.sortedGroups[...], completion) }

@@ -73,17 +73,17 @@ struct DuplicateProcesses {
         callers.values.filter { $0.isCopy && now < $0.calledAt + Self.memoryNanoseconds }
             .sorted { ($0.hello.node.rawValue, $0.hello.process) < ($1.hello.node.rawValue, $1.hello.process) }
             .map { caller in
-                let places = Self.places(caller.original, caller.hello)
-                return (caller.hello.node, places.0, places.1)
+                let locations = Self.locations(caller.original, caller.hello)
+                return (caller.hello.node, locations.0, locations.1)
             }
     }
 
     /// Where two processes are, by what tells them apart: a copy of a machine may say the same of itself as the original.
-    private static func places(_ one: PeerHello, _ other: PeerHello) -> (String, String) {
+    private static func locations(_ one: PeerHello, _ other: PeerHello) -> (String, String) {
         let (here, there) = (one.addresses["peer"] ?? "?", other.addresses["peer"] ?? "?")
         if here != there { return (here, there) }
         if one.source != other.source {
-            return ("\(here), heard from \(one.source)", "\(there), heard from \(other.source)")
+            return ("\(here), connecting from \(one.source)", "\(there), connecting from \(other.source)")
         }
         for edge in ["http", "resp", "grpc"] {
             if let own = one.addresses[edge], let its = other.addresses[edge], own != its {

@@ -65,12 +65,12 @@ extension Node {
         do {
             identity = try drawIdentity(settings, cluster: cluster, environment)
         } catch {
-            throw NodeError("node \(settings.node) cannot begin to join: \(error)")
+            throw NodeError("node \(settings.node) cannot start joining: \(error)")
         }
         guard identity.cluster == cluster else {
             throw NodeError(
-                "data directory \(directory) began to join cluster \(identity.cluster), the member that was asked is of"
-                    + " \(cluster): name a member of the right one, or move the directory away"
+                "data directory \(directory) began to join cluster \(identity.cluster), but the member that answered belongs to"
+                    + " \(cluster): correct --join, or move the directory aside"
             )
         }
         return identity
@@ -142,7 +142,7 @@ extension Node {
         corrected.nameDigest = NodeIdentity.digest(ofName: settings.clusterName)
         try fileSystem.replace(directory + "/node.yaml", with: Array(corrected.text.utf8))
         log.notice(
-            "the data directory held nothing yet and follows the corrected configuration",
+            "the data directory was still empty and now follows the corrected configuration",
             metadata: ["was": "node \(found.node) of cluster \(found.cluster)", "cluster": "\(corrected.cluster)"]
         )
     }
@@ -210,7 +210,8 @@ extension Node {
         guard hello.protocolRange.overlaps(PeerProtocol.supported) else {
             answer.state = .refused
             answer.text =
-                "node \(hello.node) speaks peer protocols \(hello.protocolRange), the cluster \(PeerProtocol.supported)"
+                "node \(hello.node) speaks peer protocols \(hello.protocolRange), the cluster speaks \(PeerProtocol.supported):"
+                + " upgrade the older side"
             return answer
         }
         guard hello.featureLevel >= state.featureLevel else {
@@ -221,11 +222,11 @@ extension Node {
             return answer
         }
         guard let known = state.nodes[hello.node] else {
-            answer.text = "nobody added node \(hello.node) yet: kvctl member add \(hello.node) HOST:PORT"
+            answer.text = "node \(hello.node) has not been added yet: run 'kvctl member add \(hello.node) HOST:PORT'"
             return answer
         }
         guard hello.incarnation.rawValue != 0 else {
-            answer.text = "node \(hello.node) is expected"
+            answer.text = "node \(hello.node) has been added and can start joining"
             return answer
         }
         guard !state.isRemoved(hello.node, hello.incarnation) else {
@@ -242,17 +243,17 @@ extension Node {
             // Only who leads group 0 knows that no order changed this a moment ago.
             guard groups[.controller]?.hasAppliedItsTerm == true else {
                 answer.text =
-                    "node \(settings.node) knows node \(hello.node) as another life; the leader of group 0 decides"
+                    "node \(settings.node) knows node \(hello.node) under another incarnation; waiting for the leader of group 0"
                 return answer
             }
             peers.noteOtherIncarnation(hello, now: clock.monotonicNanoseconds)
             // No refusal: whoever starts the new host before giving the order finds it waiting.
             answer.text =
-                "node \(hello.node) is a member already, with another data directory: choose another node.id, or"
-                + " 'kvctl member replace \(hello.node) \(hello.node) HOST:PORT' if that one is lost"
+                "node \(hello.node) is already a member, with another data directory: choose another node.id, or run"
+                + " 'kvctl member replace \(hello.node) \(hello.node) HOST:PORT' if that directory is lost"
             return answer
         }
-        answer.text = "node \(hello.node) is about to be placed"
+        answer.text = "node \(hello.node) is about to get its replicas"
         guard let group = groups[.controller], group.isLeader, !group.hasControlInFlight,
             let command = hello.announcement(known: known.addresses)
         else { return answer }

@@ -34,7 +34,9 @@ extension Node: PeerReceiver {
         // The incarnation must be durable before a vote or an acknowledgement of this peer counts.
         identityStore.remember(hello.node, hello.incarnation) { error in
             if let error {
-                completion(.refused("node \(self.settings.node) cannot store who you are: \(error)"))
+                completion(
+                    .refused("node \(self.settings.node) cannot store the incarnation of node \(hello.node): \(error)")
+                )
             } else {
                 completion(.admitted)
             }
@@ -58,8 +60,8 @@ extension Node: PeerReceiver {
         guard !isCopy, !isRemoved, !isStopping else { return }
         participation.markCopy()
         let text = "node \(node) says: \(reason)"
-        health.raise(.nodeDuplicated, "this process takes no part any more: \(text)")
-        log.critical("this process takes no part any more: \(text)")
+        health.raise(.nodeDuplicated, "this process has stopped serving: \(text)")
+        log.critical("this process has stopped serving: \(text)")
         for group in sortedGroups { group.stop("this process is a copy of node \(settings.node)") }
         if let retirement { for request in parked.takeAll(.leader) { request.origin.fail(retirement) } }
     }
@@ -78,7 +80,7 @@ extension Node: PeerReceiver {
             elder != settings.node, control.replicaNodes.values.contains(node),
             peers.claimHandover(now: clock.monotonicNanoseconds)
         else { return }
-        log.notice("a member does not know this node: another leads group 0", metadata: ["peer": "\(node)"])
+        log.notice("handing over group 0, because a member does not know this node", metadata: ["peer": "\(node)"])
         // This fails during a membership change; the peer's next refusal retries it.
         try? control.transferLeadership(to: elder)
     }
@@ -142,7 +144,10 @@ extension Node: PeerReceiver {
         identityStore.markFormed { error in
             self.participation.endForming(isStored: error == nil)
             if let error {
-                self.log.error("cannot store that the cluster is formed", metadata: ["error": "\(error)"])
+                self.log.error(
+                    "cannot record that the cluster has formed; check the disk and restart the node",
+                    metadata: ["error": "\(error)"]
+                )
                 return
             }
             self.log.info("met every member: taking part")

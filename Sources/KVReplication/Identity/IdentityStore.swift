@@ -20,7 +20,7 @@ package final class IdentityStore: @unchecked Sendable {
         package var description: String {
             switch self {
             case .inUse(let directory):
-                "data directory \(directory) is in use by another process: stop that one, or choose another"
+                "data directory \(directory) is in use by another process: stop that process, or change node.data_dir"
             case .foreign(let text): text
             case .damaged(let text): text
             case .file(let error): "\(error)"
@@ -71,8 +71,8 @@ package final class IdentityStore: @unchecked Sendable {
                 let left = ["log", "groups"].filter { fileSystem.exists(directory + "/" + $0) }
                 guard left.isEmpty else {
                     throw Failure.damaged(
-                        "data directory \(directory) holds \(left.joined(separator: " and ")) but no node.yaml: it lost a part."
-                            + " Restore it, or move the directory away and replace the node"
+                        "data directory \(directory) holds \(left.joined(separator: " and ")) but no node.yaml: it is incomplete."
+                            + " Put the file back, or move the directory aside and replace the node"
                     )
                 }
                 identity = NodeIdentity(cluster: cluster, node: node, incarnation: Incarnation(randomness.next() | 1))

@@ -70,15 +70,15 @@ package struct NodeIdentity: Equatable, Sendable {
             return "belongs to node \(self.node), the configuration says node \(node): correct node.id or node.data_dir"
         }
         guard !isJoined, self.cluster != cluster else { return nil }
-        let text = "belongs to cluster \(self.cluster), the configuration makes cluster \(cluster)"
+        let text = "belongs to cluster \(self.cluster), the configuration describes cluster \(cluster)"
         guard isFormed else {
             return
-                "\(text): cluster.name, cluster.shards and cluster.nodes must be what the directory was made with, or"
-                + " node.data_dir is another cluster's"
+                "\(text): cluster.name, cluster.shards and cluster.nodes must have their original values;"
+                + " correct them or node.data_dir"
         }
         // Which nodes there are, and where, the cluster itself knows by now.
         guard let own = self.nameDigest, let nameDigest, own != nameDigest else { return nil }
-        return "\(text): cluster.name is not what the cluster was created with, or node.data_dir is another cluster's"
+        return "\(text): cluster.name is not what the cluster was created with; correct it or node.data_dir"
     }
 
     /// Why a file is not an identity.
@@ -106,7 +106,7 @@ package struct NodeIdentity: Equatable, Sendable {
         }
         let body = String(text[..<mark])
         guard text == body + "checksum: \(Self.checksum(body))\n" else {
-            throw Malformed(description: "the checksum does not fit the lines before it")
+            throw Malformed(description: "the checksum does not match the lines before it")
         }
         var values: [String: String] = [:]
         for line in body.split(separator: "\n") {
@@ -115,11 +115,11 @@ package struct NodeIdentity: Equatable, Sendable {
             }
             let key = String(line[..<colon])
             guard values.updateValue(String(line[colon...].dropFirst(2)), forKey: key) == nil else {
-                throw Malformed(description: "'\(key)' twice")
+                throw Malformed(description: "'\(key)' appears twice")
             }
         }
         guard values.removeValue(forKey: "format") == "\(Self.format)" else {
-            throw Malformed(description: "another format than \(Self.format): use the version of kvnode that wrote it")
+            throw Malformed(description: "the format is not \(Self.format): use the version of kvnode that wrote it")
         }
         guard let cluster = values.removeValue(forKey: "cluster").flatMap({ ClusterID($0) }),
             let node = values.removeValue(forKey: "node").flatMap({ UInt64($0) }),
@@ -131,7 +131,9 @@ package struct NodeIdentity: Equatable, Sendable {
         isJoined = try Self.takeFlag("joined", &values)
         isRemoved = try Self.takeFlag("removed", &values)
         if let text = values.removeValue(forKey: "log") {
-            guard let other = ClusterID(text) else { throw Malformed(description: "'log: \(text)' is no cluster") }
+            guard let other = ClusterID(text) else {
+                throw Malformed(description: "'log: \(text)' is not a cluster id")
+            }
             logCluster = other
         }
         for (key, value) in values.sorted(by: { $0.key < $1.key }) {
@@ -160,13 +162,13 @@ package struct NodeIdentity: Equatable, Sendable {
 extension String {
     /// Where the last line that starts with `prefix` begins.
     fileprivate func range(ofLast prefix: String) -> Index? {
-        var place: Index?
+        var found: Index?
         var start = startIndex
         while start < endIndex {
-            if self[start...].hasPrefix(prefix) { place = start }
+            if self[start...].hasPrefix(prefix) { found = start }
             guard let end = self[start...].firstIndex(of: "\n") else { break }
             start = index(after: end)
         }
-        return place
+        return found
     }
 }
