@@ -8,8 +8,9 @@ import PackageDescription
 // Variables select a part of the table, or add to it:
 //   KV_TESTS=KVLogTests   only this test target (`make test M=KVLog`)
 //   KV_TARGETS=A,B        only these targets and what they need; other packages are not even fetched
+//   KV_PROGRAMS=a,b       adds the target Programs, which depends on these programs (scripts/build-release)
 //   KV_SANITIZE=thread    tells ThreadSanitizer about Swift's Mutex (scripts/sanitize)
-//   KV_FUZZ=1             builds the fuzzer, and instruments our modules for it (scripts/fuzz)
+//   KV_FUZZ=1             builds the fuzzer, and extras our modules for it (scripts/fuzz)
 
 /// A package on GitHub, and the products that we use of it.
 struct Library {
@@ -52,6 +53,9 @@ struct Module {
     }
 }
 
+func names(in variable: String) -> [String]? { Context.environment[variable]?.split(separator: ",").map(String.init) }
+
+let programs = names(in: "KV_PROGRAMS") ?? []
 let sanitizesThreads = Context.environment["KV_SANITIZE"] == "thread"
 let fuzzes = Context.environment["KV_FUZZ"] != nil
 
@@ -74,7 +78,13 @@ let libraries = [
     Library("apple/swift-protobuf", "1.39.0", ["SwiftProtobuf"], traits: []),
     Library("apple/swift-system", "1.8.1", ["SystemPackage"]),
     Library("grpc/grpc-swift-2", "2.4.3", ["GRPCCore"]),
-    Library("grpc/grpc-swift-nio-transport", "2.9.2", ["GRPCNIOTransportHTTP2Posix"]),
+    // The server needs only the core of this package. On Linux the product …TransportServices is just that core, while
+    // …Posix, the client of our tests, also compiles X.509 and RSA.
+    Library(
+        "grpc/grpc-swift-nio-transport",
+        "2.9.2",
+        ["GRPCNIOTransportHTTP2Posix", "GRPCNIOTransportHTTP2TransportServices"]
+    ),
     Library("grpc/grpc-swift-protobuf", "2.4.1", ["GRPCProtobuf"]),
     Library("HdrHistogram/hdrhistogram-swift", "0.2.0", ["Histogram"]),
     Library(
@@ -155,8 +165,9 @@ let modules: [Module] = [
         "KVGRPC",
         .library,
         [
-            "KVAccess", "KVBase", "KVListening", "KVService", "KVTelemetry", "GRPCCore", "GRPCNIOTransportHTTP2Posix",
-            "GRPCProtobuf", "Logging", "NIOCore", "NIOHPACK", "NIOHTTP2", "NIOPosix", "SwiftProtobuf",
+            "KVAccess", "KVBase", "KVListening", "KVService", "KVTelemetry", "GRPCCore",
+            "GRPCNIOTransportHTTP2TransportServices", "GRPCProtobuf", "Logging", "NIOCore", "NIOHPACK", "NIOHTTP2",
+            "NIOPosix", "SwiftProtobuf",
         ]
     ),
     Module(
@@ -297,7 +308,7 @@ let modules: [Module] = [
     Module(
         "KVNodeTests",
         .test,
-        ["KVBase", "KVEnvironment", "KVLog", "KVNode", "KVReplication", "KVService", "KVStorage"]
+        ["KVBase", "KVController", "KVEnvironment", "KVLog", "KVNode", "KVReplication", "KVService", "KVStorage"]
     ),
     Module(
         "KVPeerTests",
@@ -336,8 +347,9 @@ let modules: [Module] = [
     Module("SimulationTests", .test, ["KVBase", "KVClusterSimulation"]),
 ]
 
-/// Built only for scripts/sanitize and scripts/fuzz.
-let instruments: [Module] = [
+/// Targets that exist only if a script asks for them.
+let extras: [Module] = [
+    Module("Programs", .library, programs, in: "scripts/lib/Programs"),
     Module("CMutexEvents", .c, in: "Sanitize/CMutexEvents"),
     Module("CFuzzer", .c, in: "Fuzz/CFuzzer"),
     Module("kvfuzz", .executable, ["CFuzzer", "KVFuzzing"], in: "Fuzz/kvfuzz"),
@@ -362,8 +374,8 @@ let roots: [String] =
         ["KVClient"]
     } else if fuzzes {
         ["kvfuzz"]
-    } else if let names = Context.environment["KV_TARGETS"] {
-        names.split(separator: ",").map(String.init)
+    } else if let targets = names(in: "KV_TARGETS") {
+        targets
     } else if let tests = Context.environment["KV_TESTS"] {
         modules.filter { $0.kind != .test || $0.name == tests }.map(\.name)
     } else {
@@ -372,9 +384,9 @@ let roots: [String] =
 
 /// The roots and everything that they import, directly or not.
 let needed: Set<String> = {
-    var (found, open): (Set<String>, [String]) = ([], roots)
+    var (found, open): (Set<String>, [String]) = ([], roots + (programs.isEmpty ? [] : ["Programs"]))
     while let name = open.popLast() {
-        if found.insert(name).inserted { open += (modules + instruments).first { $0.name == name }?.imports ?? [] }
+        if found.insert(name).inserted { open += (modules + extras).first { $0.name == name }?.imports ?? [] }
     }
     return found
 }()
@@ -408,7 +420,7 @@ func swiftSettings(of module: Module) -> [SwiftSetting] {
 
 // MARK: The package
 
-let targets: [Target] = (modules + instruments).filter { needed.contains($0.name) }.map { module in
+let targets: [Target] = (modules + extras).filter { needed.contains($0.name) }.map { module in
     let (name, path, settings) = (module.name, module.folder, swiftSettings(of: module))
     let imports: [Target.Dependency] = module.imports.map { name in
         libraries.first { $0.products.contains(name) }.map { .product(name: name, package: $0.name) }
