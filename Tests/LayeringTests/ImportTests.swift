@@ -10,14 +10,14 @@ import Testing
         var problems: [String] = []
         for module in try Manifest.shared.get().modules {
             let allowed = module.ours.union(module.foreign).union(Self.system).union(["Synchronization"])
-            problems += try imports(of: module).subtracting(allowed).map { "\(module.name) imports \($0)" }
+            problems += try imported(by: module).subtracting(allowed).map { "\(module.name) imports \($0)" }
         }
         #expect(problems == [])
     }
 
     @Test func `every module imports all of our modules that the manifest declares`() throws {
         let unused = try Manifest.shared.get().modules.flatMap { module in
-            try module.ours.subtracting(imports(of: module)).map { "\(module.name) does not import \($0)" }
+            try module.ours.subtracting(imported(by: module)).map { "\(module.name) does not import \($0)" }
         }
         #expect(unused == [])
     }
@@ -29,14 +29,15 @@ import Testing
         while let name = open.popLast() {
             guard core.insert(name).inserted else { continue }
             let module = try #require(modules.first { $0.name == name })
-            let outside = try imports(of: module).filter { Self.system.contains($0) || $0.hasPrefix("NIO") }
-            #expect(outside == [], "\(name)")
+            let outside = try imported(by: module).filter { Self.system.contains($0) || $0.hasPrefix("NIO") }
+            // `BlockingGate` needs a condition variable, which Swift lacks.
+            #expect(outside == (name == "KVStorage" ? ["Glibc"] : []), "\(name)")
             open += module.ours
         }
         #expect(core.isSuperset(of: ["KVRaft", "KVStorage"]))
     }
 
-    private func imports(of module: Manifest.Target) throws -> Set<String> {
+    private func imported(by module: Manifest.Target) throws -> Set<String> {
         let files = try SourceTree.swiftFiles(in: module.path).filter { !$0.isGenerated }
         return Set(files.flatMap { $0.lines.compactMap(ImportScanner.module) })
     }
