@@ -18,12 +18,15 @@ package struct FileError: Error, Equatable, Sendable, CustomStringConvertible {
     package let path: String
     /// Why it failed.
     package let reason: Reason
+    /// Whether `noSpace` means that the inodes ran out, not the bytes.
+    package let isOutOfInodes: Bool
 
     /// An error with these parts.
-    package init(_ operation: Operation, path: String, reason: Reason) {
+    package init(_ operation: Operation, path: String, reason: Reason, isOutOfInodes: Bool = false) {
         self.operation = operation
         self.path = path
         self.reason = reason
+        self.isOutOfInodes = isOutOfInodes
     }
 
     /// What Linux calls the reasons that people bring about with a wrong path or too small limits.
@@ -41,7 +44,9 @@ package struct FileError: Error, Equatable, Sendable, CustomStringConvertible {
             switch reason {
             case .notFound: "no such file or directory"
             case .exists: "already exists"
-            case .noSpace: "no space left on the disk"
+            case .noSpace:
+                isOutOfInodes
+                    ? "the disk is out of inodes (see df -i); remove unneeded files" : "no space left on the disk"
             case .inputOutput: "input/output error; check the disk"
             case .locked: "held by another process"
             case .permission: "permission denied"

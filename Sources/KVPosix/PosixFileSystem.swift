@@ -189,6 +189,10 @@ extension FileError {
             case EACCES, EPERM, EROFS: .permission
             default: .other(number)
             }
-        self.init(operation, path: path, reason: reason)
+        // Linux reports a lack of inodes with the same number as a lack of bytes.
+        let mayLackInodes = number == ENOSPC && [.create, .link, .lock].contains(operation)
+        let space = mayLackInodes ? try? PosixFileSystem().space(parentDirectory(of: path)) : nil
+        let isOutOfInodes = space.map { $0.freeFiles == 0 && $0.freeBytes > 0 } ?? false
+        self.init(operation, path: path, reason: reason, isOutOfInodes: isOutOfInodes)
     }
 }

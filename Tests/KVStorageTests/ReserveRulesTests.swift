@@ -10,7 +10,7 @@ struct ReserveRulesTests {
     /// Rules for a disk of 16 GiB, with so much held.
     private func rules(held: UInt64) -> ReserveRules {
         var rules = ReserveRules(totalBytes: 16 << 30)
-        rules.add(held * mebibyte)
+        for _ in 0..<held { rules.add(mebibyte) }
         return rules
     }
 
@@ -42,7 +42,7 @@ struct ReserveRulesTests {
         #expect(rules.isShort)
         rules.judge(space(100))
         #expect(rules.isShort)
-        #expect(rules.wantsPiece(space(17)) && !rules.wantsPiece(space(16)))
+        #expect(rules.nextPieceBytes(space(17)) == mebibyte && rules.nextPieceBytes(space(16)) == nil)
         rules.add(4 * mebibyte)
         rules.judge(space(96))
         #expect(!rules.isShort)
@@ -50,12 +50,16 @@ struct ReserveRulesTests {
 
     @Test func `a disk without files left is full, however many bytes it has`() {
         var rules = rules(held: 64)
-        rules.judge(space(1000, files: 63))
-        #expect(rules.isShort)
-        rules.judge(space(1000, files: 100))
-        #expect(rules.isShort)
-        rules.judge(space(1000, files: 128))
-        #expect(!rules.isShort)
+        for (files, isShort) in [(8 as UInt64, false), (7, true), (15, true), (16, false)] {
+            rules.judge(space(1000, files: files))
+            #expect(rules.isShort == isShort && rules.isOutOfInodes == isShort, "\(files) free inodes")
+        }
+    }
+
+    @Test func `a disk that lacks both bytes and inodes is reported as full`() {
+        var rules = rules(held: 64)
+        rules.judge(space(0, files: 0))
+        #expect(rules.isShort && !rules.isOutOfInodes)
     }
 
     @Test func `the reserve grows with what is in memory, up to a sixteenth of the disk`() {

@@ -118,7 +118,10 @@ extension Node {
         if isFormed, isBehind, !isStopping, !participation.isRetired, !sortedGroups.contains(where: isLeaderless) {
             found.append((.catchingUp, behindText))
         }
-        if host.log.isDiskFull {
+        if host.log.isOutOfInodes {
+            let text = "the log's disk is out of inodes (see df -i), so this node accepts only deletes; "
+            found.append((.logDiskFull, text + "remove a few files of other programs, or enlarge the file system"))
+        } else if host.log.isDiskFull {
             found.append(
                 (
                     .logDiskFull,

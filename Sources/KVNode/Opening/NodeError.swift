@@ -31,6 +31,8 @@ extension NodeError {
         case .permission:
             return
                 "Make the data directory owned and writable by the user that the node runs as. If the disk is mounted read-only, check it for damage"
+        case .noSpace where failed.isOutOfInodes:
+            return "Free about 50 inodes on that disk and start the node again; no acknowledged write is lost"
         case .noSpace:
             return "Free space on that disk or enlarge it, then start the node again; no acknowledged write is lost"
         // ENOTDIR and EMFILE.

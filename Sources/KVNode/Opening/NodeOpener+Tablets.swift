@@ -18,9 +18,11 @@ extension NodeOpener {
         var options = settings.tablet.options(directory, environment, shared) { _ in reporter.flushed(id) }
         // The reserve must hold two tables: one from a compaction and one from a concurrent flush.
         if let reserve = shared.reserve { options.tableBytes = min(options.tableBytes, reserve.rules.leastBytes / 2) }
-        options.onStateChange = { [log] state in
+        options.onStateChange = { [log, shared] state in
             let metadata: Logger.Metadata = .keys([.group: "\(id)", .path: directory])
-            guard let problem = state.problem else { return log.notice("tablet has recovered", metadata: metadata) }
+            guard let problem = state.problem(isOutOfInodes: shared.isOutOfInodes) else {
+                return log.notice("tablet has recovered", metadata: metadata)
+            }
             log.error("tablet has a problem", metadata: metadata.merging(.keys([.error: problem])) { $1 })
         }
         return options

@@ -60,14 +60,17 @@ package struct TabletSettings: Sendable {
 
 extension Tablet {
     /// What is wrong with it, in words; nil while all is well.
-    var problem: String? { state.problem }
+    var problem: String? { state.problem(isOutOfInodes: isOutOfInodes) }
 }
 
 extension TabletState {
     /// What is wrong, in words; nil while all is well.
-    var problem: String? {
+    func problem(isOutOfInodes: Bool) -> String? {
         switch self {
         case .healthy: nil
+        case .diskFull where isOutOfInodes:
+            "the disk is out of inodes (see df -i), so this node accepts only deletes; "
+                + "delete keys, remove about 50 files of other programs, or enlarge the file system"
         case .diskFull: "the disk is full: this node refuses all writes except deletes until space is freed"
         case .retrying(let error): "a background job failed and will be retried: \(error)"
         case .damaged(let error): "the tablet is damaged and must be fetched again from a peer: \(error)"

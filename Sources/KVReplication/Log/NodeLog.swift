@@ -118,6 +118,8 @@ package final class NodeLog: @unchecked Sendable {
     package private(set) var spaceFailure: FileError?
     /// Whether there is no room for the next segment.
     package var isDiskFull: Bool { spaceFailure != nil }
+    /// Whether the next segment cannot be created because the disk has no free inode.
+    package var isOutOfInodes: Bool { spaceFailure?.isOutOfInodes ?? false }
     /// How many bytes wait or are being written.
     package private(set) var queuedBytes = 0
     /// How many segments were dropped.

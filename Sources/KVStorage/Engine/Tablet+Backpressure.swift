@@ -19,7 +19,9 @@ extension Tablet {
     package var isBehind: Bool { (mayBeBehind.load(ordering: .acquiring) || isOverBytes) && roomOutlook == .soon }
 
     /// The error for work that is refused because the disk is full.
-    package var noSpaceError: StorageError { .file(FileError(.space, path: options.directory, reason: .noSpace)) }
+    package var noSpaceError: StorageError {
+        .file(FileError(.space, path: options.directory, reason: .noSpace, isOutOfInodes: options.shared.isOutOfInodes))
+    }
 
     /// Calls `observer`, on any thread, whenever `roomOutlook` may have changed.
     ///

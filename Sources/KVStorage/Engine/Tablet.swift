@@ -124,6 +124,11 @@ package final class Tablet: @unchecked Sendable {
     /// Any thread.
     package var isDiskFull: Bool { state == .diskFull }
 
+    /// Whether the disk is full because it has too few free inodes.
+    ///
+    /// Any thread.
+    package var isOutOfInodes: Bool { isDiskFull && options.shared.isOutOfInodes }
+
     /// The tablet's random identity, drawn when it was made.
     ///
     /// Any thread.

@@ -25,6 +25,22 @@ struct SmallDisk {
         }
     }
 
+    /// Limits the disk on a folder to 1,000 inodes, and creates empty files until none is left.
+    static func takeInodes(_ folder: String) throws -> [URL] {
+        guard mount("tmpfs", folder, "tmpfs", UInt(MS_REMOUNT), "nr_inodes=1000") == 0 else {
+            throw Socket.Failure(description: "remount \(folder): \(String(cString: strerror(errno)))")
+        }
+        var files: [URL] = []
+        for _ in 0..<1_000 {
+            let file = URL(filePath: folder).appending(path: "ballast-\(UUID())")
+            let descriptor = open(file.path, O_WRONLY | O_CREAT, 0o600)
+            guard descriptor >= 0 else { break }
+            close(descriptor)
+            files.append(file)
+        }
+        return files
+    }
+
     /// Whether this process may mount disks.
     static let canBeMade: Bool = {
         guard let folder = try? TemporaryFolder() else { return false }

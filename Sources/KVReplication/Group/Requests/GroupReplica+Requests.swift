@@ -44,6 +44,10 @@ extension GroupReplica {
     }
 
     var diskFullError: ServiceError {
+        if host.log.isOutOfInodes || tablets.contains(where: \.tablet.isOutOfInodes) {
+            let remedy = "delete keys, or remove files of other programs from that disk; writes resume automatically"
+            return ServiceError(.diskFull, "the leader's disk is out of inodes: \(remedy)")
+        }
         let whose =
             pressure.lacksQuorum(in: core.configuration)
             ? "the disks of too many nodes are" : "the disk of the leader is"

@@ -3,8 +3,7 @@ import Synchronization
 
 /// Room on the disk that only flushes, compactions, manifests and the start of a node use, whatever else fills the disk.
 ///
-/// 1. Files without content hold it, so that no other program can take it. Each is also a file that can be made when the disk takes no
-///    more files.
+/// 1. Files without content hold it, so that no other program can take it. Each file also reserves an inode.
 /// 2. `lend` removes as many of them as a piece of work needs, and no more.
 /// 3. Tables and segments of the log that are removed meanwhile become part of it, so that no other program is quicker.
 /// 4. `look` makes what is still missing once there is room, and judges whether the disk is too full for ordinary writes.
@@ -40,6 +39,7 @@ package final class DiskReserve: Sendable {
 
         /// Takes out the smallest file with so many bytes, or else the largest; nil where there is none.
         mutating func take(_ bytes: UInt64, isLent: Bool) -> (name: String, bytes: UInt64)? {
+            guard bytes == 0 || rules.heldBytes > 0 else { return nil }
             let fitting = pieces.filter { $0.value >= bytes }.min { $0.value < $1.value }
             guard let (name, size) = fitting ?? pieces.max(by: { $0.value < $1.value }) else { return nil }
             pieces[name] = nil
@@ -51,7 +51,7 @@ package final class DiskReserve: Sendable {
         mutating func takeExcess() -> (name: String, bytes: UInt64)? {
             guard rules.heldBytes > rules.wantedBytes else { return nil }
             let excess = rules.heldBytes - rules.wantedBytes
-            guard pieces.contains(where: { $0.value <= excess }) else { return nil }
+            guard pieces.contains(where: { $0.value > 0 && $0.value <= excess }) else { return nil }
             return take(1, isLent: false)
         }
     }
@@ -108,20 +108,22 @@ package final class DiskReserve: Sendable {
     package func lend(_ bytes: UInt64, wasRefused: Bool = false) -> Bool {
         // Where it cannot be told, the work will.
         guard let space = try? fileSystem.space(parentDirectory(of: directory)) else { return false }
-        let hasLentFiles = lendFiles(space.freeFiles ?? .max)
+        let hasLentFiles = lendInodes(space)
         // A refusal for want of files says nothing of bytes.
         guard space.freeBytes < bytes || wasRefused && !hasLentFiles else { return hasLentFiles }
         state.withLock { $0.wasLent = true }
         return give(bytes - (wasRefused ? 0 : space.freeBytes)) || hasLentFiles
     }
 
-    /// So many files are to be free for a piece of work: what it makes is there before what it replaces goes.
-    private static let filesNeeded: UInt64 = 8
-
-    /// Removes as many of its files as the disk takes too few; returns whether there were any.
-    private func lendFiles(_ freeFiles: UInt64) -> Bool {
+    /// Removes its smallest files until a job has enough free inodes; returns whether it removed any.
+    private func lendInodes(_ space: DiskSpace) -> Bool {
+        guard let freeFiles = space.freeFiles, freeFiles < ReserveRules.inodesPerJob else { return false }
+        state.withLock { state in
+            state.wasLent = true
+            state.rules.judge(space)
+        }
         var free = freeFiles
-        while free < Self.filesNeeded, let (name, _) = state.withLock({ $0.take(1, isLent: true) }) {
+        while free < ReserveRules.inodesPerJob, let (name, _) = state.withLock({ $0.take(0, isLent: true) }) {
             // What cannot be removed is looked at by the next start.
             try? fileSystem.remove(directory + "/" + name)
             free += 1
@@ -135,7 +137,7 @@ package final class DiskReserve: Sendable {
     package func keep(_ path: String) -> Bool {
         guard isShort, let size = try? fileSystem.size(path) else { return false }
         let name = state.withLock { state -> String? in
-            guard state.rules.heldBytes < state.rules.wantedBytes, size >= state.rules.pieceBytes else { return nil }
+            guard state.rules.keepsFiles, size >= state.rules.pieceBytes else { return nil }
             return state.nextName(size)
         }
         guard let name else { return false }
@@ -162,15 +164,14 @@ package final class DiskReserve: Sendable {
         return hasGiven
     }
 
-    /// Removes what is more than the reserve needs, since large files were kept; returns how many bytes that were.
-    private func giveExcess() -> UInt64 {
-        var given: UInt64 = 0
+    /// Removes what is more than the reserve needs, since large files were kept, and adds it to `space`.
+    private func giveExcess(to space: inout DiskSpace) {
         while let (name, size) = state.withLock({ $0.takeExcess() }) {
             // What cannot be removed is looked at by the next start.
             try? fileSystem.remove(directory + "/" + name)
-            given += size
+            space.freeBytes += size
+            space.freeFiles = space.freeFiles.map { max($0, $0 &+ 1) }
         }
-        return given
     }
 
     /// Makes what is missing of the reserve as far as there is room, and judges how full the disk is.
@@ -195,7 +196,7 @@ package final class DiskReserve: Sendable {
             if let files = space.freeFiles { space.freeFiles = files - min(files, 1) }
             state.withLock { $0.add(name, bytes) }
         }
-        space.freeBytes += giveExcess()
+        giveExcess(to: &space)
         // So that they are there after a crash; without it they are made again.
         if hasMade {
             try? fileSystem.synchronizeDirectory(directory)
@@ -206,8 +207,8 @@ package final class DiskReserve: Sendable {
 
     private func nextPiece(_ space: DiskSpace) -> (name: String, bytes: UInt64)? {
         state.withLock { state in
-            guard !state.wasLent, state.rules.wantsPiece(space) else { return nil }
-            return (state.nextName(state.rules.pieceBytes), state.rules.pieceBytes)
+            guard !state.wasLent, let bytes = state.rules.nextPieceBytes(space) else { return nil }
+            return (state.nextName(bytes), bytes)
         }
     }
 
@@ -217,7 +218,7 @@ package final class DiskReserve: Sendable {
         let file = try fileSystem.open(temporary, .createNew)
         defer { file.close() }
         do throws(FileError) {
-            try file.reserve(bytes)
+            if bytes > 0 { try file.reserve(bytes) }
             try fileSystem.rename(temporary, to: directory + "/" + name)
         } catch {
             // Left behind, it is removed by the next start.

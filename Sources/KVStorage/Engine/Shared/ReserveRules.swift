@@ -13,17 +13,29 @@ package struct ReserveRules: Equatable, Sendable {
     package private(set) var wantedBytes: UInt64
     /// How many it has.
     package private(set) var heldBytes: UInt64 = 0
+    /// How many files it has.
+    ///
+    /// Each one also reserves an inode.
+    package private(set) var heldFiles: UInt64 = 0
     /// What the disk had left beside the reserve at the last look; nil before the first.
     package private(set) var freeBytes: UInt64?
     /// Whether ordinary writes are refused, since what is left is for making room.
     package private(set) var isShort = false
+    /// Whether the shortage is one of inodes, on a disk that still has free bytes.
+    package private(set) var isOutOfInodes = false
 
     private static let usualBytes: UInt64 = 64 << 20
     private static let blockBytes: UInt64 = 4096
-    /// Enough for a table of each tablet where the disk takes no more files, and for what else makes room then.
+    /// The reserve normally consists of this many files.
     private static let pieceCount: UInt64 = 64
-    /// With fewer files left the disk is as good as full.
-    private static let filesMin: UInt64 = 64
+    /// The free inodes that one job needs, since it creates new files before it removes old ones.
+    ///
+    /// With fewer, writes are refused.
+    static let inodesPerJob: UInt64 = 8
+    /// Writes resume at this many free inodes, so that the next job does not stop them again.
+    private static let inodesToResume = 2 * inodesPerJob
+    /// With no more free inodes than this, the reserve uses as few as it can.
+    private static let scarceInodes = 2 * pieceCount
 
     /// Rules for a disk of `totalBytes`.
     package init(totalBytes: UInt64) {
@@ -55,26 +67,52 @@ package struct ReserveRules: Equatable, Sendable {
         wantedBytes = max(wantedBytes, min(mostBytes / pieceBytes, pieces) * pieceBytes)
     }
 
-    /// Whether the reserve is to have another piece, and the disk has the room for it.
-    package func wantsPiece(_ space: DiskSpace) -> Bool {
-        heldBytes < wantedBytes && space.freeBytes >= pieceBytes + marginBytes
-            && space.freeFiles ?? .max > Self.filesMin
+    private var usualFiles: UInt64 { min(Self.pieceCount, leastBytes / pieceBytes) }
+
+    /// The inodes that the reserve needs for the next shortage: a table for each tablet, and one job.
+    private var filesMin: UInt64 { usualFiles / 2 }
+
+    /// Whether obsolete files should join the reserve instead of being removed.
+    var keepsFiles: Bool { heldBytes < wantedBytes && !(isOutOfInodes && heldFiles >= filesMin) }
+
+    /// The size of the next file to create, or nil if the reserve is complete or the disk has no room.
+    ///
+    /// A file of size 0 reserves only an inode.
+    package func nextPieceBytes(_ space: DiskSpace) -> UInt64? {
+        let isScarce = space.freeFiles ?? .max <= Self.scarceInodes
+        guard heldBytes < wantedBytes else {
+            guard let inodes = space.freeFiles, inodes > Self.inodesToResume else { return nil }
+            return heldFiles < (isScarce ? filesMin : usualFiles) ? 0 : nil
+        }
+        guard space.freeBytes >= pieceBytes + marginBytes, space.freeFiles ?? .max > Self.inodesPerJob else {
+            return nil
+        }
+        guard isScarce else { return pieceBytes }
+        // One file takes all that is missing. If there are enough files, it also replaces a small one, which is then removed as excess.
+        return min(wantedBytes - heldBytes + (heldFiles >= filesMin ? pieceBytes : 0), space.freeBytes - marginBytes)
     }
 
-    /// Pieces of the reserve came.
-    package mutating func add(_ bytes: UInt64) { heldBytes += bytes }
+    /// Counts a file that joined the reserve.
+    package mutating func add(_ bytes: UInt64) {
+        heldBytes += bytes
+        heldFiles += 1
+    }
 
-    /// Pieces of the reserve were given up; if they were lent to work that makes room, the disk is full until they are back.
+    /// Counts a file that left the reserve; if it was lent to a job, the disk counts as full until it is replaced.
     package mutating func remove(_ bytes: UInt64, isLent: Bool = true) {
         heldBytes -= min(heldBytes, bytes)
+        heldFiles -= min(heldFiles, 1)
         if isLent { isShort = true }
     }
 
     /// Judges by what the disk has left beside the reserve.
     package mutating func judge(_ space: DiskSpace) {
         freeBytes = space.freeBytes
-        let filesMin = isShort ? 2 * Self.filesMin : Self.filesMin
-        if space.freeFiles ?? .max < filesMin {
+        let inodesNeeded = (isShort ? Self.inodesToResume : Self.inodesPerJob) + filesMin - min(heldFiles, filesMin)
+        let lacksInodes = space.freeFiles ?? .max < inodesNeeded
+        // File systems that allocate inodes on demand report none when their bytes run out.
+        isOutOfInodes = lacksInodes && space.freeBytes >= marginBytes
+        if lacksInodes {
             isShort = true
         } else if isShort {
             isShort = heldBytes < wantedBytes || space.freeBytes < 2 * marginBytes

@@ -43,6 +43,9 @@ package final class SharedResources: Sendable {
         return needed > held ? needed - held : 0
     }
 
+    /// Whether the disk counts as full because it has too few free inodes.
+    package var isOutOfInodes: Bool { reserve?.rules.isOutOfInodes ?? false }
+
     /// Whether deletions are to free their space soon, since writes wait for it.
     var isRoomWanted: Bool { isLogFull.load(ordering: .relaxed) || reserve?.isShort ?? false }
 
