@@ -91,7 +91,7 @@ package struct PosixFileSystem: FileSystem {
 
     /// Removes a file; the space of a long one comes back in steps.
     ///
-    /// Where a file of 64 MB goes at once, every sync on that disk waits for 30 to 40 ms. docs/decisions/0080-long-files-go-in-steps.md
+    /// Removing a 64 MB file in one step delays every sync on that disk by 30 to 40 ms (docs/design.md, Storage).
     package func remove(_ path: String) throws(FileError) {
         var status = stat()
         let isLong = lstat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFREG && status.st_size > Self.stepBytes

@@ -138,8 +138,8 @@ struct LogSweepTests {
             var mutated = whole
             for _ in 0...random.below(6) {
                 let start = random.below(mutated.count)
-                for place in start..<min(mutated.count, start + 1 + random.below(40)) {
-                    mutated[place] = UInt8(truncatingIfNeeded: random.next())
+                for position in start..<min(mutated.count, start + 1 + random.below(40)) {
+                    mutated[position] = UInt8(truncatingIfNeeded: random.next())
                 }
             }
             disk.setContent(mutated, of: "g")

@@ -166,7 +166,7 @@ struct MemtableConcurrencyTests {
         let written = Atomic<UInt64>(0)
         let failures = Mutex<[String]>([])
         let readers = ThreadWorkerPool(name: "readers", count: 2)
-        @Sendable func scattered(_ place: UInt64) -> UInt64 { place &* 7919 % count }
+        @Sendable func scattered(_ position: UInt64) -> UInt64 { position &* 7919 % count }
         for reader in 0..<UInt64(2) {
             readers.submit {
                 let list = memtable.list
@@ -191,9 +191,9 @@ struct MemtableConcurrencyTests {
                 }
             }
         }
-        for place in 0..<count {
-            insert(scattered(place))
-            written.store(place + 1, ordering: .releasing)
+        for position in 0..<count {
+            insert(scattered(position))
+            written.store(position + 1, ordering: .releasing)
         }
         readers.stop()
         #expect(failures.withLock { $0 } == [])
@@ -208,13 +208,15 @@ struct MemtableConcurrencyTests {
         let readers = ThreadWorkerPool(name: "readers", count: 1)
         for round in 0..<UInt64(200) {
             let memtable = Memtable(capacity: 1 << 20)
-            @Sendable func name(_ place: UInt64) -> [UInt8] { Array("key:0000000\(place &* 7919 % count + 1000)".utf8) }
+            @Sendable func name(_ position: UInt64) -> [UInt8] {
+                Array("key:0000000\(position &* 7919 % count + 1000)".utf8)
+            }
             let written = Atomic<UInt64>(0)
             let begun = DispatchSemaphore(value: 0)
             readers.submit {
                 begun.signal()
                 let list = memtable.list
-                func place(_ key: [UInt8]) -> [UInt8]? {
+                func firstKey(from key: [UInt8]) -> [UInt8]? {
                     let node = key.withView { list.firstNotBefore($0, .max) }
                     return node == 0 ? nil : list.key(node).array
                 }
@@ -223,23 +225,23 @@ struct MemtableConcurrencyTests {
                     known = written.load(ordering: .acquiring)
                     guard known > 0 else { continue }
                     let wanted = known == count + 1 ? Array("key:1".utf8) : name(known &* 31 % min(known, count))
-                    if place(wanted) != wanted { failures.withLock { $0.append("\(wanted) is not found") } }
+                    if firstKey(from: wanted) != wanted { failures.withLock { $0.append("\(wanted) is not found") } }
                     // Before all that begin alike, and behind them.
-                    let low = place(Array("a".utf8))
+                    let low = firstKey(from: Array("a".utf8))
                     if low == nil || known > count + 1 && low != Array("b".utf8) {
                         failures.withLock { $0.append("\(low ?? []) is the first") }
                     }
-                    let high = place(Array("x".utf8))
+                    let high = firstKey(from: Array("x".utf8))
                     if high != nil && high != Array("y".utf8) || known > count + 2 && high == nil {
                         failures.withLock { $0.append("\(high ?? []) is the last") }
                     }
                 }
             }
             begun.wait()
-            for place in 0..<count + 3 {
-                let key = place < count ? name(place) : Array(strangers[Int(place - count)].utf8)
-                key.withView { memtable.insert($0, EntryTag.make(place + 1, EntryKind.put), $0) }
-                written.store(place + 1, ordering: .releasing)
+            for position in 0..<count + 3 {
+                let key = position < count ? name(position) : Array(strangers[Int(position - count)].utf8)
+                key.withView { memtable.insert($0, EntryTag.make(position + 1, EntryKind.put), $0) }
+                written.store(position + 1, ordering: .releasing)
             }
             #expect(!memtable.mayRelyOnCommon, "round \(round)")
         }

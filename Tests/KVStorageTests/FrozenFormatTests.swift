@@ -25,9 +25,9 @@ struct FrozenFormatTests {
         func key(_ number: Int) -> [UInt8] {
             Array("key-\(number % 97)".utf8) + [UInt8](repeating: 0, count: number % 2)
         }
-        for place in 0..<6 {
-            let number = step * 31 + place * 7
-            if (step + place) % 5 == 4 {
+        for position in 0..<6 {
+            let number = step * 31 + position * 7
+            if (step + position) % 5 == 4 {
                 batch.delete(key(number))
                 model[key(number)] = nil
             } else {

@@ -137,7 +137,7 @@ struct InspectionTests {
         let size = content.count
         // The footer is zeros, and the second data block is damaged.
         var damaged = content
-        for place in (size - SSTableFormat.footerSize)..<size { damaged[place] = 0 }
+        for position in (size - SSTableFormat.footerSize)..<size { damaged[position] = 0 }
         let data = whole.blocks.filter { $0.kind == .data }
         damaged[Int(data[1].offset) + 20] ^= 0xff
         disk.setContent(damaged, of: table)

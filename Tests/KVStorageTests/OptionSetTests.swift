@@ -103,7 +103,7 @@ private struct ScriptRun {
             try scan(lower.map(TabletHarness.key), upper.map(TabletHarness.key), snapshot, isReverse)
         case .walk(let start, let moves): try walk(TabletHarness.key(start), moves)
         case .takeSnapshot: held.append((harness.tablet.snapshot(), harness.model))
-        case .dropSnapshot(let place): if !held.isEmpty { held.remove(at: place % held.count) }
+        case .dropSnapshot(let position): if !held.isEmpty { held.remove(at: position % held.count) }
         case .work: harness.run()
         case .flush:
             harness.tablet.flush()
@@ -118,7 +118,7 @@ private struct ScriptRun {
 
     mutating func finish() throws {
         try scan(nil, nil, nil, false)
-        for place in held.indices { try scan(nil, nil, place, true) }
+        for position in held.indices { try scan(nil, nil, position, true) }
         harness.tablet.flush()
         harness.run()
         try scan(nil, nil, nil, true)
@@ -154,14 +154,14 @@ private struct ScriptRun {
         }
     }
 
-    private func chosen(_ place: Int?) -> (Snapshot?, Model) {
-        guard let place, !held.isEmpty else { return (nil, harness.model) }
-        let chosen = held[place % held.count]
+    private func chosen(_ position: Int?) -> (Snapshot?, Model) {
+        guard let position, !held.isEmpty else { return (nil, harness.model) }
+        let chosen = held[position % held.count]
         return (chosen.snapshot, chosen.model)
     }
 
-    private mutating func scan(_ lower: [UInt8]?, _ upper: [UInt8]?, _ place: Int?, _ isReverse: Bool) throws {
-        let (snapshot, model) = chosen(place)
+    private mutating func scan(_ lower: [UInt8]?, _ upper: [UInt8]?, _ position: Int?, _ isReverse: Bool) throws {
+        let (snapshot, model) = chosen(position)
         var expected = harness.sortedKeys(model).filter { key in
             if let lower, compareKeys(key, lower) < 0 { return false }
             if let upper, compareKeys(key, upper) >= 0 { return false }
@@ -185,21 +185,21 @@ private struct ScriptRun {
         let keys = harness.sortedKeys(harness.model)
         let iterator = try harness.tablet.makeIterator()
         try iterator.seek(start)
-        guard var place = keys.firstIndex(where: { compareKeys($0, start) >= 0 }) else {
+        guard var position = keys.firstIndex(where: { compareKeys($0, start) >= 0 }) else {
             if iterator.isValid { problem = "a seek past the end finds something" }
             return
         }
         for forward in moves {
-            guard iterator.isValid, [UInt8](iterator.key) == keys[place] else {
-                problem = "a walk is not at \(keys[place])"
+            guard iterator.isValid, [UInt8](iterator.key) == keys[position] else {
+                problem = "a walk is not at \(keys[position])"
                 return
             }
-            if forward, place + 1 < keys.count {
+            if forward, position + 1 < keys.count {
                 try iterator.next()
-                place += 1
-            } else if !forward, place > 0 {
+                position += 1
+            } else if !forward, position > 0 {
                 try iterator.previous()
-                place -= 1
+                position -= 1
             }
         }
     }
