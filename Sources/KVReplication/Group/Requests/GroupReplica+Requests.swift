@@ -48,12 +48,13 @@ extension GroupReplica {
             let remedy = "delete keys, or remove files of other programs from that disk; writes resume automatically"
             return ServiceError(.diskFull, "the leader's disk is out of inodes: \(remedy)")
         }
-        let whose =
+        let problem =
             pressure.lacksQuorum(in: core.configuration)
-            ? "the disks of too many nodes are" : "the disk of the leader is"
+            ? "the disks of too many nodes are full or out of inodes (see their alarms)"
+            : "the disk of the leader is full"
         return ServiceError(
             .diskFull,
-            "\(whose) full: delete keys, or free or add disk space; writes resume automatically"
+            "\(problem): delete keys, or free or add disk space; writes resume automatically"
         )
     }
 
