@@ -140,17 +140,14 @@ extension ShardStateMachine {
                 goBack(to: before)
                 answer.integer = Int64(position)
                 if answer.fault >= 0, !isFull {
-                    let why = faults[answer.fault]
-                    let message =
-                        "request \(position) of the transaction failed, so nothing was changed: \(why.message)"
-                    answer.fault = note(ServiceError(why.code, message))
+                    answer.fault = note(faults[answer.fault].failingTransaction(at: position))
                 }
                 return answer
             }
             encode(answer, tag: UInt64(position), to: &encoded)
             guard encoded.count <= SessionLimits.transactionReplyBytesMax else {
                 goBack(to: before)
-                return failed(SessionLimits.longRepliesError)
+                return failed(.repliesTooLong)
             }
         }
         var answer = StagedReply(outcome: .done)
@@ -292,12 +289,7 @@ extension ShardStateMachine {
     /// The reply as it is kept: without its value where that is too long for a session.
     private func keepable(_ answer: StagedReply) -> StagedReply {
         guard let value = answer.value, value.count > SessionLimits.resultBytesMax / 2 else { return answer }
-        return failed(
-            ServiceError(
-                .unknownOutcome,
-                "the request was already applied; its reply of \(value.count) bytes was too long to be kept for a retry"
-            )
-        )
+        return failed(.replyNotKept(bytes: value.count))
     }
 
     /// The reply that a request got when it was done; nil where its row must be read first.

@@ -62,7 +62,7 @@ extension ShardReader {
                 if isTooLong { return .needsDisk }
             }
             guard replies.count <= SessionLimits.transactionReplyBytesMax else {
-                body(.failed(SessionLimits.longRepliesError))
+                body(.failed(.repliesTooLong))
                 return .answered
             }
         }

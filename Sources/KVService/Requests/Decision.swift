@@ -56,24 +56,6 @@ package struct Decision {
         case notADecimal
         case decimalTooLarge
         case isCompound
-
-        /// The same for a person and for the edges' tables.
-        package var error: ServiceError {
-            switch self {
-            case .isRead: ServiceError(.badRequest, "a read stands in the log")
-            case .keepsExpiry: ServiceError(.badRequest, "an expire that keeps the expiry changes nothing")
-            case .expiryTooFar:
-                ServiceError(.outOfRange, "the expiry is past what 63 bits of milliseconds hold")
-            case .notAnInteger: ServiceError(.notAnInteger, "the value is not a decimal number of 64 bits")
-            case .sumTooLarge(let number, let amount):
-                ServiceError(.outOfRange, "\(number) and \(amount) together leave 64 bits")
-            case .valueTooLong(let length):
-                ServiceError(.tooLarge, "a value of \(length) bytes, over \(Limits.valueBytesMax)")
-            case .notADecimal: ServiceError(.notANumber, "the value is not a decimal number below 10^21")
-            case .decimalTooLarge: ServiceError(.outOfRange, "the sum is not below 10^21")
-            case .isCompound: ServiceError(.badRequest, "this request is not one of a single key")
-            }
-        }
     }
 
     /// Whether the request's effect or answer depends on the row.

@@ -209,8 +209,4 @@ package enum SessionLimits {
     package static let transactionRequestsMax = 100_000
     /// The longest reply to a transaction, in bytes.
     package static let transactionReplyBytesMax = Limits.valueBytesMax
-    /// What is said of a transaction with a longer one.
-    package static var longRepliesError: ServiceError {
-        ServiceError(.tooLarge, "the transaction's replies are over \(transactionReplyBytesMax) bytes; nothing is done")
-    }
 }

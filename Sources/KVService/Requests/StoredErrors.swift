@@ -1,0 +1,47 @@
+import KVBase
+
+// The texts in this file are part of a stored format: never reword them.
+//
+// Sessions and idempotency keys store the reply to a write, and those rows enter the hash that replicas compare. If two releases
+// worded a reply differently, healthy replicas would be quarantined during an upgrade. See docs/formats/tablet-rows.md.
+
+extension Decision.Failure {
+    /// The error that the client gets.
+    package var error: ServiceError {
+        switch self {
+        case .isRead: ServiceError(.badRequest, "a read stands in the log")
+        case .keepsExpiry: ServiceError(.badRequest, "an expire that keeps the expiry changes nothing")
+        case .expiryTooFar:
+            ServiceError(.outOfRange, "the expiry is past what 63 bits of milliseconds hold")
+        case .notAnInteger: ServiceError(.notAnInteger, "the value is not a decimal number of 64 bits")
+        case .sumTooLarge(let number, let amount):
+            ServiceError(.outOfRange, "\(number) and \(amount) together leave 64 bits")
+        case .valueTooLong(let length):
+            ServiceError(.tooLarge, "a value of \(length) bytes, over \(Limits.valueBytesMax)")
+        case .notADecimal: ServiceError(.notANumber, "the value is not a decimal number below 10^21")
+        case .decimalTooLarge: ServiceError(.outOfRange, "the sum is not below 10^21")
+        case .isCompound: ServiceError(.badRequest, "this request is not one of a single key")
+        }
+    }
+}
+
+extension ServiceError {
+    /// The replies of a transaction exceed their limit.
+    package static var repliesTooLong: ServiceError {
+        let limit = SessionLimits.transactionReplyBytesMax
+        return ServiceError(.tooLarge, "the transaction's replies are over \(limit) bytes; nothing is done")
+    }
+
+    /// Stored instead of a reply that is too long to keep.
+    package static func replyNotKept(bytes: Int) -> ServiceError {
+        ServiceError(
+            .unknownOutcome,
+            "the request was done once; its reply of \(bytes) bytes was too long to be kept for a retry"
+        )
+    }
+
+    /// This error as the reason why a whole transaction was rolled back.
+    package func failingTransaction(at position: Int) -> ServiceError {
+        ServiceError(code, "request \(position) of the transaction failed, nothing was done: \(message)")
+    }
+}
