@@ -40,5 +40,5 @@ struct Subcommand: Sendable {
         arity >= 0 ? argumentCount == arity : argumentCount >= -arity
     }
 
-    static let help = Subcommand("help", 2, "HELP", "Lists these.")
+    static let help = Subcommand("help", 2, "HELP", "Prints this help.")
 }

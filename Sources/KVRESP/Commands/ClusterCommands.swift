@@ -9,7 +9,8 @@ extension CommandGroup {
 }
 
 private let entries: [Command] = [
-    Command("cluster", -2, [.loading, .alone], subcommands: clusterSubcommands, "Tells who serves which slots.") {
+    Command("cluster", -2, [.loading, .alone], subcommands: clusterSubcommands, "Shows which nodes serve which slots.")
+    {
         (client, arguments) throws(RESPError) in
         try client.cluster(arguments)
     },
@@ -18,7 +19,7 @@ private let entries: [Command] = [
         1,
         [.fast, .loading],
         categories: [.connection],
-        "Lets reads of this connection be stale: whatever this node has applied."
+        "Allows stale reads from this node's own replica."
     ) { (client, _) throws(RESPError) in
         client.setStaleReads(true)
     },
@@ -33,15 +34,15 @@ private let entries: [Command] = [
 ]
 
 private let clusterSubcommands: [Subcommand] = [
-    Subcommand("countkeysinslot", 3, "COUNTKEYSINSLOT slot", "How many keys a slot has; all keys are read for it."),
-    Subcommand("getkeysinslot", 4, "GETKEYSINSLOT slot count", "Keys of a slot; all keys are read for it."),
-    Subcommand("info", 2, "INFO", "Whether all slots have a leader."),
-    Subcommand("keyslot", 3, "KEYSLOT key", "The slot of a key."),
-    Subcommand("links", 2, "LINKS", "Always empty: there is no bus between nodes as Redis has it."),
-    Subcommand("myid", 2, "MYID", "This node's name in the other answers."),
-    Subcommand("nodes", 2, "NODES", "A line for each node; members and slots are changed by kvctl."),
-    Subcommand("shards", 2, "SHARDS", "Which nodes have which slots, by node that leads."),
-    Subcommand("slots", 2, "SLOTS", "Which nodes have which slots, by range of slots."),
+    Subcommand("countkeysinslot", 3, "COUNTKEYSINSLOT slot", "Counts a slot's keys by scanning its shard."),
+    Subcommand("getkeysinslot", 4, "GETKEYSINSLOT slot count", "Lists a slot's keys by scanning its shard."),
+    Subcommand("info", 2, "INFO", "Shows whether all slots have a leader."),
+    Subcommand("keyslot", 3, "KEYSLOT key", "Returns the slot of a key."),
+    Subcommand("links", 2, "LINKS", "Returns an empty list, because there is no cluster bus."),
+    Subcommand("myid", 2, "MYID", "Returns this node's id."),
+    Subcommand("nodes", 2, "NODES", "Lists the nodes; use kvctl to change members and slots."),
+    Subcommand("shards", 2, "SHARDS", "Lists each master with its slots and replicas."),
+    Subcommand("slots", 2, "SLOTS", "Lists each slot range with its nodes."),
     .help,
 ]
 

@@ -13,11 +13,11 @@ private let entries: [Command] = [
         -1,
         [.fast, .allowedInScripts],
         routing: .allShards(.allSucceeded),
-        "Answers PONG or the argument."
+        "Returns PONG or the argument."
     ) { (client, arguments) throws(RESPError) in
         try client.ping(arguments)
     },
-    Command("echo", 2, [.fast, .allowedInScripts], "Answers the argument.") { (client, arguments) throws(RESPError) in
+    Command("echo", 2, [.fast, .allowedInScripts], "Returns the argument.") { (client, arguments) throws(RESPError) in
         try client.echo(arguments)
     },
     Command("select", 2, [.fast, .loading], "Chooses the database; only 0 exists.") {
@@ -28,15 +28,15 @@ private let entries: [Command] = [
         (client, arguments) throws(RESPError) in
         try client.quit(arguments)
     },
-    Command("reset", 1, [.fast, .loading, .transaction, .open, .waitsForWatch], "Makes the connection as new.") {
+    Command("reset", 1, [.fast, .loading, .transaction, .open, .waitsForWatch], "Resets the connection's state.") {
         (client, arguments) throws(RESPError) in
         try client.resetConnection(arguments)
     },
-    Command("auth", -2, [.fast, .loading, .alone, .open], "Proves who the client is.") {
+    Command("auth", -2, [.fast, .loading, .alone, .open], "Authenticates the connection.") {
         (client, arguments) throws(RESPError) in
         try client.authenticate(arguments)
     },
-    Command("hello", -1, [.fast, .loading, .alone, .open], "Chooses the protocol and tells about the server.") {
+    Command("hello", -1, [.fast, .loading, .alone, .open], "Selects the protocol version and describes the server.") {
         (client, arguments) throws(RESPError) in
         try client.hello(arguments)
     },
@@ -47,23 +47,23 @@ private let entries: [Command] = [
 ]
 
 private let clientSubcommands: [Subcommand] = [
-    Subcommand("getname", 2, "GETNAME", "The name of this connection."),
-    Subcommand("getredir", 2, "GETREDIR", "-1: keys are not tracked."),
-    Subcommand("id", 2, "ID", "The number of this connection."),
-    Subcommand("info", 2, "INFO", "The line of this connection in CLIENT LIST."),
+    Subcommand("getname", 2, "GETNAME", "Returns the name of this connection."),
+    Subcommand("getredir", 2, "GETREDIR", "Returns -1, because keys are not tracked."),
+    Subcommand("id", 2, "ID", "Returns this connection's id."),
+    Subcommand("info", 2, "INFO", "Returns the line of this connection in CLIENT LIST."),
     Subcommand(
         "kill",
         -3,
         categories: [.admin, .dangerous],
         "KILL address:port | [ID n] [ADDR address:port] [LADDR address:port] [USER name] [TYPE type] [SKIPME yes|no]",
-        "Closes the connections that are all of that; for administrators."
+        "Closes the connections that match all filters; administrators only."
     ),
     Subcommand(
         "list",
         -2,
         categories: [.admin, .dangerous],
         "LIST [TYPE normal|master|replica|pubsub | ID n …]",
-        "A line for each connection; for administrators."
+        "Lists the connections; administrators only."
     ),
     Subcommand(
         "no-evict",
@@ -73,7 +73,7 @@ private let clientSubcommands: [Subcommand] = [
         "Changes nothing: no connection is closed to save memory."
     ),
     Subcommand("no-touch", 3, "NO-TOUCH ON|OFF", "Changes nothing: no access times are kept."),
-    Subcommand("reply", 3, "REPLY ON", "Changes nothing: everything is answered."),
+    Subcommand("reply", 3, "REPLY ON", "Changes nothing: replies are always on."),
     Subcommand("setinfo", 4, "SETINFO LIB-NAME|LIB-VER text", "Says which library the client uses."),
     Subcommand("setname", 3, "SETNAME name", "Names this connection."),
     Subcommand("tracking", -3, "TRACKING OFF", "Changes nothing: keys are not tracked."),

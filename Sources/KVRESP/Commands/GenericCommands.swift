@@ -37,15 +37,15 @@ private let entries: [Command] = [
     ) { (client, arguments) throws(RESPError) in
         try client.exists(arguments)
     },
-    Command("type", 2, [.readOnly, .fast], keys: .first(.inspect), "Tells the type of a value: string or none.") {
+    Command("type", 2, [.readOnly, .fast], keys: .first(.inspect), "Returns the type of a value: string or none.") {
         (client, arguments) throws(RESPError) in
         try client.head(arguments, .type)
     },
-    Command("ttl", 2, [.readOnly, .fast], keys: .first(.read), "Tells the seconds until a key expires.") {
+    Command("ttl", 2, [.readOnly, .fast], keys: .first(.read), "Returns the seconds until a key expires.") {
         (client, arguments) throws(RESPError) in
         try client.head(arguments, .secondsToLive)
     },
-    Command("pttl", 2, [.readOnly, .fast], keys: .first(.read), "Tells the milliseconds until a key expires.") {
+    Command("pttl", 2, [.readOnly, .fast], keys: .first(.read), "Returns the milliseconds until a key expires.") {
         (client, arguments) throws(RESPError) in
         try client.head(arguments, .millisecondsToLive)
     },
@@ -54,7 +54,7 @@ private let entries: [Command] = [
         2,
         [.readOnly, .fast],
         keys: .first(.read),
-        "Tells when a key expires in seconds since 1970."
+        "Returns when a key expires in seconds since 1970."
     ) { (client, arguments) throws(RESPError) in
         try client.head(arguments, .expiryInSeconds)
     },
@@ -63,27 +63,33 @@ private let entries: [Command] = [
         2,
         [.readOnly, .fast],
         keys: .first(.read),
-        "Tells when a key expires in milliseconds since 1970."
+        "Returns when a key expires in milliseconds since 1970."
     ) { (client, arguments) throws(RESPError) in
         try client.head(arguments, .expiryInMilliseconds)
     },
-    Command("persist", 2, [.write, .fast], keys: .first(.update), "Lets a key never expire.") {
+    Command("persist", 2, [.write, .fast], keys: .first(.update), "Removes a key's expiry.") {
         (client, arguments) throws(RESPError) in
         try client.persist(arguments)
     },
-    Command("expire", -3, [.write, .fast], keys: .first(.update), "Lets a key expire in seconds.") {
+    Command("expire", -3, [.write, .fast], keys: .first(.update), "Sets a key's time to live in seconds.") {
         (client, arguments) throws(RESPError) in
         try client.expire(arguments, "expire", millisecondsPerUnit: 1_000, isAbsolute: false)
     },
-    Command("pexpire", -3, [.write, .fast], keys: .first(.update), "Lets a key expire in milliseconds.") {
+    Command("pexpire", -3, [.write, .fast], keys: .first(.update), "Sets a key's time to live in milliseconds.") {
         (client, arguments) throws(RESPError) in
         try client.expire(arguments, "pexpire", millisecondsPerUnit: 1, isAbsolute: false)
     },
-    Command("expireat", -3, [.write, .fast], keys: .first(.update), "Lets a key expire at a second.") {
+    Command("expireat", -3, [.write, .fast], keys: .first(.update), "Sets a key's expiry as Unix time in seconds.") {
         (client, arguments) throws(RESPError) in
         try client.expire(arguments, "expireat", millisecondsPerUnit: 1_000, isAbsolute: true)
     },
-    Command("pexpireat", -3, [.write, .fast], keys: .first(.update), "Lets a key expire at a millisecond.") {
+    Command(
+        "pexpireat",
+        -3,
+        [.write, .fast],
+        keys: .first(.update),
+        "Sets a key's expiry as Unix time in milliseconds."
+    ) {
         (client, arguments) throws(RESPError) in
         try client.expire(arguments, "pexpireat", millisecondsPerUnit: 1, isAbsolute: true)
     },
@@ -92,7 +98,7 @@ private let entries: [Command] = [
         3,
         [.write],
         keys: .firstTwo(.readAndDelete, .overwrite),
-        "Gives a value another key of the same slot."
+        "Renames a key within its slot."
     ) { (client, arguments) throws(RESPError) in
         try client.rename(arguments, [], .renamed)
     },
@@ -101,7 +107,7 @@ private let entries: [Command] = [
         3,
         [.write, .fast],
         keys: .firstTwo(.readAndDelete, .create),
-        "Gives a value another key of the same slot where that is absent."
+        "Renames a key within its slot if the new key is absent."
     ) { (client, arguments) throws(RESPError) in
         try client.rename(arguments, .onlyIfAbsent, .renamedIfAbsent)
     },
@@ -115,7 +121,7 @@ private let entries: [Command] = [
         [.readOnly],
         keys: .second(.inspect),
         subcommands: objectSubcommands,
-        "Tells how a value is kept."
+        "Inspects a value's encoding."
     ) { (client, arguments) throws(RESPError) in
         try client.object(arguments)
     },
@@ -133,7 +139,7 @@ private let entries: [Command] = [
     ) { (client, arguments) throws(RESPError) in
         try client.keys(arguments)
     },
-    Command("randomkey", 1, [.readOnly, .waitsForWrites, .alone], routing: .allShards(), "Answers some key.") {
+    Command("randomkey", 1, [.readOnly, .waitsForWrites, .alone], routing: .allShards(), "Returns a random key.") {
         (client, arguments) throws(RESPError) in
         try client.randomKey(arguments)
     },
@@ -155,7 +161,7 @@ private let objectSubcommands: [Subcommand] = [
         3,
         keys: .second(.inspect),
         "ENCODING key",
-        "How Redis would keep the value if it had just been set."
+        "Returns the encoding that Redis would use after SET."
     ),
     Subcommand("freq", 3, keys: .second(.inspect), "FREQ key", "Refused: no access times are kept."),
     Subcommand("idletime", 3, keys: .second(.inspect), "IDLETIME key", "Refused: no access times are kept."),
@@ -164,7 +170,7 @@ private let objectSubcommands: [Subcommand] = [
         3,
         keys: .second(.inspect),
         "REFCOUNT key",
-        "What Redis would answer if the value had just been set."
+        "Returns the count that Redis would report after SET."
     ),
     .help,
 ]

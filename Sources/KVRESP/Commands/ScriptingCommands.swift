@@ -15,11 +15,11 @@ extension CommandGroup {
 }
 
 private let entries: [Command] = [
-    Command("eval", -3, writingScript, "Runs a script on keys of one slot, at once or not at all.") {
+    Command("eval", -3, writingScript, "Runs a script atomically on keys of one slot.") {
         (client, arguments) throws(RESPError) in
         try client.evaluate(arguments, isReadOnly: false)
     },
-    Command("evalsha", -3, writingScript, "Runs a script that is known, by its digest.") {
+    Command("evalsha", -3, writingScript, "Runs a cached script by its digest.") {
         (client, arguments) throws(RESPError) in
         try client.evaluateKnown(arguments, isReadOnly: false)
     },
@@ -27,11 +27,11 @@ private let entries: [Command] = [
         (client, arguments) throws(RESPError) in
         try client.evaluate(arguments, isReadOnly: true)
     },
-    Command("evalsha_ro", -3, readingScript, "Runs a script that is known and writes nothing.") {
+    Command("evalsha_ro", -3, readingScript, "Runs a cached read-only script.") {
         (client, arguments) throws(RESPError) in
         try client.evaluateKnown(arguments, isReadOnly: true)
     },
-    Command("script", -2, [], subcommands: scriptSubcommands, "Keeps scripts, to be run by their digests.") {
+    Command("script", -2, [], subcommands: scriptSubcommands, "Manages the script cache.") {
         (client, arguments) throws(RESPError) in
         try client.script(arguments)
     },
@@ -43,7 +43,7 @@ private let scriptSubcommands: [Subcommand] = [
         -3,
         routing: .allShards(.logicalAnd),
         "EXISTS digest …",
-        "1 for each script that is known here, 0 for others."
+        "Returns 1 for each cached script, and 0 otherwise."
     ),
     Subcommand(
         "flush",
@@ -57,9 +57,9 @@ private let scriptSubcommands: [Subcommand] = [
         2,
         routing: .allShards(.oneSucceeded),
         "KILL",
-        "Nothing: a script that takes too long ends by itself."
+        "Has no effect: long scripts stop automatically."
     ),
-    Subcommand("load", 3, routing: .allNodes(.allSucceeded), "LOAD script", "Keeps a script and answers its digest."),
+    Subcommand("load", 3, routing: .allNodes(.allSucceeded), "LOAD script", "Caches a script and returns its digest."),
     .help,
 ]
 

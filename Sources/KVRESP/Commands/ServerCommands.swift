@@ -12,7 +12,7 @@ extension CommandGroup {
 }
 
 private let entries: [Command] = [
-    Command("time", 1, [.fast, .loading, .allowedInScripts], "Tells the time.") {
+    Command("time", 1, [.fast, .loading, .allowedInScripts], "Returns the time.") {
         (client, arguments) throws(RESPError) in
         try client.time(arguments)
     },
@@ -22,11 +22,11 @@ private let entries: [Command] = [
         [.loading, .alone],
         categories: [.dangerous],
         routing: .allShards(.special),
-        "Tells how the node stands."
+        "Returns the node's status and statistics."
     ) { (client, arguments) throws(RESPError) in
         try client.info(arguments)
     },
-    Command("role", 1, [.fast, .loading], categories: [.admin, .dangerous], "Tells that this node takes writes.") {
+    Command("role", 1, [.fast, .loading], categories: [.admin, .dangerous], "Returns the node's replication role.") {
         (client, arguments) throws(RESPError) in
         try client.role(arguments)
     },
@@ -66,15 +66,15 @@ private let entries: [Command] = [
         [.readOnly],
         keys: .second(.inspect),
         subcommands: memorySubcommands,
-        "Tells about how many bytes a key takes."
+        "Estimates the size of a key."
     ) { (client, arguments) throws(RESPError) in
         try client.memory(arguments)
     },
-    Command("slowlog", -2, [.admin, .loading], subcommands: slowlogSubcommands, "Tells the slowest commands of late.") {
+    Command("slowlog", -2, [.admin, .loading], subcommands: slowlogSubcommands, "Reads or clears the slow log.") {
         (client, arguments) throws(RESPError) in
         try client.slowLog(arguments)
     },
-    Command("config", -2, [.admin, .loading], subcommands: configSubcommands, "Tells settings.") {
+    Command("config", -2, [.admin, .loading], subcommands: configSubcommands, "Reads or changes settings.") {
         (client, arguments) throws(RESPError) in
         try client.config(arguments)
     },
@@ -97,7 +97,7 @@ private let memorySubcommands: [Subcommand] = [
         keys: .second(.inspect),
         categories: [.read],
         "USAGE key [SAMPLES n]",
-        "About how many bytes a key takes."
+        "Estimates a key's size in bytes."
     ),
     .help,
 ]
@@ -109,7 +109,7 @@ private let slowlogSubcommands: [Subcommand] = [
         categories: [.admin, .dangerous],
         routing: .allNodes(),
         "GET [n]",
-        "The latest slow commands, 10 unless asked otherwise, -1 for all."
+        "Returns the latest n slow commands (default 10, -1 for all)."
     ),
     Subcommand(
         "len",
@@ -117,7 +117,7 @@ private let slowlogSubcommands: [Subcommand] = [
         categories: [.admin, .dangerous],
         routing: .allNodes(.sum),
         "LEN",
-        "How many slow commands are remembered."
+        "Returns the length of the slow log."
     ),
     Subcommand(
         "reset",
@@ -126,19 +126,19 @@ private let slowlogSubcommands: [Subcommand] = [
         routing: .allNodes(.allSucceeded),
         isAudited: true,
         "RESET",
-        "Forgets them."
+        "Clears the slow log."
     ),
     .help,
 ]
 
 private let configSubcommands: [Subcommand] = [
-    Subcommand("get", -3, categories: [.admin, .dangerous], "GET glob …", "The settings whose names match."),
+    Subcommand("get", -3, categories: [.admin, .dangerous], "GET glob …", "Returns the settings whose names match."),
     Subcommand(
         "resetstat",
         2,
         categories: [.admin, .dangerous],
         "RESETSTAT",
-        "Changes nothing: INFO counts as the metrics do, since the start."
+        "Changes nothing: INFO shares its counters with the metrics."
     ),
     Subcommand("rewrite", 2, categories: [.admin, .dangerous], "REWRITE", "Refused: edit the file and restart."),
     Subcommand(
@@ -154,12 +154,12 @@ private let configSubcommands: [Subcommand] = [
 ]
 
 private let commandSubcommands: [Subcommand] = [
-    Subcommand("count", 2, "COUNT", "How many commands there are."),
-    Subcommand("docs", -2, "DOCS [name …]", "What commands do."),
-    Subcommand("getkeys", -4, "GETKEYS name argument …", "The keys of a command as it is written."),
-    Subcommand("getkeysandflags", -4, "GETKEYSANDFLAGS name argument …", "The keys and what happens to each."),
-    Subcommand("info", -2, "INFO [name …]", "Arity, flags and places of keys; of all without a name."),
-    Subcommand("list", -2, "LIST [FILTERBY MODULE name | ACLCAT category | PATTERN glob]", "The names."),
+    Subcommand("count", 2, "COUNT", "Counts the commands."),
+    Subcommand("docs", -2, "DOCS [name …]", "Returns command summaries."),
+    Subcommand("getkeys", -4, "GETKEYS name argument …", "Extracts the keys from a full command."),
+    Subcommand("getkeysandflags", -4, "GETKEYSANDFLAGS name argument …", "Extracts the keys and their flags."),
+    Subcommand("info", -2, "INFO [name …]", "Returns arity, flags and key positions; defaults to all commands."),
+    Subcommand("list", -2, "LIST [FILTERBY MODULE name | ACLCAT category | PATTERN glob]", "Lists the commands."),
     .help,
 ]
 

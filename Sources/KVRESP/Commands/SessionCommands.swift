@@ -27,7 +27,7 @@ private let entries: [Command] = [
         "kv.session",
         -2,
         [.write, .transaction, .waitsForWatch],
-        "Opens, keeps and ends sessions, in which a retried write takes effect once."
+        "Manages sessions, in which a retried write takes effect only once."
     ) { (client, arguments) throws(RESPError) in
         try client.session(arguments)
     }

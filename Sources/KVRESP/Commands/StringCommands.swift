@@ -15,7 +15,7 @@ private let entries: [Command] = [
         (client, arguments) throws(RESPError) in
         try client.set(arguments)
     },
-    Command("setnx", 3, [.write, .fast], keys: .first(.create), "Writes a value where there is none.") {
+    Command("setnx", 3, [.write, .fast], keys: .first(.create), "Writes a value if the key is absent.") {
         (client, arguments) throws(RESPError) in
         try client.setIfAbsent(arguments)
     },
@@ -27,11 +27,11 @@ private let entries: [Command] = [
         (client, arguments) throws(RESPError) in
         try client.setExpiring(arguments, "psetex", millisecondsPerUnit: 1)
     },
-    Command("getset", 3, [.write, .fast], keys: .first(.readAndUpdate), "Writes a value and answers the one before.") {
+    Command("getset", 3, [.write, .fast], keys: .first(.readAndUpdate), "Writes a value and returns the old one.") {
         (client, arguments) throws(RESPError) in
         try client.getAndSet(arguments)
     },
-    Command("getdel", 2, [.write, .fast], keys: .first(.readAndDelete), "Removes a key and answers its value.") {
+    Command("getdel", 2, [.write, .fast], keys: .first(.readAndDelete), "Removes a key and returns its value.") {
         (client, arguments) throws(RESPError) in
         try client.getAndDelete(arguments)
     },
@@ -54,7 +54,7 @@ private let entries: [Command] = [
         [.write],
         keys: .all(.overwrite, step: 2),
         routing: .multiShard(.allSucceeded),
-        "Writes several values at once."
+        "Writes several values."
     ) { (client, arguments) throws(RESPError) in
         try client.setMany(arguments)
     },
@@ -64,7 +64,7 @@ private let entries: [Command] = [
         [.write, .alone],
         keys: .all(.create, step: 2),
         routing: .multiShard(.min),
-        "Writes several values of one slot where none of the keys exists."
+        "Writes several values in one slot if none of the keys exists."
     ) { (client, arguments) throws(RESPError) in
         try client.setManyIfAbsent(arguments)
     },
@@ -72,7 +72,7 @@ private let entries: [Command] = [
         (client, arguments) throws(RESPError) in
         try client.append(arguments)
     },
-    Command("strlen", 2, [.readOnly, .fast], keys: .first(.inspect), "Tells the length of a value.") {
+    Command("strlen", 2, [.readOnly, .fast], keys: .first(.inspect), "Returns the length of a value.") {
         (client, arguments) throws(RESPError) in
         try client.length(arguments)
     },
@@ -92,7 +92,7 @@ private let entries: [Command] = [
         (client, arguments) throws(RESPError) in
         try client.increment(arguments, by: 1)
     },
-    Command("decr", 2, [.write, .fast], keys: .first(.readAndUpdate), "Takes 1 from a number.") {
+    Command("decr", 2, [.write, .fast], keys: .first(.readAndUpdate), "Subtracts 1 from a number.") {
         (client, arguments) throws(RESPError) in
         try client.increment(arguments, by: -1)
     },
@@ -100,7 +100,7 @@ private let entries: [Command] = [
         (client, arguments) throws(RESPError) in
         try client.incrementBy(arguments, isNegated: false)
     },
-    Command("decrby", 3, [.write, .fast], keys: .first(.readAndUpdate), "Takes from a number.") {
+    Command("decrby", 3, [.write, .fast], keys: .first(.readAndUpdate), "Subtracts from a number.") {
         (client, arguments) throws(RESPError) in
         try client.incrementBy(arguments, isNegated: true)
     },
@@ -109,7 +109,7 @@ private let entries: [Command] = [
         3,
         [.write, .fast],
         keys: .first(.readAndUpdate),
-        "Adds to a number with a fraction, exactly."
+        "Adds a decimal number, using exact arithmetic."
     ) { (client, arguments) throws(RESPError) in
         try client.incrementByDecimal(arguments)
     },

@@ -18,7 +18,7 @@ extension CommandGroup {
 }
 
 private let entries: [Command] = [
-    Command("multi", 1, [.fast, .transaction], "Begins a transaction: what follows is kept until EXEC.") {
+    Command("multi", 1, [.fast, .transaction], "Starts a transaction; commands are queued until EXEC.") {
         (client, arguments) throws(RESPError) in
         try client.multi(arguments)
     },
@@ -26,11 +26,11 @@ private let entries: [Command] = [
         "exec",
         1,
         [.write, .transaction, .waitsForWatch],
-        "Does what was kept since MULTI at once, unless a watched key changed."
+        "Runs the queued commands atomically, unless a watched key changed."
     ) { (client, arguments) throws(RESPError) in
         try client.exec(arguments)
     },
-    Command("discard", 1, [.fast, .transaction, .waitsForWatch], "Forgets what was kept since MULTI.") {
+    Command("discard", 1, [.fast, .transaction, .waitsForWatch], "Discards the queued commands.") {
         (client, arguments) throws(RESPError) in
         try client.discard(arguments)
     },
@@ -39,7 +39,7 @@ private let entries: [Command] = [
         -2,
         [.readOnly, .transaction, .waitsForWatch, .waitsForWrites],
         keys: .all(.inspect),
-        "Makes the next EXEC depend on these keys being as they are now."
+        "Makes the next EXEC fail if one of these keys changes."
     ) { (client, arguments) throws(RESPError) in
         try client.watch(arguments)
     },
