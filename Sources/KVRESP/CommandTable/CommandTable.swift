@@ -5,6 +5,12 @@ let commandTable = CommandTable(CommandGroup.all)
 ///
 /// A lookup creates no string. This is a class, so holding it costs one retain instead of one for each array.
 final class CommandTable: Sendable {
+    /// A position in `commands`; one past the last stands for an unknown command.
+    typealias Index = UInt16
+
+    /// A power of two; at most half of the buckets are used, so that probes stay short.
+    private static let bucketCount = 1_024
+
     /// The part of a command that dispatch reads; copying it needs no reference counting.
     struct Entry {
         var arity: Int16
@@ -37,23 +43,23 @@ final class CommandTable: Sendable {
     /// The reason for each refused command, by a name such as `dump` or `client|pause`.
     private let refusals: [String: String]
 
-    /// - Precondition: at most 255 commands, their names 1 to 16 ASCII letters, points or underscores and distinct.
+    /// - Precondition: at most 512 commands, their names 1 to 16 ASCII letters, points or underscores and distinct.
     init(_ groups: [CommandGroup]) {
         let refused = groups.flatMap(\.refused).flatMap { row in row.names.map { ($0, row.reason) } }
         refusals = Dictionary(uniqueKeysWithValues: refused)
         let commands = groups.flatMap(\.commands)
-        precondition(commands.count <= 255, "\(commands.count) commands do not fit a byte")
+        precondition(commands.count <= Self.bucketCount / 2, "\(commands.count) commands need more buckets")
         self.commands = commands
         entries = commands.map(Entry.init)
         handlers = commands.map(\.handler)
-        var buckets = Array(repeating: Bucket(), count: 512)
+        var buckets = Array(repeating: Bucket(), count: Self.bucketCount)
         for (index, command) in commands.enumerated() {
             let name = Array(command.name.utf8)
             guard let key = name.withUnsafeBytes({ Self.fold($0) }) else {
                 preconditionFailure("bad name \(command.name)")
             }
-            var bucket = Self.hash(key) & 511
-            while buckets[bucket].index >= 0 { bucket = (bucket + 1) & 511 }
+            var bucket = Self.hash(key) & (Self.bucketCount - 1)
+            while buckets[bucket].index >= 0 { bucket = (bucket + 1) & (Self.bucketCount - 1) }
             buckets[bucket] = Bucket(low: key.low, high: key.high, index: Int32(index))
         }
         self.buckets = buckets
@@ -63,12 +69,12 @@ final class CommandTable: Sendable {
     func find(_ name: UnsafeRawBufferPointer) -> Int? {
         guard let key = Self.fold(name) else { return nil }
         return buckets.withUnsafeBufferPointer { buckets in
-            var bucket = Self.hash(key) & 511
+            var bucket = Self.hash(key) & (Self.bucketCount - 1)
             while buckets[bucket].index >= 0 {
                 if buckets[bucket].low == key.low && buckets[bucket].high == key.high {
                     return Int(buckets[bucket].index)
                 }
-                bucket = (bucket + 1) & 511
+                bucket = (bucket + 1) & (Self.bucketCount - 1)
             }
             return nil
         }

@@ -124,7 +124,7 @@ extension RESPConnection {
     /// Keeps a command for EXEC.
     func enqueue(_ index: Int, _ entry: CommandTable.Entry, _ arguments: Arguments) {
         let command = shared.table.commands[index]
-        current.command = UInt8(index)
+        current.command = CommandTable.Index(index)
         guard command.accepts(argumentCount: arguments.count) else { return refuseArity(of: command.name) }
         guard !entry.flags.contains(.alone) else {
             queue?.isRefused = true

@@ -8,7 +8,7 @@ import NIOCore
 final class LoopContext: @unchecked Sendable {
     /// Operations that are alike: of one command, begun in one turn, ended alike.
     private struct Run {
-        var command: UInt8
+        var command: CommandTable.Index
         var outcome: OperationOutcome
         var startedAt: UInt64
         var count: UInt64
@@ -51,7 +51,7 @@ final class LoopContext: @unchecked Sendable {
     }
 
     /// Counts an operation that was answered; its latency is taken at the end of the turn.
-    func record(_ command: UInt8, _ outcome: OperationOutcome, startedAt: UInt64) {
+    func record(_ command: CommandTable.Index, _ outcome: OperationOutcome, startedAt: UInt64) {
         guard isCounting || slowLog.isOn else { return }
         let last = runs.count - 1
         if last >= 0, runs[last].command == command, runs[last].outcome == outcome, runs[last].startedAt == startedAt {

@@ -12,7 +12,7 @@ extension RESPConnection {
             let arguments = Arguments(base: base, ranges: ranges)
             let table = shared.table
             guard let index = table.find(arguments[0]) else {
-                current.command = UInt8(table.commands.count)
+                current.command = CommandTable.Index(table.commands.count)
                 if isWord(arguments[0], "POST") || isWord(arguments[0], "HOST:") {
                     cutForeignProtocol(arguments)
                 } else {
@@ -24,13 +24,13 @@ extension RESPConnection {
             let entry = table.entries[index]
             if isAuthenticating || isScripting { return false }
             if let refusal = refusal(of: entry) {
-                current.command = UInt8(index)
+                current.command = CommandTable.Index(index)
                 queue?.isRefused = true
                 replyError(refusal)
                 return true
             }
             if entry.flags.contains(.container), let refusal = refusalOfPart(table.commands[index], arguments) {
-                current.command = UInt8(index)
+                current.command = CommandTable.Index(index)
                 queue?.isRefused = true
                 replyError(refusal.text)
                 return true
@@ -42,7 +42,7 @@ extension RESPConnection {
             }
             let turn = turn(of: entry, arguments)
             if turn == .later { return false }
-            current.command = UInt8(index)
+            current.command = CommandTable.Index(index)
             guard entry.accepts(argumentCount: arguments.count) else {
                 refuseArity(of: table.commands[index].name)
                 return true

@@ -18,7 +18,7 @@ extension RESPConnection {
     /// Answers a protocol error and closes.
     func refuse(_ text: String) {
         shared.protocolErrors.add()
-        current.command = UInt8(shared.table.commands.count)
+        current.command = CommandTable.Index(shared.table.commands.count)
         ending = .afterError
         replyError("ERR \(text)")
         closeWhenAnswered()

@@ -9,7 +9,7 @@ final class ClientStanding: Sendable {
     private static let ownBytes = 2_048
 
     /// The last command's index in the table; behind the last for what was no command, or before the first.
-    let command: Atomic<UInt8>
+    let command: Atomic<CommandTable.Index>
     /// What the last container command was asked for: its place among the subcommands.
     let part = Atomic<UInt8>(0)
     /// When the last burst came, in nanoseconds of the loop's clock.
@@ -32,7 +32,7 @@ final class ClientStanding: Sendable {
     let load = Mutex(Load())
 
     init(commandCount: Int) {
-        command = Atomic(UInt8(commandCount))
+        command = Atomic(CommandTable.Index(commandCount))
         burstAt = Atomic(NIODeadline.now().uptimeNanoseconds)
     }
 

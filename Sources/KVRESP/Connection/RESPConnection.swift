@@ -60,7 +60,7 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
     /// Unanswered reads and writes of submitted batches.
     var submitted = (reads: 0, writes: 0)
     var batched = (reads: 0, writes: 0)
-    var current: (command: UInt8, startedAt: UInt64) = (0, 0)
+    var current: (command: CommandTable.Index, startedAt: UInt64) = (0, 0)
     /// Commands between MULTI and EXEC; nil outside.
     var queue: CommandQueue?
     /// What WATCH saw.

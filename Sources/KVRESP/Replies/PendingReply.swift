@@ -93,7 +93,7 @@ struct PendingReply {
     var isRESP3: Bool
     var isDone = false
     /// The command's index in the table.
-    var command: UInt8
+    var command: CommandTable.Index
     /// When its bytes were read, in the loop's nanoseconds.
     var startedAt: UInt64
     /// Where its encoded reply stands in the stash, once it is done.

@@ -11,7 +11,7 @@ final class SlowLog: Sendable {
         var at: UInt64
         var microseconds: UInt64
         /// The command's index in the table.
-        var command: UInt8
+        var command: CommandTable.Index
         var count: UInt64
     }
 
@@ -58,7 +58,7 @@ final class SlowLog: Sendable {
         return least >= 0 && nanoseconds / 1_000 >= UInt64(least)
     }
 
-    func add(command: UInt8, count: UInt64, nanoseconds: UInt64, at: UInt64) {
+    func add(command: CommandTable.Index, count: UInt64, nanoseconds: UInt64, at: UInt64) {
         state.withLock { state in
             guard state.lengthMax > 0 else { return }
             if state.entries.count >= state.lengthMax { state.entries.removeFirst() }
