@@ -1,7 +1,7 @@
 import KVBase
 
 // Clients name moments in real time: in requests when a key is to expire, in replies when it will. The log of a group has a time of its own, which may be
-// ahead (docs/architecture.md, "Time, versions, values"). Moments are moved where requests enter the log, and back where replies leave it.
+// ahead (docs/design.md, "Reads, time and leases"). Moments are moved where requests enter the log, and back where replies leave it.
 
 extension Request {
     /// A token's request must be the same bytes when it is sent again, so its moments move by whole minutes.
