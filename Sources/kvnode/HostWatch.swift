@@ -65,7 +65,7 @@ final class HostWatch: Sendable {
             }
             for (alarm, text) in alarms { node.setHostAlarm(alarm, text) }
             node.setHostDisks(
-                readings.disks.map { NodeStatus.Disk(place: $0.location, freeBytes: $0.free, sizeBytes: $0.size) }
+                readings.disks.map { NodeStatus.Disk(location: $0.location, freeBytes: $0.free, sizeBytes: $0.size) }
             )
         }
     }

@@ -74,11 +74,11 @@ extension EndToEnd.`the offline tools` {
             #expect(try RESPConnection(port: cluster.nodes[0].resp).ask("SET", "key-11", "eleven") == .ok)
             try cluster.script("stop")
             let data = cluster.nodes[0].data
-            let places = try Self.places(data)
+            let locations = try Self.locations(data)
             let before = try Self.contents(data)
             for (number, question) in Self.questions.enumerated() {
                 let new = cluster.folder.file("new-\(number)").path
-                let run = try Self.ask(question, places, new)
+                let run = try Self.ask(question, locations, new)
                 #expect(run.code == question.code, "\(question): \(run.everything)")
                 let isSaid = question.has.isEmpty || (run.text + run.errors).contains(question.has)
                 #expect(isSaid, "\(question): \(run.everything)")
@@ -104,7 +104,7 @@ extension EndToEnd.`the offline tools` {
             try Self.fill(cluster, keys: 1_500)
             try cluster.script("stop")
             let data = cluster.nodes[0].data
-            let places = try Self.places(data)
+            let locations = try Self.locations(data)
             let other = Data((0..<5_000).map { UInt8(truncatingIfNeeded: $0 &* 31 >> 3) })
             let commands = [
                 ("sstdump", "summary D"), ("sstdump", "entries D --values"), ("sstdump", "find D key-11"),
@@ -112,7 +112,7 @@ extension EndToEnd.`the offline tools` {
             ]
             var number = 0
             for word in ["S", "L", "M", "T/CURRENT", "D/groups/1/MANIFEST", "D/node.yaml"] {
-                let file = Self.fill(word, places, "")
+                let file = Self.fill(word, locations, "")
                 let whole = try Data(contentsOf: URL(filePath: file))
                 for damage in Self.damages {
                     var changed = whole
@@ -131,7 +131,7 @@ extension EndToEnd.`the offline tools` {
                     let (tool, words) = commands[number % commands.count]
                     number += 1
                     let new = cluster.folder.file("new-\(number)").path
-                    let run = try Self.ask(Question(tool: tool, words: words, code: 0), places, new)
+                    let run = try Self.ask(Question(tool: tool, words: words, code: 0), locations, new)
                     #expect([0, 1, 9].contains(run.code), "\(damage.name) \(file), \(words): \(run.everything)")
                 }
             }
@@ -143,24 +143,24 @@ extension EndToEnd.`the offline tools` {
             try Self.fill(cluster, keys: 3_000)
             try cluster.script("stop")
             let data = cluster.nodes[0].data
-            let places = try Self.places(data)
-            let tablet = try #require(places["T"])
+            let locations = try Self.locations(data)
+            let tablet = try #require(locations["T"])
             try FileManager.default.moveItem(atPath: tablet, toPath: data + "-aside")
             for tool in ["sstdump", "walreplay"] {
-                let run = try Self.ask(Question(tool: tool, words: "verify D", code: 9), places, "")
+                let run = try Self.ask(Question(tool: tool, words: "verify D", code: 9), locations, "")
                 #expect(run.code == 9 && run.text.contains(tablet), "\(run.everything)")
             }
             try FileManager.default.moveItem(atPath: data + "-aside", toPath: tablet)
 
-            let segment = URL(filePath: try #require(places["L"]))
+            let segment = URL(filePath: try #require(locations["L"]))
             var bytes = try Data(contentsOf: segment)
             bytes[bytes.count / 2] ^= 4
             try bytes.write(to: segment)
             for command in ["get", "find"] {
-                let run = try Self.ask(Question(tool: "sstdump", words: "\(command) D key-11", code: 9), places, "")
+                let run = try Self.ask(Question(tool: "sstdump", words: "\(command) D key-11", code: 9), locations, "")
                 #expect(run.code == 9 && run.text.contains(segment.path), "\(run.everything)")
                 let elsewhere = Question(tool: "sstdump", words: "\(command) D key-11 --log-dir D/none", code: 0)
-                let note = try Self.ask(elsewhere, places, "")
+                let note = try Self.ask(elsewhere, locations, "")
                 #expect(note.code == 0 && note.text.contains("there is no log at"), "\(note.everything)")
             }
         }
@@ -169,7 +169,7 @@ extension EndToEnd.`the offline tools` {
     // MARK: Support
 
     /// The paths that the letters stand for.
-    static func places(_ data: String) throws -> [String: String] {
+    static func locations(_ data: String) throws -> [String: String] {
         let group = data + "/groups/1"
         let names = try FileManager.default.contentsOfDirectory(atPath: group).sorted()
         // A tablet that has a table.
@@ -188,14 +188,14 @@ extension EndToEnd.`the offline tools` {
         ]
     }
 
-    static func fill(_ word: String, _ places: [String: String], _ new: String) -> String {
+    static func fill(_ word: String, _ locations: [String: String], _ new: String) -> String {
         let (letter, rest) = (String(word.prefix(1)), word.dropFirst())
         guard rest.isEmpty || rest.hasPrefix("/") else { return word }
-        return letter == "N" ? new : places[letter].map { $0 + rest } ?? word
+        return letter == "N" ? new : locations[letter].map { $0 + rest } ?? word
     }
 
-    static func ask(_ question: Question, _ places: [String: String], _ new: String) throws -> Command {
-        let words = question.words.split(separator: " ").map { fill(String($0), places, new) }
+    static func ask(_ question: Question, _ locations: [String: String], _ new: String) throws -> Command {
+        let words = question.words.split(separator: " ").map { fill(String($0), locations, new) }
         return try Command.run(question.tool == "sstdump" ? Programs.sstdump : Programs.walreplay, words)
     }
 

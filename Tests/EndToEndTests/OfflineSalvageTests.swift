@@ -12,9 +12,9 @@ extension EndToEnd.`the offline tools` {
             try Self.fill(cluster, from: 1_000, keys: 2_000)
             try cluster.script("stop")
             let data = cluster.nodes[0].data
-            let places = try Self.places(data)
-            let tablet = try #require(places["T"])
-            let manifest = URL(filePath: try #require(places["M"]))
+            let locations = try Self.locations(data)
+            let tablet = try #require(locations["T"])
+            let manifest = URL(filePath: try #require(locations["M"]))
             let expected = try Self.seen(tablet)
             let history = try Command.run(Programs.sstdump, ["manifest", tablet, "-o", "json"])
             let rows = try history.text.split(separator: "\n").map { try Self.object($0) }

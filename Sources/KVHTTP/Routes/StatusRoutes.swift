@@ -76,7 +76,7 @@ extension NodeStatus {
             $0.key("disks")
             $0.array(disks) { json, disk in
                 json.object {
-                    $0.field("place", disk.place)
+                    $0.field("place", disk.location)
                     $0.field("freeBytes", disk.freeBytes)
                     $0.field("sizeBytes", disk.sizeBytes)
                 }

@@ -107,15 +107,15 @@ package struct NodeStatus: Sendable, Equatable {
     /// A disk that the node writes to.
     package struct Disk: Sendable, Equatable {
         /// What it holds: `data`, `log`.
-        package var place: String
+        package var location: String
         /// How many bytes are free.
         package var freeBytes: UInt64
         /// How many it has.
         package var sizeBytes: UInt64
 
         /// A disk with these parts.
-        package init(place: String, freeBytes: UInt64, sizeBytes: UInt64) {
-            self.place = place
+        package init(location: String, freeBytes: UInt64, sizeBytes: UInt64) {
+            self.location = location
             self.freeBytes = freeBytes
             self.sizeBytes = sizeBytes
         }

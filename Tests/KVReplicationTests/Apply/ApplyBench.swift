@@ -5,7 +5,7 @@ import KVService
 import KVStorage
 import Testing
 
-/// A reply with its place, copied.
+/// A reply with its givenIndex, copied.
 struct Answer: Equatable, CustomStringConvertible {
     var ordinal: UInt32
     var reply: OwnedReply
@@ -45,10 +45,10 @@ final class ApplyBench<Store: RowStore> {
 
     /// Applies an entry to its end, fetching what it needs.
     @discardableResult
-    func apply(_ payload: [UInt8], at place: LogIndex? = nil, roundsMax: Int = 10) throws -> [Answer] {
-        if place == nil { index += 1 }
+    func apply(_ payload: [UInt8], at givenIndex: LogIndex? = nil, roundsMax: Int = 10) throws -> [Answer] {
+        if givenIndex == nil { index += 1 }
         let entry = Entry(
-            index: place ?? index,
+            index: givenIndex ?? index,
             term: 3,
             kind: .commands,
             time: time,

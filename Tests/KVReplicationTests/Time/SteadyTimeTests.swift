@@ -12,7 +12,7 @@ import Testing
     private mutating func pass(_ seconds: Range<UInt64>, own: Int64, others: [Int64] = [], of members: Int = 3) {
         for moment in seconds {
             var clocks = [NodeID(1): own]
-            for (place, other) in others.enumerated() { clocks[NodeID(UInt64(place) + 2)] = other }
+            for (index, other) in others.enumerated() { clocks[NodeID(UInt64(index) + 2)] = other }
             time.observe(ClockComparison(clocks, memberCount: members), own: own, now: moment * Self.second)
         }
     }
