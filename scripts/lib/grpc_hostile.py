@@ -305,9 +305,9 @@ def main():
         except socket.timeout:
             raise SystemExit(f"{name}: nothing happened within {SECONDS} s") from None
         if not went_well:
-            raise SystemExit(f"{name}: not what was expected")
+            raise SystemExit(f"{name}: unexpected result")
         if not serves():
-            raise SystemExit(f"{name}: the node does not serve any more")
+            raise SystemExit(f"{name}: the node has stopped serving")
         print(f"{name}: withstood")
     time.sleep(1.2)
     grown = resident() - before

@@ -33,7 +33,7 @@ def main():
             except grpc.RpcError as error:
                 failures += 1
                 if time.monotonic() > deadline:
-                    raise SystemExit(f"no node takes a write: {error.code().name} {error.details()}") from None
+                    raise SystemExit(f"no node accepts writes: {error.code().name} {error.details()}") from None
                 time.sleep(0.05)
         answered[key] = value
         number += 1
@@ -50,7 +50,7 @@ def main():
         else:
             raise SystemExit(f"{key} cannot be read")
         if found.value != value:
-            raise SystemExit(f"{key} is {found.value}, {value} was answered")
+            raise SystemExit(f"{key} is {found.value}, but {value} was acknowledged")
     print(f"{number} writes, {failures} failures")
     print("nothing is lost")
 
