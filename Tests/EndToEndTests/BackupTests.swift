@@ -35,7 +35,7 @@ extension EndToEnd {
                     try restore(backup, into: cluster, repository, until)
                     let config = try cluster.node(1).config
                     let other = try Command.run(Programs.kvnode, ["--config", config, "--set", "cluster.shards=8"])
-                    #expect(other.code == 1 && other.errors.contains("write cluster.shards: 16"), "\(other.everything)")
+                    #expect(other.code == 1 && other.errors.contains("Set cluster.shards: 16"), "\(other.everything)")
                     try cluster.script("start")
                     #expect(try export(cluster) == expected)
                     let digest = try succeed(cluster.kvctl("digest"))
