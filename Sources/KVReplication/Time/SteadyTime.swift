@@ -9,7 +9,7 @@ import Synchronization
 /// | a majority of the cluster's clocks agree | it follows them: slowly, or immediately if it is further off than the tolerance |
 /// | all known clocks agree, but they are no majority; or the node is alone | it follows the own clock slowly; a jump only after ten minutes |
 /// | the known clocks disagree, and a majority confirmed its time earlier | it follows none |
-/// | the known clocks disagree, and nothing confirmed its time | it takes the earliest clock that is not behind the log |
+/// | the known clocks disagree, and nothing confirmed its time | it takes the clock that is nearest to the last logged time |
 ///
 /// So a clock that jumps and is set right soon after changes nothing.
 package struct SteadyTime: Sendable {
@@ -21,8 +21,8 @@ package struct SteadyTime: Sendable {
     private var followsMajority = false
     /// Where the own clock jumped to, and when.
     private var jump: (offset: Int64, since: UInt64)?
-    /// The lowest offset that agrees with the times in the log.
-    private var offsetMin = Int64.min
+    /// The offset of a clock that continues from the last logged time.
+    private var loggedOffset = Int64.min
 
     /// How long the own clock must stay where it jumped to before it is believed.
     private static let jumpNanosecondsMin: UInt64 = 600_000_000_000
@@ -36,10 +36,10 @@ package struct SteadyTime: Sendable {
         adjustedAt = now
     }
 
-    /// Notes a time that the log holds, in milliseconds since 1970: a clock that shows less is probably wrong.
+    /// Notes a time that the log holds, in milliseconds since 1970.
     package mutating func noteLogged(_ time: UInt64, now: UInt64) {
         let logged = Int64(clamping: time) - Int64(clamping: now / 1_000_000)
-        offsetMin = max(offsetMin, logged - ClockComparison.toleranceMilliseconds)
+        loggedOffset = max(loggedOffset, logged)
     }
 
     /// Takes a comparison of clocks that were read as wall time minus this host's monotonic time.
@@ -51,7 +51,7 @@ package struct SteadyTime: Sendable {
             if isFirst || isFar(majority) { return set(majority, now) }
             adjust(toward: majority, now)
         } else if !clocks.isUnanimous {
-            set(followsMajority ? offset : earliestPlausible(of: clocks), now)
+            set(followsMajority ? offset : nearestToLog(of: clocks), now)
         } else if isFar(own) {
             followOwnJump(own, now)
         } else {
@@ -60,11 +60,14 @@ package struct SteadyTime: Sendable {
         }
     }
 
-    /// A time that is too early only delays expiry, while one that is too late deletes keys for good.
-    private func earliestPlausible(of clocks: ClockComparison) -> Int64 {
-        let earliest = (clocks.readings + [offset]).filter { $0 >= offsetMin }.min() ?? offset
-        // Readings jitter with the network; following each low one would make time creep backwards.
-        return isFar(earliest) ? earliest : offset
+    /// Without a majority, the log is the only other witness.
+    ///
+    /// The nearest clock makes the smallest jump, so it puts the fewest keys at risk.
+    private func nearestToLog(of clocks: ClockComparison) -> Int64 {
+        func distance(_ clock: Int64) -> UInt128 { (Int128(clock) - Int128(loggedOffset)).magnitude }
+        let nearest = clocks.readings.reduce(offset) { distance($1) < distance($0) ? $1 : $0 }
+        // Readings jitter with the network; following each one would make time creep.
+        return isFar(nearest) ? nearest : offset
     }
 
     private mutating func followOwnJump(_ own: Int64, _ now: UInt64) {

@@ -72,6 +72,12 @@ import Testing
         #expect(time.offset == 3_600_000)
     }
 
+    @Test mutating func `a log that is a minute ahead does not vouch for a clock that is a day ahead`() {
+        time.noteLogged(60_000, now: 0)
+        pass(1..<2, own: 0, others: [86_400_000])
+        #expect(time.offset == 0)
+    }
+
     @Test mutating func `a jump that a node believed while it was cut off ends when one peer disagrees`() {
         pass(1..<2, own: 0, others: [0, 0])
         pass(2..<700, own: 3_600_000)
