@@ -15,7 +15,8 @@ extension Node {
         guard isFormed, !hello.isBlank, !isStopping, !isRemoved, !isCopy,
             let lineage = Lineage.of(hello, own, controller.state),
             peers.noteRelated(hello, lineage, dialedAs: member, own: own, now: clock.monotonicNanoseconds),
-            members[member ?? hello.node] != nil
+            // A host that is only being added never had a replica here, so it proves nothing about this cluster.
+            members[member ?? hello.node] != nil, !isAwaited(member ?? hello.node)
         else { return }
         let evidence = "\(hello.nodeAndAddress) runs in the recovered cluster \(hello.cluster)"
         if !participation.isSuperseded { becomeSuperseded(evidence) }

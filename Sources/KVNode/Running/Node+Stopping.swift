@@ -9,8 +9,8 @@ extension Node {
                 return completion(ServiceError(.unavailable, "this process does not support remote stop requests"))
             }
             shutdown.stopRequested()
-            // No majority depends on a removed node.
-            guard !force, !isRemoved else {
+            // No majority depends on a removed or superseded node.
+            guard !force, !isRemoved, !participation.isSuperseded else {
                 completion(nil)
                 return onStopRequested()
             }
