@@ -60,7 +60,7 @@ public struct RecordSpecification: Sendable, Equatable {
     /// The encoding of the file; nil for what its first bytes show, or else UTF-8.
     public var encoding: InputEncoding?
     /// Whether a first row that looks like a title is refused.
-    package var refusesTitle = true
+    public var refusesTitle = true
 
     /// The names of columns that a header has to have, for comparing.
     var namedColumns: Set<String> {
