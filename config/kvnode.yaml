@@ -287,7 +287,7 @@ limits:
   # The maximum size of a value.
   # Takes a size from 1B to 16MiB. Environment: KVNODE_LIMITS_VALUE_BYTES.
   value_bytes: 4MiB
-  # The maximum number of connections per listener. Further connections are refused.
+  # The maximum number of connections per listener. Further ones are refused, or wait (HTTP).
   # Takes a number from 1 to 1000000. Environment: KVNODE_LIMITS_CONNECTIONS.
   connections: 10000
   # The maximum number of unanswered requests per connection. At the limit, the node pauses reading from the

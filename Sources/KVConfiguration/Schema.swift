@@ -498,7 +498,7 @@ enum Schema {
             \.limits.connections,
             "10000",
             1...1_000_000,
-            "The maximum number of connections per listener. Further connections are refused."
+            "The maximum number of connections per listener. Further ones are refused, or wait (HTTP)."
         ),
         .count(
             "limits.pipeline",
