@@ -11,8 +11,9 @@ from pathlib import Path
 BUILD = Path(".build")
 FETCHING = re.compile(r"Fetch(ing|ed) |Comput(ing|ed) |Updat(ing|ed) |Creating working copy|Working copy of |\[\d+/\d+\] Fetching")
 STEP = re.compile(r"\[\d+/\d+\] (\w+) ?(\S*) ?(.*)")
-# One library ships files that its manifest does not mention.
-UNHANDLED_FILES = re.compile(r"warning: 'swift-[\w-]+': found \d+ file\(s\) which are unhandled|\s+/.*/checkouts/.*/CMakeLists.txt$")
+# Warnings about other people's code that every build prints; they stay in the log.
+HARMLESS = re.compile(r"warning: 'swift-[\w-]+': found \d+ file\(s\) which are unhandled|\s+/.*/checkouts/.*/CMakeLists.txt$"
+                      r"|.*libFoundationEssentials\.a.*the use of `mktemp'")
 C_FILES_PER_LINE = 100
 
 
@@ -58,7 +59,7 @@ def report(lines, programs):
                 say(f"compiled module {len(modules)} of {total}: {subject}" if total else f"compiled {subject}")
         elif line.startswith("Build of target"):
             say("done")
-        elif not line.startswith("Building for ") and not UNHANDLED_FILES.match(line):
+        elif not line.startswith("Building for ") and not HARMLESS.match(line):
             print(line, end="", flush=True)
 
 
