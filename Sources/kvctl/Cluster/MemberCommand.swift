@@ -255,7 +255,8 @@ struct MemberReplaceCommand: AsyncParsableCommand {
     @Argument(help: ArgumentHelp("Reach the new node at this peer address.", valueName: "host:port")) var peer: String?
     @Flag(
         name: .long,
-        help: "Replace a node under the same id before it has asked to rejoin. Use this only if its data is lost."
+        help:
+            "Replace a node under the same id, without waiting for its request to rejoin. Use this only if its data is lost."
     )
     var force = false
 

@@ -40,7 +40,7 @@ struct ImportCommand: AsyncParsableCommand {
     var encoding: InputEncoding?
     @Option(
         help: ArgumentHelp(
-            "Build the key from these columns, given by number (from 1) or by name. Default: 1, or key for jsonl.",
+            "Build the key from these columns, given by number (from 1) or by name. Default: column 1. For jsonl, the default is the field 'key'.",
             valueName: "a,b"
         )
     )
@@ -48,7 +48,7 @@ struct ImportCommand: AsyncParsableCommand {
     @Option(help: "Join the key columns with this text.") var keySeparator = "/"
     @Option(
         help:
-            "Store this column as the value; * stores the whole record. Default: the remaining column, or value for jsonl."
+            "Store this column as the value; * stores the whole record. Default: the column that is not part of the key. For jsonl, the default is the field 'value'."
     )
     var valueColumn: String?
     @Flag(help: "Read column names from the first row, ignoring letter case and surrounding spaces.")

@@ -11,7 +11,7 @@ struct SecurityOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "Read the password from this file's first line. Without a user, the line is a token or name:password. Default: $KVCTL_PASSWORD or $KVCTL_TOKEN.",
+            "Read the password from this file's first line. If no user is given, that line must hold a token or name:password. Default: $KVCTL_PASSWORD or $KVCTL_TOKEN.",
             valueName: "file"
         )
     )
