@@ -10,7 +10,7 @@ struct MovingShards {
         case ready
     }
 
-    /// What the leader of group 0 does next.
+    /// The next step for the leader of group 0.
     enum Verdict {
         case wait
         case finish

@@ -142,7 +142,7 @@ extension Node {
     }
 }
 
-// MARK: What groups ask of each other
+// MARK: Requests between groups
 
 extension Node {
     package func source(of shard: ShardID, _ epoch: Epoch, in group: GroupID) -> ShardSource {

@@ -1,13 +1,13 @@
 import KVBase
 import KVService
 
-/// What a node must remember in order to report on its health.
+/// The state that a node keeps to report on its health.
 ///
 /// Most alarms are not stored here: `Node.standingAlarms` derives them from the current state.
 struct HealthReports {
     typealias Alarm = (alarm: NodeAlarm, text: String)
 
-    /// What a report from the host changed.
+    /// The changes that a report from the host caused.
     enum Change: Equatable {
         case raised(String)
         case cleared

@@ -61,7 +61,7 @@ extension NodeOpener {
                     + " data directory away and replace the node"
             )
         }
-        // What a tablet holds durably was committed.
+        // Every entry that a tablet holds durably was committed.
         let held = machine.tablets.map(\.tablet.mark.appliedIndex).max() ?? 0
         hard.commit = max(hard.commit, held)
         var tail = RecoveredTail(cut: cut, bytesMax: settings.group.logBytesInMemoryMax)
