@@ -4,9 +4,9 @@
 /// `plantedBugs.contains(…)`; `scripts/mutate` skips the lines that say so.
 package struct PlantedBugs: OptionSet, Sendable {
     /// One bit for each bug.
-    package let rawValue: UInt32
+    package let rawValue: UInt64
     /// The bugs of these bits.
-    package init(rawValue: UInt32) { self.rawValue = rawValue }
+    package init(rawValue: UInt64) { self.rawValue = rawValue }
 
     // MARK: Consensus
 
@@ -64,4 +64,25 @@ package struct PlantedBugs: OptionSet, Sendable {
 
     /// Quorum checks count connected nodes without asking whether they still run.
     package static let skipsRollCall = PlantedBugs(rawValue: 1 << 20)
+
+    // MARK: Placement
+
+    /// A replica is reported gone before a majority has stored the configuration without it.
+    package static let dropsReplicaEarly = PlantedBugs(rawValue: 1 << 21)
+    /// A replica is deleted without a record in the node's log.
+    package static let forgetsLogWithoutRecord = PlantedBugs(rawValue: 1 << 22)
+    /// A shard moves between groups that are not on the same nodes.
+    package static let skipsTwinCheck = PlantedBugs(rawValue: 1 << 23)
+    /// A node keeps the files of a replica that has left its group.
+    package static let keepsWhatIsGone = PlantedBugs(rawValue: 1 << 24)
+    /// The placement driver does not count the moves that it has already ordered.
+    package static let ignoresWhatIsUnderWay = PlantedBugs(rawValue: 1 << 25)
+    /// A candidate asks only the voters of a configuration that has been replaced.
+    package static let asksByOldConfiguration = PlantedBugs(rawValue: 1 << 26)
+    /// A leader changes its group by a view of group 0 that is older than the group's last change.
+    package static let pursuesOldAim = PlantedBugs(rawValue: 1 << 27)
+    /// A new group gets the group and replica numbers of a removed one.
+    package static let reusesGroupNumber = PlantedBugs(rawValue: 1 << 28)
+    /// A shard move counts as settled before a majority of the target has stored the shard.
+    package static let settlesTooEarly = PlantedBugs(rawValue: 1 << 29)
 }
