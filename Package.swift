@@ -116,6 +116,7 @@ let modules: [Module] = [
     Module("KVRaft", .library, ["KVBase", "DequeModule"]),
     Module("KVController", .library, ["KVBase"]),
     Module("KVService", .library, ["KVBase"]),
+    Module("KVPlacement", .library, ["KVBase"]),
     Module(
         "KVReplication",
         .library,
@@ -126,8 +127,8 @@ let modules: [Module] = [
         "KVNode",
         .library,
         [
-            "KVBase", "KVController", "KVEnvironment", "KVLog", "KVRaft", "KVReplication", "KVService", "KVStorage",
-            "KVTelemetry", "DequeModule", "Logging",
+            "KVBase", "KVController", "KVEnvironment", "KVLog", "KVPlacement", "KVRaft", "KVReplication", "KVService",
+            "KVStorage", "KVTelemetry", "DequeModule", "Logging",
         ]
     ),
 

@@ -30,6 +30,10 @@ package struct NodeSettings: Sendable {
     package var members: [Member]
     /// How many shards a new cluster has.
     package var shardCount: Int
+    /// The failure zone of this node; empty if it has none.
+    package var zone = ""
+    /// The placement settings that the node starts with.
+    package var placement = PlacementSettings()
     /// Where the node keeps its data.
     package var dataDirectory: String
     /// Where the log goes; nil for `log` in the data directory.

@@ -1,0 +1,86 @@
+package import KVBase
+
+/// A node's answer when the leader of group 0 asks about its disk and its groups.
+///
+/// Reports are soft state. They guide the driver and the checks of operators' orders, but never decide who owns data.
+package struct NodeReport: Sendable, Equatable {
+    /// The node's `node.zone`.
+    package var zone = ""
+    /// How many bytes the node can hold; 0 if unknown.
+    package var capacityBytes: UInt64 = 0
+    /// How much of the capacity is in use.
+    package var usedBytes: UInt64 = 0
+    /// Whether the node is shutting down, so that it must not be given leaders or replicas.
+    package var isStopping = false
+    /// Whether the node's log has no room.
+    package var isLogFull = false
+    /// The groups whose replica on this node has stopped.
+    package var stoppedGroups: [GroupID] = []
+    /// How many seconds ago the node last saw a request over several slots, by group.
+    package var multiSlotAges: [GroupID: UInt64] = [:]
+    /// The groups that the node leads, ascending.
+    package var groups: [GroupReport] = []
+
+    /// A report of a node that leads nothing.
+    package init() {}
+}
+
+/// A group as its leader sees it.
+package struct GroupReport: Sendable, Equatable {
+    /// A replica's part in the applied configuration.
+    package enum Role: UInt8, Sendable {
+        case voter
+        case learner
+        /// It votes only in the old half of a joint configuration.
+        case outgoing
+    }
+
+    /// A replica in the applied configuration.
+    package struct Replica: Sendable, Equatable {
+        /// The replica's id.
+        package var id: ReplicaID
+        /// Its node.
+        package var node: NodeID
+        /// Its role.
+        package var role: Role
+        /// How many entries it is behind the leader.
+        package var lag: UInt64 = 0
+        /// Whether it answers and is close enough to the leader to take over.
+        package var isCaughtUp = true
+        /// Whether the leader does not hear from it.
+        package var isSilent = false
+        /// Whether the leader's log no longer has the entries that it lacks.
+        package var needsSnapshot = false
+        /// How much of its snapshot has arrived.
+        package var arrivedBytes: UInt64 = 0
+
+        /// A replica that has caught up.
+        package init(id: ReplicaID, node: NodeID, role: Role) {
+            self.id = id
+            self.node = node
+            self.role = role
+        }
+    }
+
+    /// The group.
+    package var id: GroupID
+    /// The node that leads it and made this report.
+    package var leader: NodeID
+    /// The leader's term.
+    package var term: Term
+    /// The group's logged time, in milliseconds since 1970.
+    package var logTime: UInt64 = 0
+    /// Whether the leader has led long enough to know which replicas have caught up.
+    package var knowsStandings = true
+    /// The replicas, the leader's included.
+    package var replicas: [Replica] = []
+    /// The size of each shard.
+    package var shardBytes: [ShardID: UInt64] = [:]
+
+    /// A report without replicas or shards.
+    package init(id: GroupID, leader: NodeID, term: Term) {
+        self.id = id
+        self.leader = leader
+        self.term = term
+    }
+}

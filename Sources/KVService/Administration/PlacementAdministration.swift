@@ -1,0 +1,126 @@
+package import KVBase
+
+/// The requests of an administrator about which nodes hold which groups.
+///
+/// Only the leader of group 0 accepts changes; other nodes answer `notLeader`. Repeating a change is not an error. Any thread.
+package protocol PlacementAdministration: AnyObject, Sendable {
+    /// Reports where the groups are, and what the driver does and does not do.
+    ///
+    /// Any node answers, by asking the leader of group 0. Without a leader it gives its own view, and `driver` is nil.
+    func placement(completion: @escaping @Sendable (Result<ClusterPlacement, ServiceError>) -> Void)
+    /// Computes all steps that the driver would take until it is at rest; only the leader of group 0 answers.
+    func placementPlan(completion: @escaping @Sendable (Result<PlacementPlan, ServiceError>) -> Void)
+    /// Records a change in group 0 and answers with its consequences, without waiting until they are carried out.
+    func changePlacement(
+        _ change: PlacementChange,
+        isDryRun: Bool,
+        completion: @escaping @Sendable (Result<PlacementPlan, ServiceError>) -> Void
+    )
+}
+
+/// An administrator's order about placement.
+package enum PlacementChange: Sendable, Equatable {
+    /// Turns placement on, or changes the number of replicas; nil keeps the present number, at most 5.
+    case turnOn(replicas: Int?)
+    case pause
+    case resume
+    /// Agrees that groups are divided even if they served requests over several slots.
+    case agreeToDivide
+    /// Moves one replica, and pins the group so that balancing does not move it back.
+    case move(GroupID, from: NodeID, to: NodeID)
+    case pin(GroupID)
+    case unpin(GroupID)
+    /// Adds an empty group on the same nodes as another group.
+    case addGroup(like: GroupID)
+    /// Removes a group that owns no shard.
+    case removeGroup(GroupID)
+    /// Moves all data off a node, which stays a member.
+    case drain(NodeID)
+    case cancelDrain(NodeID)
+}
+
+/// The steps from the present state until the driver is at rest.
+package struct PlacementPlan: Sendable, Equatable {
+    /// Whether the order changes anything; false if things were so already, and for a plain plan.
+    package var isChanged = false
+    /// The new group of `addGroup`.
+    package var group: GroupID?
+    /// The steps in their order.
+    package var steps: [PlacementStep] = []
+    /// The cluster after all steps; its `waiting` says what remains undone.
+    package var result = ClusterPlacement()
+    /// How many lost nodes every group survives now.
+    package var lossesSurvivedBefore = 0
+    /// How many lost nodes every group survives after all steps.
+    package var lossesSurvivedAfter = 0
+    /// Sentences that the operator should read.
+    package var notes: [String] = []
+
+    /// A plan without steps.
+    package init() {}
+
+    /// How many bytes the steps send between nodes.
+    package var bytes: UInt64 { steps.reduce(0) { $0 + $1.bytes } }
+}
+
+/// The goals of the placement driver, most important first; a later goal never undoes an earlier one.
+package enum PlacementGoal: String, Sendable, CaseIterable {
+    /// Every group has the desired number of replicas on live nodes.
+    case replicas
+    /// Nodes that are drained or removed hold no data.
+    case drain
+    /// The replicas of a group are in different zones.
+    case zones
+    /// No node is nearly full.
+    case disks
+    /// Every node holds its share of the data.
+    case bytes
+    /// Every node leads its share of the groups.
+    case leaders
+}
+
+/// One step of the placement driver, as an operator sees it.
+package struct PlacementStep: Sendable, Equatable {
+    /// The kinds of step.
+    package enum Kind: String, Sendable, CaseIterable {
+        /// A replica on `target` replaces the one on `source`.
+        case move
+        /// `target` gets an additional replica.
+        case add
+        /// `source` loses a surplus replica.
+        case drop
+        /// The move to `target` is abandoned.
+        case cancel
+        /// Shards go to another group on the same nodes.
+        case divide
+        /// `target` gains a vote, or `source` loses one.
+        case vote
+        /// `target` takes the leadership over from `source`.
+        case lead
+    }
+
+    /// The kind of step.
+    package var kind: Kind
+    /// The goal that the step serves; nil for an operator's order, or if an earlier leader of group 0 began it.
+    package var goal: PlacementGoal?
+    /// The group that changes.
+    package var group: GroupID
+    /// The node that gives.
+    package var source: NodeID?
+    /// The node that takes.
+    package var target: NodeID?
+    /// About how many bytes the step sends.
+    package var bytes: UInt64 = 0
+    /// How many of the bytes have arrived.
+    package var arrivedBytes: UInt64 = 0
+    /// The step and its reason as one sentence.
+    package var text = ""
+
+    /// A step that sends nothing and has no text yet.
+    package init(_ kind: Kind, _ group: GroupID, from source: NodeID? = nil, to target: NodeID? = nil) {
+        self.kind = kind
+        self.group = group
+        self.source = source
+        self.target = target
+    }
+}

@@ -1,0 +1,48 @@
+/// The `placement.*` settings of a node.
+///
+/// `capacityBytes` describes this node. The other settings count for the whole cluster as the leader of group 0 has them.
+package struct PlacementSettings: Sendable, Equatable {
+    /// How many replicas the groups of a new cluster get.
+    package enum Replicas: String, Sendable, CaseIterable {
+        /// Three, or five if the cluster has five or more founders.
+        case auto
+        case three = "3"
+        case five = "5"
+        /// Placement is off, and every node holds every group.
+        case all
+
+        /// The number of replicas for a cluster of this many nodes; nil for `all`.
+        package func count(nodes: Int) -> Int? {
+            switch self {
+            case .auto: nodes >= 5 ? 5 : 3
+            case .three: 3
+            case .five: 5
+            case .all: nil
+            }
+        }
+    }
+
+    /// Whether the driver may divide a group, which can make requests over several slots fail.
+    package enum Divide: String, Sendable, CaseIterable {
+        /// A group that served such requests in the last week is divided only after the operator agrees.
+        case ask
+        case auto
+        case never
+    }
+
+    /// Counts only when a cluster is founded.
+    package var replicas = Replicas.all
+    /// How long a node may be unreachable before its replicas are rebuilt on other nodes.
+    package var repairAfterNanoseconds: UInt64 = 600_000_000_000
+    /// Whether groups may be divided.
+    package var divide = Divide.ask
+    /// The most shards in one group; 0 makes as few groups as balance needs.
+    package var shardsPerGroup = 0
+    /// How long balancing leaves a group alone after it has moved.
+    package var restAfterMoveNanoseconds: UInt64 = 600_000_000_000
+    /// How many bytes of data this node offers to hold; 0 stands for its whole disk.
+    package var capacityBytes: UInt64 = 0
+
+    /// The defaults, with placement off.
+    package init() {}
+}
