@@ -33,6 +33,7 @@ package final class Node: KeyValueService, @unchecked Sendable {
     var peers: Peers
     var parked: ParkedRequests
     var proxies: OutgoingProxies
+    var remote: RemoteGroups
     var repliesReady: [IncomingProxy] = []
     let scanPositions: ScanPositions
     var participation: Participation
@@ -90,7 +91,9 @@ package final class Node: KeyValueService, @unchecked Sendable {
             capacity: settings.scanPositionsMax,
             random: environment.randomness.next()
         )
-        proxies = OutgoingProxies(countMax: settings.proxiedRequestsMax, firstID: environment.randomness.next())
+        let firstID = environment.randomness.next()
+        proxies = OutgoingProxies(countMax: settings.proxiedRequestsMax, firstID: firstID)
+        remote = RemoteGroups(calls: OpenCalls(firstID: firstID))
         moving = MovingShards(frozenNanosecondsMax: settings.moveFreezeNanosecondsMax)
         parked = ParkedRequests(countMax: settings.leaderWaitersMax)
         peers = Peers(idleNanoseconds: settings.peerIdleNanoseconds)
@@ -126,6 +129,7 @@ package final class Node: KeyValueService, @unchecked Sendable {
         )
         for group in sortedGroups { group.resumeQuarantine() }
         resumeSuperseded()
+        placementsChanged()
         syncPeers()
         syncGroups()
         snapshots.onGivenUp = { [weak self] target, reason in

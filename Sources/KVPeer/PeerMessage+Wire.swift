@@ -26,6 +26,7 @@ extension PeerMessage {
             return overhead + chunk.file.utf8.count + chunk.bytes.count + 8 * chunk.tableUIDs.count
         case .snapshotProgress(let progress):
             return overhead + progress.reason.utf8.count + 5 * progress.heldFiles.count
+        case .call(let call): return overhead + call.payload.count
         }
     }
 
@@ -54,6 +55,12 @@ extension PeerMessage {
             wire.snapshotProgress.chunks = progress.chunks
             wire.snapshotProgress.reason = progress.reason
             wire.snapshotProgress.heldFiles = progress.heldFiles
+        case .call(let call):
+            wire.call.id = call.id
+            wire.call.kind = UInt32(call.kind.rawValue)
+            wire.call.topic = call.topic
+            wire.call.payloadBytes = UInt32(clamping: call.payload.count)
+            payloads.append(call.payload)
         }
         return wire
     }
@@ -86,6 +93,12 @@ extension PeerMessage {
                     heldFiles: progress.heldFiles
                 )
             )
+        case .call(let call):
+            guard let kind = UInt8(exactly: call.kind).flatMap(PeerCall.Kind.init) else {
+                throw .invalid("call kind \(call.kind)")
+            }
+            let bytes = try payload.takePayload(call.payloadBytes)
+            self = .call(PeerCall(kind, id: call.id, topic: call.topic, payload: bytes))
         case nil:
             throw .invalid("a message of an unknown kind")
         }

@@ -68,7 +68,7 @@ extension PeerMessage {
     fileprivate var isOfStream: Bool {
         switch self {
         case .raft, .requests, .replies: true
-        case .snapshotChunk, .snapshotProgress: false
+        case .snapshotChunk, .snapshotProgress, .call: false
         }
     }
 
@@ -83,7 +83,7 @@ extension PeerMessage {
             }
         case .requests(let requests): body(requests.payload)
         case .replies(let replies): body(replies.payload)
-        case .snapshotChunk, .snapshotProgress: break
+        case .snapshotChunk, .snapshotProgress, .call: break
         }
     }
 
@@ -102,7 +102,7 @@ extension PeerMessage {
                     writer.field(1, replies.id)
                     writer.field(2, UInt64(replies.payload.count))
                 }
-            case .snapshotChunk, .snapshotProgress: break
+            case .snapshotChunk, .snapshotProgress, .call: break
             }
         }
     }

@@ -9,7 +9,7 @@ import Testing
     private static let ofStream = Samples.messages.filter { message in
         switch message {
         case .raft, .requests, .replies: true
-        case .snapshotChunk, .snapshotProgress: false
+        case .snapshotChunk, .snapshotProgress, .call: false
         }
     }
 

@@ -30,6 +30,7 @@ extension Node {
             self?.syncGroups()
         }
         moving.isBusy = true
+        defer { placementsChanged() }
         guard let map = controller.state.shardMap, map != shardMap else { return }
         shardMap = map
     }

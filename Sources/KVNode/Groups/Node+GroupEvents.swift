@@ -13,9 +13,8 @@ extension Node: GroupObserver {
             ]
         )
         moving.isBusy = true
-        proxies.leaderChanged(of: group.id, to: group.leaderNode)
-        releaseFollowing()
-        retryWaiting()
+        announceLeaders()
+        leadersChanged(of: [group.id])
     }
 
     package func reroute(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin) {
@@ -23,6 +22,7 @@ extension Node: GroupObserver {
     }
 
     package func groupStopped(_ group: GroupReplica, reason: String) {
+        announceLeaders()
         // The node stopped the group deliberately.
         guard !isStopping, !participation.isRetired else { return }
         health.raise(.groupStopped, of: group.id, "group \(group.id) stopped on this node: \(reason)")

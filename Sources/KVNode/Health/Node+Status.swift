@@ -44,9 +44,21 @@ extension Node {
                 problem: delivery.problem
             )
         }
+        status.locations = groupLocations
         status.slotRanges = slotRanges
         status.addresses = settings.addresses
         return status
+    }
+
+    private var groupLocations: [NodeStatus.GroupLocation] {
+        controller.state.groups.sorted { $0.key < $1.key }.map { id, placements in
+            NodeStatus.GroupLocation(
+                id: id,
+                leader: leader(of: id),
+                term: max(groups[id]?.term ?? 0, remote.leaders[id]?.term ?? 0),
+                nodes: Set(placements.values.map(\.node)).sorted()
+            )
+        }
     }
 
     /// Who serves which slots, neighbours of one group put together.

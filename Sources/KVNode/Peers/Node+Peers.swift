@@ -90,6 +90,7 @@ extension Node: PeerReceiver {
         compareClocks()
         log.info("peer connected", metadata: ["peer": "\(hello.node)"])
         formIfComplete()
+        announceLeaders(to: hello.node)
         retryWaiting()
         turnEnd.ask()
     }
@@ -99,6 +100,8 @@ extension Node: PeerReceiver {
         clocks.forget(node)
         log.info("peer disconnected", metadata: ["peer": "\(node)", "closedByPeer": "\(closedByPeer)"])
         failProxies(to: node)
+        noteClaims(LeaderClaims(), of: node)
+        failCalls(to: node)
         for group in sortedGroups {
             if closedByPeer { group.leaderConnectionClosed(node) }
             group.peerUnreachable(node)
@@ -116,6 +119,7 @@ extension Node: PeerReceiver {
             case .replies(let replies): receive(replies)
             case .snapshotChunk(let chunk): snapshots.receive(chunk, from: node)
             case .snapshotProgress(let progress): snapshots.receive(progress, from: node)
+            case .call(let call): receive(call, from: node)
             }
         }
     }

@@ -32,6 +32,7 @@ extension Node {
         }
         // The sender may not know yet that there are further groups.
         if let undivided = withoutDivided(batch, to: proxy) { batch = undivided }
+        if batch.joins { countMultiSlotRequests(in: batch.items) }
         let deadline = clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds
         batch.bytes.withUnsafeBytes { bytes in
             for item in batch.items {

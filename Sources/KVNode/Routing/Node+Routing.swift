@@ -30,6 +30,7 @@ extension Node {
         }
         if let undivided = withoutDivided(batch, to: sink) { return route(undivided, to: sink) }
         let deadline = clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds
+        if batch.joins { countMultiSlotRequests(in: batch.items) }
         var items = batch.items
         if batch.joins, controller.state.hasFurtherGroups {
             items.joinByGroup { shardMap.owner(of: shardMap.shard(of: $0)).group }
@@ -55,6 +56,14 @@ extension Node {
                 request.add(to: &batch, Slot(rawValue: UInt16(first)), tag: UInt64(number))
             }
             route(batch, to: ShardReplies(count: shardMap.shardCount, completion))
+        }
+    }
+
+    /// Counts the atomic requests over several slots, except those that another node will count as their leader.
+    func countMultiSlotRequests(in items: [RequestBatch.Item]) {
+        for slot in items.firstSlotsOfMultiSlotRuns {
+            let group = shardMap.owner(of: shardMap.shard(of: slot)).group
+            if leader(of: group) ?? settings.node == settings.node { remote.multiSlotRequests[group, default: 0] += 1 }
         }
     }
 
@@ -120,6 +129,21 @@ extension Node {
 }
 
 extension [RequestBatch.Item] {
+    /// The first slot of each run of atomic requests that spans several slots.
+    var firstSlotsOfMultiSlotRuns: [Slot] {
+        var slots: [Slot] = []
+        var uncounted: Slot?
+        for item in self {
+            if !item.joinsPrevious {
+                uncounted = item.slot
+            } else if let first = uncounted, first != item.slot {
+                slots.append(first)
+                uncounted = nil
+            }
+        }
+        return slots
+    }
+
     /// Splits runs of atomic requests by group: the first request for each group starts a new run.
     mutating func joinByGroup(_ group: (Slot) -> GroupID) {
         var met: Set<GroupID> = []

@@ -68,6 +68,7 @@ extension Node {
         makeFirstAdministrator()
         // An idle node checks less often; a change in progress keeps the groups from idling.
         if span.isDue(every: count > 1 ? 20 : 5) { pursueMembership() }
+        if span.isDue(every: 100) { announceLeaders(isRepeat: true) }
         retryWaiting()
         retryHeld()
         turnEnd.ask()

@@ -267,6 +267,14 @@ nonisolated struct WireMessage: Sendable {
     set {body = .snapshotProgress(newValue)}
   }
 
+  var call: WireCall {
+    get {
+      if case .call(let v)? = body {return v}
+      return WireCall()
+    }
+    set {body = .call(newValue)}
+  }
+
   var unknownFields = SwiftProtobuf.UnknownStorage()
 
   nonisolated enum OneOf_Body: Equatable, Sendable {
@@ -275,6 +283,7 @@ nonisolated struct WireMessage: Sendable {
     case replies(WireReplies)
     case snapshotChunk(WireSnapshotChunk)
     case snapshotProgress(WireSnapshotProgress)
+    case call(WireCall)
 
   }
 
@@ -472,6 +481,25 @@ nonisolated struct WireSnapshotProgress: Sendable {
 
   /// In answer to the manifest: the places of the files in it that the receiver has from an earlier transfer and that are not to be sent.
   var heldFiles: [UInt32] = []
+
+  var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  init() {}
+}
+
+/// Sent only to nodes that support feature level 3: docs/formats/peer-call.md.
+nonisolated struct WireCall: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  var id: UInt64 = 0
+
+  var kind: UInt32 = 0
+
+  var topic: UInt32 = 0
+
+  var payloadBytes: UInt32 = 0
 
   var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -798,7 +826,7 @@ nonisolated extension WireGoodbye: SwiftProtobuf.Message, SwiftProtobuf._Message
 
 nonisolated extension WireMessage: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   static let protoMessageName: String = _protobuf_package + ".Message"
-  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}raft\0\u{1}requests\0\u{1}replies\0\u{3}snapshot_chunk\0\u{3}snapshot_progress\0")
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}raft\0\u{1}requests\0\u{1}replies\0\u{3}snapshot_chunk\0\u{3}snapshot_progress\0\u{1}call\0")
 
   mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -871,6 +899,19 @@ nonisolated extension WireMessage: SwiftProtobuf.Message, SwiftProtobuf._Message
           self.body = .snapshotProgress(v)
         }
       }()
+      case 6: try {
+        var v: WireCall?
+        var hadOneofValue = false
+        if let current = self.body {
+          hadOneofValue = true
+          if case .call(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.body = .call(v)
+        }
+      }()
       default: break
       }
     }
@@ -901,6 +942,10 @@ nonisolated extension WireMessage: SwiftProtobuf.Message, SwiftProtobuf._Message
     case .snapshotProgress?: try {
       guard case .snapshotProgress(let v)? = self.body else { preconditionFailure() }
       try visitor.visitSingularMessageField(value: v, fieldNumber: 5)
+    }()
+    case .call?: try {
+      guard case .call(let v)? = self.body else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 6)
     }()
     case nil: break
     }
@@ -1335,6 +1380,51 @@ nonisolated extension WireSnapshotProgress: SwiftProtobuf.Message, SwiftProtobuf
     if lhs.chunks != rhs.chunks {return false}
     if lhs.reason != rhs.reason {return false}
     if lhs.heldFiles != rhs.heldFiles {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireCall: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  static let protoMessageName: String = _protobuf_package + ".Call"
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}kind\0\u{1}topic\0\u{3}payload_bytes\0")
+
+  mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularUInt64Field(value: &self.id) }()
+      case 2: try { try decoder.decodeSingularUInt32Field(value: &self.kind) }()
+      case 3: try { try decoder.decodeSingularUInt32Field(value: &self.topic) }()
+      case 4: try { try decoder.decodeSingularUInt32Field(value: &self.payloadBytes) }()
+      default: break
+      }
+    }
+  }
+
+  func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.id != 0 {
+      try visitor.visitSingularUInt64Field(value: self.id, fieldNumber: 1)
+    }
+    if self.kind != 0 {
+      try visitor.visitSingularUInt32Field(value: self.kind, fieldNumber: 2)
+    }
+    if self.topic != 0 {
+      try visitor.visitSingularUInt32Field(value: self.topic, fieldNumber: 3)
+    }
+    if self.payloadBytes != 0 {
+      try visitor.visitSingularUInt32Field(value: self.payloadBytes, fieldNumber: 4)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  static func ==(lhs: WireCall, rhs: WireCall) -> Bool {
+    if lhs.id != rhs.id {return false}
+    if lhs.kind != rhs.kind {return false}
+    if lhs.topic != rhs.topic {return false}
+    if lhs.payloadBytes != rhs.payloadBytes {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -13,6 +13,8 @@ package enum PeerMessage: Sendable, Equatable {
     case snapshotChunk(SnapshotChunk)
     /// How far a snapshot has arrived, or that it is refused.
     case snapshotProgress(SnapshotProgress)
+    /// A question, an answer or a notice for the node itself.
+    case call(PeerCall)
 }
 
 /// Requests on their way to a leader.

@@ -68,6 +68,26 @@ package struct NodeStatus: Sendable, Equatable {
         }
     }
 
+    /// Where a group runs, whether or not this node has a replica of it.
+    package struct GroupLocation: Sendable, Equatable {
+        /// The group.
+        package var id: GroupID
+        /// The node that leads it, if known.
+        package var leader: NodeID?
+        /// The leader's term; 0 if unknown.
+        package var term: Term
+        /// The nodes that hold its data, ascending; a replica that is still arriving is left out.
+        package var nodes: [NodeID]
+
+        /// A location with these parts.
+        package init(id: GroupID, leader: NodeID?, term: Term, nodes: [NodeID]) {
+            self.id = id
+            self.leader = leader
+            self.term = term
+            self.nodes = nodes
+        }
+    }
+
     /// Another node of the cluster as this one sees it.
     package struct Peer: Sendable, Equatable {
         /// The node.
@@ -191,6 +211,8 @@ package struct NodeStatus: Sendable, Equatable {
     package var alarms: [String]
     /// Its groups.
     package var groups: [Group]
+    /// All groups of the cluster, ascending; empty if the service has no group 0.
+    package var locations: [GroupLocation] = []
     /// The other nodes.
     package var peers: [Peer]
     /// What storage did.

@@ -1,0 +1,128 @@
+import KVBase
+import KVReplication
+import KVService
+
+// Questions and notices between nodes. They arrive in order and at most once, and nothing is retried here.
+
+extension Node {
+    /// The largest payload of a question, an answer or a notice; it fits in one frame.
+    static let callBytesMax = Limits.entryBytesMax
+    /// Older programs close the connection if they receive a call.
+    private static let levelOfCalls: UInt32 = 3
+
+    /// Whether a node is this one, or is connected and understands calls.
+    func canCall(_ node: NodeID) -> Bool {
+        node == settings.node || connected[node]?.featureLevel ?? 0 >= Self.levelOfCalls
+    }
+
+    /// Asks a node, which may be this one.
+    ///
+    /// Call it on the home scheduler. `completion` runs there exactly once, and never before this method returns. After
+    /// `timeout` or `unavailable`, the node may or may not have handled the question.
+    func call(
+        _ node: NodeID,
+        _ topic: PeerTopic,
+        _ payload: [UInt8],
+        timeoutNanoseconds: UInt64? = nil,
+        completion: @escaping CallCompletion
+    ) {
+        func refuse(_ error: ServiceError) { home.execute { completion(.failure(error)) } }
+        guard canCall(node) else {
+            let reason = isConnected(node) ? "runs an older version; upgrade it" : "is not connected; try again"
+            return refuse(ServiceError(.unavailable, "node \(node) \(reason)"))
+        }
+        guard payload.count <= Self.callBytesMax else { return refuse(Self.oversized(payload)) }
+        guard let id = remote.calls.makeID(for: node) else {
+            let text = "\(OpenCalls.perNodeMax) calls are already waiting for node \(node); reduce the load"
+            return refuse(ServiceError(.overloaded, text))
+        }
+        let patience = timeoutNanoseconds ?? settings.group.requestTimeoutNanoseconds
+        let timeout = home.schedule(afterNanoseconds: patience) { [weak self] in
+            let error = ServiceError(.timeout, "node \(node) did not answer in time; try again")
+            self?.endCall(id, to: node, .failure(error))
+        }
+        remote.calls.add(OpenCalls.Call(target: node, timeout: timeout, completion: completion), id: id)
+        send(PeerCall(.question, id: id, topic: topic.rawValue, payload: payload), to: node)
+    }
+
+    /// Sends a notice to a node, which may be this one; the notice is lost if the node cannot be reached.
+    ///
+    /// Call it on the home scheduler.
+    func tell(_ node: NodeID, _ topic: PeerTopic, _ payload: [UInt8]) {
+        guard payload.count <= Self.callBytesMax else { return assertionFailure("a notice of \(payload.count) bytes") }
+        send(PeerCall(.notice, id: 0, topic: topic.rawValue, payload: payload), to: node)
+    }
+
+    func receive(_ call: PeerCall, from node: NodeID) {
+        let (id, topic) = (call.id, call.topic)
+        switch call.kind {
+        case .notice: serve(call, from: node) { _ in }
+        case .question:
+            serve(call, from: node) { [self] result in
+                onHome { [self] in send(Self.answer(result, id: id, topic: topic), to: node) }
+            }
+        case .answer: endCall(id, to: node, .success(call.payload))
+        case .failure: endCall(id, to: node, .failure(Self.error(in: call.payload, from: node)))
+        }
+    }
+
+    /// Fails the calls to a node whose connection was lost.
+    func failCalls(to node: NodeID) {
+        let error = ServiceError(.unavailable, "the connection to node \(node) was lost; try again")
+        for id in remote.calls.ids(to: node) { endCall(id, to: node, .failure(error)) }
+    }
+
+    private func send(_ call: PeerCall, to node: NodeID) {
+        if node == settings.node {
+            home.execute { [self] in receive(call, from: node) }
+        } else if canCall(node) {
+            outbox.add(.call(call), to: node)
+            turnEnd.ask()
+        }
+    }
+
+    private func serve(_ call: PeerCall, from node: NodeID, reply: @escaping CallCompletion) {
+        guard shutdown.phase != .closing else { return reply(.failure(stoppingError)) }
+        guard let topic = PeerTopic(rawValue: call.topic) else {
+            let text = "node \(settings.node) does not know calls of topic \(call.topic); upgrade it"
+            return reply(.failure(ServiceError(.badRequest, text)))
+        }
+        do {
+            try handle(topic, call.payload, from: node, reply: reply)
+        } catch let error as ServiceError {
+            reply(.failure(error))
+        } catch {
+            log.error("cannot decode a call", metadata: ["peer": "\(node)", "topic": "\(topic)", "error": "\(error)"])
+            reply(.failure(ServiceError(.internalError, "node \(settings.node) cannot decode a call: \(error)")))
+        }
+    }
+
+    private func endCall(_ id: UInt64, to node: NodeID, _ result: Result<[UInt8], ServiceError>) {
+        guard let call = remote.calls.take(id, to: node) else { return }
+        call.timeout.cancel()
+        call.completion(result)
+    }
+
+    private static func answer(_ result: Result<[UInt8], ServiceError>, id: UInt64, topic: UInt32) -> PeerCall {
+        switch result.flatMap({ $0.count <= callBytesMax ? .success($0) : .failure(oversized($0)) }) {
+        case .success(let payload): return PeerCall(.answer, id: id, topic: topic, payload: payload)
+        case .failure(let error):
+            var payload: [UInt8] = []
+            ReplyFormat.append(.failed(error), tag: 0, to: &payload)
+            return PeerCall(.failure, id: id, topic: topic, payload: payload)
+        }
+    }
+
+    private static func error(in payload: [UInt8], from node: NodeID) -> ServiceError {
+        var error: ServiceError?
+        try? payload.withUnsafeBytes { try ReplyFormat.decode($0) { _, reply in error = reply.error } }
+        return error ?? ServiceError(.internalError, "node \(node) answered with an error that cannot be decoded")
+    }
+
+    private static func oversized(_ payload: [UInt8]) -> ServiceError {
+        ServiceError(
+            .tooLarge,
+            "a message of \(payload.count) bytes between nodes exceeds the limit of \(callBytesMax)"
+        )
+    }
+}

@@ -1,0 +1,24 @@
+import KVBase
+import KVService
+
+/// The subject of a call between nodes. docs/formats/peer-call.md
+///
+/// The numbers are sent, so they are never changed or reused.
+enum PeerTopic: UInt32 {
+    /// The groups that the sender leads.
+    case leaders = 1
+}
+
+/// Takes the answer to a call.
+typealias CallCompletion = @Sendable (Result<[UInt8], ServiceError>) -> Void
+
+extension Node {
+    /// Passes a question or a notice to the handler of its topic, on the home scheduler.
+    ///
+    /// The handler of a question calls `reply` once, from any thread, or throws. For a notice, `reply` does nothing.
+    func handle(_ topic: PeerTopic, _ payload: [UInt8], from node: NodeID, reply: @escaping CallCompletion) throws {
+        switch topic {
+        case .leaders: noteClaims(try LeaderClaims(decoding: payload), of: node)
+        }
+    }
+}

@@ -1,0 +1,74 @@
+package import KVBase
+
+/// All groups that one node leads, with their terms. docs/formats/peer-call.md
+///
+///     repeated: varint group · varint term
+package struct LeaderClaims: Equatable {
+    var terms: [GroupID: Term]
+
+    /// Claims to these groups.
+    package init(_ terms: [GroupID: Term] = [:]) { self.terms = terms }
+
+    /// The claims in the payload of a notice.
+    package init(decoding payload: [UInt8]) throws(DecodingError) {
+        terms = try ByteReader.decode(payload) { (reader) throws(DecodingError) in
+            var terms: [GroupID: Term] = [:]
+            while !reader.isAtEnd {
+                let group = GroupID(try reader.readVarint(as: UInt32.self))
+                terms[group] = try reader.readVarint()
+            }
+            return terms
+        }
+    }
+
+    /// The bytes that are sent.
+    package var encoded: [UInt8] {
+        var bytes: [UInt8] = []
+        for (group, term) in terms.sorted(by: { $0.key < $1.key }) {
+            bytes.append(varint: UInt64(group.rawValue))
+            bytes.append(varint: term)
+        }
+        return bytes
+    }
+}
+
+/// The leaders of groups, as the connected peers claim them.
+///
+/// A wrong entry delays a request but never changes its answer, because the receiver checks that it leads.
+struct LeaderTable {
+    struct Entry: Equatable {
+        let node: NodeID
+        let term: Term
+    }
+
+    private var claims: [NodeID: LeaderClaims] = [:]
+    /// The claim with the highest term for each group.
+    private var entries: [GroupID: Entry] = [:]
+
+    var isEmpty: Bool { entries.isEmpty }
+
+    subscript(group: GroupID) -> Entry? { entries[group] }
+
+    /// Replaces all claims of a node, and returns the groups whose entries changed, ascending.
+    mutating func replaceClaims(of node: NodeID, with new: LeaderClaims) -> [GroupID] {
+        let old = claims[node] ?? LeaderClaims()
+        guard old != new else { return [] }
+        claims[node] = new.terms.isEmpty ? nil : new
+        var changed: [GroupID] = []
+        for group in Set(old.terms.keys).union(new.terms.keys).sorted() {
+            let rivals = claims.compactMap { node, claims in claims.terms[group].map { Entry(node: node, term: $0) } }
+            let best = rivals.max { ($0.term, $0.node) < ($1.term, $1.node) }
+            if entries[group] != best { changed.append(group) }
+            entries[group] = best
+        }
+        return changed
+    }
+
+    /// Chooses between the table and a local follower, which knows `known` as the leader of `term`.
+    ///
+    /// A replica that has left its group hears from no leader, so a newer claim overrides it.
+    func leader(of group: GroupID, known: NodeID?, term: Term) -> NodeID? {
+        guard let entry = entries[group], known == nil || entry.term > term else { return known }
+        return entry.node
+    }
+}

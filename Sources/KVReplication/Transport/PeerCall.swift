@@ -1,0 +1,29 @@
+/// A question, an answer or a notice between two nodes, outside any group's log. docs/formats/peer-call.md
+///
+/// Only nodes that support feature level 3 understand it.
+package struct PeerCall: Sendable, Equatable {
+    /// The message's part in a call.
+    package enum Kind: UInt8, Sendable {
+        /// The sender expects no answer.
+        case notice = 0
+        case question = 1
+        case answer = 2
+        /// An answer whose payload is an error.
+        case failure = 3
+    }
+
+    package var kind: Kind
+    /// The caller's number for a question, which the answer repeats; 0 in a notice.
+    package var id: UInt64
+    /// Selects the receiver's handler and the format of the payload.
+    package var topic: UInt32
+    package var payload: [UInt8]
+
+    /// A message with these parts.
+    package init(_ kind: Kind, id: UInt64, topic: UInt32, payload: [UInt8]) {
+        self.kind = kind
+        self.id = id
+        self.topic = topic
+        self.payload = payload
+    }
+}
