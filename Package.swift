@@ -230,8 +230,8 @@ let modules: [Module] = [
         "KVClusterSimulation",
         .library,
         [
-            "KVBase", "KVEnvironment", "KVLinearizability", "KVNode", "KVRaft", "KVReplication", "KVService",
-            "KVSimulation", "Logging",
+            "KVBase", "KVController", "KVEnvironment", "KVLinearizability", "KVNode", "KVRaft", "KVReplication",
+            "KVService", "KVSimulation", "Logging",
         ],
         in: "Tests/KVClusterSimulation"
     ),

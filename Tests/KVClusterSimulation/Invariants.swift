@@ -39,6 +39,7 @@ struct Invariants {
 
     /// What a replica told others in its newest term that it holds.
     private struct Word {
+        var replica: ReplicaID
         var term: Term
         var index: LogIndex = 0
         var vote: ReplicaID?
@@ -78,6 +79,31 @@ struct Invariants {
         report("logged time never goes back", "node \(node), group \(group): \(entry) after \(last)")
     }
 
+    /// Checks the quarantines, leaders and served shards of all running nodes.
+    mutating func inspect(_ cluster: SimulatedCluster) {
+        let options = cluster.options
+        for host in cluster.live {
+            let isDiskAtFault = !options.faults.isDisjoint(with: .disk)
+            // What a disk did is found by the replica itself, and a shard that moved while a node was away is fetched; what differs from the
+            // others was done by a bug.
+            if !options.expectsRebuild,
+                let found = host.node?.quarantines.first(where: {
+                    $0.reason.contains("differs")
+                        || !isDiskAtFault && !$0.reason.contains("is not available on this node")
+                })
+            {
+                report(
+                    "replicas equal while they run",
+                    "node \(host.id), group \(found.group): \(found.reason)"
+                )
+            }
+            for reign in host.node?.reigns ?? [] { leads(host.id, reign.group, reign.term) }
+            for served in host.node?.servedShards ?? [] {
+                serves(host.id, served.shard, served.epoch, served.group)
+            }
+        }
+    }
+
     /// A node leads a group in a term: nobody else ever does.
     mutating func leads(_ node: NodeID, _ group: GroupID, _ term: Term) {
         let reign = Reign(group: group, term: term)
@@ -110,8 +136,11 @@ struct Invariants {
         default: return
         }
         let holder = Holder(node: node, group: group)
-        var word = words[holder] ?? Word(term: message.term)
-        if message.term > word.term { word = Word(term: message.term) }
+        var word = words[holder] ?? Word(replica: message.from, term: message.term)
+        // A group that returns to a node has a new replica there, with an empty log.
+        if message.term > word.term || message.from != word.replica {
+            word = Word(replica: message.from, term: message.term)
+        }
         guard message.term == word.term else { return }
         if let acknowledged { word.index = max(word.index, acknowledged) } else { word.vote = message.to }
         words[holder] = word
@@ -132,11 +161,11 @@ struct Invariants {
     /// A node opened what its disk holds after a crash: whatever was cut or torn, nothing of it was told to anybody.
     ///
     /// In a newer term another leader may have replaced what was acknowledged.
-    mutating func cameBack(
-        _ node: NodeID,
-        _ found: (group: GroupID, term: Term, vote: ReplicaID?, lastIndex: LogIndex)
-    ) {
-        guard let word = words[Holder(node: node, group: found.group)], found.term <= word.term else { return }
+    mutating func cameBack(_ node: NodeID, _ replica: GroupReplica) {
+        let found = (group: replica.id, term: replica.term, vote: replica.vote, lastIndex: replica.lastIndex)
+        guard let word = words[Holder(node: node, group: found.group)], word.replica == replica.replica,
+            found.term <= word.term
+        else { return }
         guard found.term < word.term || found.lastIndex < word.index || (word.vote != nil && word.vote != found.vote)
         else { return }
         report(

@@ -131,11 +131,7 @@ final class MemberDriver: @unchecked Sendable {
     // MARK: Looking
 
     /// The node that leads group 0 in the highest term.
-    private var leader: Node? {
-        cluster.live.compactMap { host in
-            host.node.flatMap { node in node.reigns.first { $0.group == .controller }.map { (node, $0.term) } }
-        }.max { $0.1 < $1.1 }?.0
-    }
+    private var leader: Node? { cluster.leader(of: .controller)?.node }
 
     private func look() {
         world.after(100_000_000) { [self] in

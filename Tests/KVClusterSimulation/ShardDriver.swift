@@ -89,11 +89,7 @@ final class ShardDriver: ReplySink, @unchecked Sendable {
 
     // MARK: Looking
 
-    private var leader: Node? {
-        cluster.live.compactMap { host in
-            host.node.flatMap { node in node.reigns.first { $0.group == .controller }.map { (node, $0.term) } }
-        }.max { $0.1 < $1.1 }?.0
-    }
+    private var leader: Node? { cluster.leader(of: .controller)?.node }
 
     private func look() {
         world.after(20_000_000) { [self] in

@@ -47,7 +47,7 @@ final class SimulatedCluster: @unchecked Sendable {
     let hosts: [Host]
     let options: SimulationOptions
     /// Sees every entry that a node applies.
-    let onApply: (NodeID, GroupID, AppliedEntry) -> Void
+    var onApply: (NodeID, GroupID, AppliedEntry) -> Void
     /// Sees what a node found on its disk, before it takes part.
     var onOpen: (Host, Node) -> Void = { _, _ in }
     /// Hears of a host that lost its disk.
@@ -70,7 +70,7 @@ final class SimulatedCluster: @unchecked Sendable {
         let randomness = world.randomness.split()
         self.randomness = randomness
         let founders = (1...options.nodes).map { NodeID(UInt64($0)) }
-        let spares = options.faults.contains(.membership) ? options.spareNodes : 0
+        let spares = options.faults.isDisjoint(with: [.membership, .placement]) ? 0 : options.spareNodes
         let ids = (1...(options.nodes + spares)).map { NodeID(UInt64($0)) }
         hosts = ids.map {
             Host(id: $0, disk: SimulatedFileSystem(seed: randomness.next()), clock: SimulatedClock(world))
@@ -135,6 +135,13 @@ final class SimulatedCluster: @unchecked Sendable {
     func host(_ id: NodeID) -> Host { hosts[Int(id.rawValue) - 1] }
 
     var live: [Host] { hosts.filter { $0.node != nil } }
+
+    /// The host that leads a group in the highest term.
+    func leader(of group: GroupID) -> Host? {
+        hosts.compactMap { host in
+            host.node?.hostedReplica(of: group).flatMap { $0.isLeader ? (host, $0.term) : nil }
+        }.max { $0.1 < $1.1 }?.0
+    }
 
     /// Starts a node on what its disk holds; one that is to join asks members until it is placed.
     func start(_ host: Host) {

@@ -53,6 +53,8 @@ final class SimulatedNetwork: @unchecked Sendable {
     /// How long a piece of a snapshot takes on its way to a node, one after the other.
     var pieceNanoseconds: [NodeID: UInt64] = [:]
     private var lastPiece: [NodeID: UInt64] = [:]
+    /// Until when a node receives no Raft message of a group.
+    var deafUntil: [NodeID: [GroupID: UInt64]] = [:]
     /// Whether appends with entries are lost, and nothing else.
     var losesEntries = false
     /// Whether connected nodes compare their clocks.
@@ -226,7 +228,8 @@ final class SimulatedNetwork: @unchecked Sendable {
             return
         }
         let hasEntries = if case .append(let append) = raft.payload { !append.entries.isEmpty } else { false }
-        if (losesEntries && hasEntries) || randomness.chance(lossProbability) {
+        let isDeaf = world.now < deafUntil[to]?[group] ?? 0
+        if isDeaf || (losesEntries && hasEntries) || randomness.chance(lossProbability) {
             totals.dropped += 1
             return
         }

@@ -1,5 +1,4 @@
 import KVBase
-import KVLinearizability
 import KVReplication
 import KVService
 import KVSimulation
@@ -26,9 +25,7 @@ final class SimulationRun: @unchecked Sendable {
     private let options: SimulationOptions
     private let world: SimulatedWorld
     private var invariants = Invariants()
-    private let recorder = SimulatedClient.Recorder()
-    private var clients: [SimulatedClient] = []
-    private var expiringClients: [ExpiringClient] = []
+    private var workload = Workload()
 
     init(seed: UInt64, _ options: SimulationOptions) {
         self.options = options
@@ -41,7 +38,9 @@ final class SimulationRun: @unchecked Sendable {
         }
         defer { cluster.end() }
         cluster.network.onSend = { [unowned self] in invariants.told($0, $1, $2) }
-        cluster.onOpen = { [unowned self] host, node in for log in node.logs { invariants.cameBack(host.id, log) } }
+        cluster.onOpen = { [unowned self] host, node in
+            for replica in node.hostedReplicas { invariants.cameBack(host.id, replica) }
+        }
         cluster.onWipe = { [unowned self] in invariants.lostDisk($0.id) }
         let faults = FaultDriver(world, cluster, options)
         self.faults = faults
@@ -49,27 +48,13 @@ final class SimulationRun: @unchecked Sendable {
         try advance(cluster, seconds: 5, "a new cluster elects leaders") { cluster in
             cluster.hosts.allSatisfy { !$0.isWanted || $0.node?.isReady == true }
         }
-        let shared = SimulatedClient.Shared(
-            world: world,
-            cluster: cluster,
-            recorder: recorder,
-            keys: options.keys,
-            usesLeases: options.leases,
-            report: { [unowned self] in invariants.report($0, $1) }
-        )
-        clients = (0..<options.clients).map { SimulatedClient($0, of: options.clients, shared) }
-        for client in clients { client.next() }
-        expiringClients = (0..<options.expiringClients).map { number in
-            ExpiringClient(number, world, cluster) { [unowned self] in invariants.report($0, $1) }
-        }
-        for client in expiringClients { client.next() }
+        workload.begin(cluster) { [unowned self] in invariants.report($0, $1) }
         faults.begin()
         try advance(cluster, seconds: 600, "clients get answers") { [self] _ in
-            clients.reduce(0) { $0 + $1.finished } >= options.operations
+            workload.finished >= options.operations
         }
         faults.end()
-        for client in clients { client.isStopped = true }
-        for client in expiringClients { client.isStopped = true }
+        workload.end()
         do {
             try advance(cluster, seconds: 60, "changes of members are carried out after faults stopped") { _ in
                 faults.isSteady
@@ -84,7 +69,7 @@ final class SimulationRun: @unchecked Sendable {
         }
         // Longer than any request may take.
         try advance(cluster, seconds: 8, "each request that reached a node has an answer") { [self] _ in
-            clients.allSatisfy(\.answers.debtors.isEmpty) && expiringClients.allSatisfy(\.answers.debtors.isEmpty)
+            workload.isAnswered
         }
         if options.expectsRebuild {
             // What differs since the last entries is seen once nothing more comes.
@@ -100,8 +85,8 @@ final class SimulationRun: @unchecked Sendable {
             try settle(cluster, faults)
         }
         try compareReplicas(cluster, except: faults.absentHosts)
-        if !options.expectsRebuild { try checkHistory() }
-        return totals(cluster, faults)
+        if !options.expectsRebuild { try workload.checkHistory() }
+        return SimulationTotals(cluster, faults, workload, invariants)
     }
 
     /// Lets time pass until `condition` holds, checking invariants at each step.
@@ -133,27 +118,8 @@ final class SimulationRun: @unchecked Sendable {
     private var faults: FaultDriver?
 
     private func noteLeaders(_ cluster: SimulatedCluster) {
-        for host in cluster.live {
-            let isDiskAtFault = !options.faults.isDisjoint(with: .disk)
-            // What a disk did is found by the replica itself, and a shard that moved while a node was away is fetched; what differs from the
-            // others was done by a bug.
-            if !options.expectsRebuild,
-                let found = host.node?.quarantines.first(where: {
-                    $0.reason.contains("differs")
-                        || !isDiskAtFault && !$0.reason.contains("is not available on this node")
-                })
-            {
-                invariants.report(
-                    "replicas equal while they run",
-                    "node \(host.id), group \(found.group): \(found.reason)"
-                )
-            }
-            for reign in host.node?.reigns ?? [] { invariants.leads(host.id, reign.group, reign.term) }
-            for served in host.node?.servedShards ?? [] {
-                invariants.serves(host.id, served.shard, served.epoch, served.group)
-            }
-            if let lost = faults?.lostAnchors { invariants.report("scans miss no key", lost) }
-        }
+        invariants.inspect(cluster)
+        if let lost = faults?.lostAnchors { invariants.report("scans miss no key", lost) }
     }
 
     private func settle(_ cluster: SimulatedCluster, _ faults: FaultDriver) throws {
@@ -161,7 +127,7 @@ final class SimulationRun: @unchecked Sendable {
             // Who is not expected may turn out on the way: a node is started anew and finds its data damaged.
             let absent = faults.absentHosts
             let hosts = cluster.hosts.filter { !absent.contains($0.id) }
-            return clients.allSatisfy(\.isIdle) && expiringClients.allSatisfy(\.isIdle)
+            return workload.isIdle
                 && hosts.allSatisfy { $0.node?.isReady == true && $0.node?.hasMovingShards == false } && areLevel(hosts)
         }
     }
@@ -217,59 +183,5 @@ final class SimulationRun: @unchecked Sendable {
                 )
             }
         }
-    }
-
-    private func checkHistory() throws {
-        let checker = LinearizabilityChecker(KeyValueModel())
-        switch checker.check(recorder.operations) {
-        case .linearizable: break
-        case .violation(let report): throw SimulationViolation("linearizability", report.description)
-        case .undecided(let key):
-            throw SimulationViolation("linearizability undecided", "key \(key) has too many orders")
-        }
-    }
-
-    private func totals(_ cluster: SimulatedCluster, _ faults: FaultDriver) -> SimulationTotals {
-        var totals = faults.allTotals
-        totals.runs = 1
-        for client in clients {
-            totals.ok += client.ok
-            totals.refused += client.refused
-            totals.unknown += client.unknown
-            totals.transactions += client.transactions
-            totals.sessionWrites += client.sessionWrites
-            totals.sessionRetries += client.sessionRetries
-        }
-        totals.expired = expiringClients.reduce(0) { $0 + $1.expired }
-        totals.elections = invariants.elections
-        totals.tornTails = cluster.tornTails
-        totals.applied = invariants.appliedCount
-        let network = cluster.network.totals
-        totals.cuts = network.cut
-        totals.delivered = network.delivered
-        totals.dropped = network.dropped
-        totals.duplicated = network.duplicated
-        totals.reordered = network.reordered
-        totals.damaged = network.damaged
-        for host in cluster.hosts {
-            let disk = host.disk.statistics
-            totals.writeErrors += disk.errorsInjected - disk.syncErrors - disk.readErrors
-            totals.syncErrors += disk.syncErrors
-            totals.readErrors += disk.readErrors
-            totals.roomRefusals += disk.roomRefusals
-            totals.bitsFlipped += disk.bitsFlipped
-            totals.tornSectors += host.disk.statistics.sectorsTorn
-            totals.lostSectors += host.disk.statistics.sectorsDropped
-            totals.lostNames += host.disk.statistics.namesLost
-            if let storage = host.node?.storageCounters {
-                totals.flushes += Int(storage.flushes)
-                totals.logCuts += Int(storage.logCuts)
-                totals.snapshots += Int(storage.snapshotsInstalled)
-                totals.leaseReads += host.node?.leaseReads ?? 0
-                totals.stepsAway += host.node?.stepsAway ?? 0
-                totals.rebuilds += host.node?.rebuilds ?? 0
-            }
-        }
-        return totals
     }
 }

@@ -1,0 +1,110 @@
+package import KVBase
+package import KVNode
+package import KVService
+
+// Requests of clients and operators. Each method lets time pass until the answer has come.
+
+extension PlacedCluster {
+    // SENDABLE: the simulator runs in one thread.
+    private final class Answer<Value>: @unchecked Sendable { var value: Value? }
+
+    /// Calls a node on its home scheduler and returns the answer: `try placed.ask(id) { $0.status(completion: $1) }`.
+    package func ask<Value>(
+        _ id: NodeID,
+        _ request: @escaping @Sendable (Node, @escaping @Sendable (Value) -> Void) -> Void
+    ) throws -> Value {
+        let (node, answer) = (try node(id), Answer<Value>())
+        cluster.host(id).home?.execute { request(node) { answer.value = $0 } }
+        return try waitFor("node \(id) answers", seconds: 30) { answer.value }
+    }
+
+    /// Asks the leader of group 0, and throws its refusal: `try placed.order { $0.change(.remove(id), completion: $1) }`.
+    @discardableResult
+    package func order<Value>(
+        _ request: @escaping @Sendable (Node, @escaping @Sendable (Result<Value, ServiceError>) -> Void) -> Void
+    ) throws -> Value {
+        for _ in 0..<20 {
+            let result = try ask(leader(of: .controller), request)
+            guard case .failure(let error) = result, error.code == .notLeader else { return try result.get() }
+            try run(for: .milliseconds(50))
+        }
+        throw SimulationViolation("liveness", "no leader of group 0 accepts an order\n\(watch.summary)")
+    }
+
+    /// The address at which peers reach a node.
+    package static func address(_ id: NodeID) -> String { SimulatedCluster.address(id) }
+
+    /// Adds a spare host as a member, starts it, and waits until it is ready.
+    package func add(_ id: NodeID, staysLearner: Bool = false) throws {
+        try order { $0.change(.add(id, peerAddress: Self.address(id), staysLearner: staysLearner), completion: $1) }
+        start(id)
+        try wait("node \(id) joins") { cluster.host(id).node?.isReady == true }
+    }
+
+    // MARK: Keys
+
+    /// Submits a batch whose tags are 0, 1, 2, …, and returns the replies in that order.
+    package func submit(_ batch: RequestBatch, at id: NodeID) throws -> [Result<OwnedReply, ServiceError>] {
+        try ask(id) { $0.submit(batch, to: GatheringSink(count: batch.items.count, $1)) }
+    }
+
+    /// Writes a key at a node.
+    package func put(_ key: String, _ value: String, at id: NodeID) throws {
+        var batch = RequestBatch()
+        Array(key.utf8).withUnsafeBytes { key in Array(value.utf8).withUnsafeBytes { batch.put(key, $0, tag: 0) } }
+        _ = try submit(batch, at: id)[0].get()
+    }
+
+    /// Reads a key at a node.
+    package func get(_ key: String, at id: NodeID, _ consistency: Consistency = .linearizable) throws -> String? {
+        var batch = RequestBatch()
+        Array(key.utf8).withUnsafeBytes { batch.get($0, tag: 0, consistency: consistency) }
+        return try submit(batch, at: id)[0].get().value.map { String(decoding: $0, as: UTF8.self) }
+    }
+
+    /// Writes the keys `data-0`, `data-1`, …, at the ready nodes in turn.
+    package func write(keys: Int, valueBytes: Int = 200) throws {
+        for number in 0..<keys {
+            try put("data-\(number)", "\(number):" + String(repeating: "x", count: valueBytes), at: readyNode(number))
+        }
+    }
+
+    /// Checks that the keys of `write` have their values.
+    package func verify(keys: Int) throws {
+        for number in 0..<keys {
+            let id = try readyNode(number + 1)
+            let value = try get("data-\(number)", at: id)
+            guard value?.hasPrefix("\(number):") == true else {
+                throw SimulationViolation(
+                    "no write is lost",
+                    "node \(id) reads \(value ?? "nothing") in data-\(number)"
+                )
+            }
+        }
+    }
+
+    private func readyNode(_ turn: Int) throws -> NodeID {
+        try waitFor("a node is ready", seconds: 10) {
+            let ready = cluster.live.filter { $0.domain?.isPaused == false && $0.node?.isReady == true }
+            return ready.isEmpty ? nil : ready[turn % ready.count].id
+        }
+    }
+
+    // MARK: Background clients
+
+    /// Starts clients that send random requests to random nodes; call it once.
+    package func startClients() {
+        workload.begin(cluster) { [unowned watch] in watch.invariants.report($0, $1) }
+    }
+
+    /// Stops the clients, checks that their history is linearizable, and returns their counts.
+    @discardableResult
+    package func stopClients() throws -> SimulationTotals {
+        workload.end()
+        try wait("each request that reached a node has an answer", seconds: 15) {
+            workload.isIdle && workload.isAnswered
+        }
+        try workload.checkHistory()
+        return workload.totals
+    }
+}

@@ -1,0 +1,172 @@
+package import KVBase
+package import KVController
+package import KVNode
+import KVReplication
+import KVService
+package import KVSimulation
+
+/// A simulated cluster with placement on, in which only the caller's faults happen.
+///
+/// The invariants are checked whenever time passes, and every method throws `SimulationViolation` if one breaks.
+///
+///     let placed = try PlacedCluster(seed: 1, nodes: 6)
+///     try placed.write(keys: 50)
+///     placed.crash(NodeID(2))
+///     try placed.waitForRest()
+///     try placed.verify(keys: 50)
+///
+// SENDABLE: the simulator runs in one thread.
+package final class PlacedCluster: @unchecked Sendable {
+    /// The virtual time.
+    package let world: SimulatedWorld
+    let cluster: SimulatedCluster
+    let watch: PlacementWatch
+    var workload = Workload()
+
+    /// Founds a cluster with three replicas and eight shards, and waits until the driver is at rest.
+    ///
+    /// Nodes are numbered from 1 and lie in the zones a, b and c in turn. The spare hosts follow them, and start with
+    /// `add`. `configure` changes the settings of each node.
+    package convenience init(
+        seed: UInt64,
+        nodes: Int,
+        spares: Int = 2,
+        waitsForRest: Bool = true,
+        logsEvents: Bool = false,
+        configure: (inout NodeSettings) -> Void = { _ in }
+    ) throws {
+        var options = SimulationOptions()
+        options.faults = .placement
+        options.nodes = nodes
+        options.spareNodes = spares
+        options.logsEvents = logsEvents
+        try self.init(seed: seed, options, configure: configure)
+        if waitsForRest { try waitForRest() }
+    }
+
+    init(seed: UInt64, _ options: SimulationOptions, configure: (inout NodeSettings) -> Void) throws {
+        world = SimulatedWorld(seed: seed)
+        watch = PlacementWatch(world, options)
+        cluster = watch.cluster
+        for host in cluster.hosts {
+            cluster.configure(host) { settings in
+                settings.zone = ["a", "b", "c"][Int(host.id.rawValue - 1) % 3]
+                settings.shardCount = 8
+                settings.placement.replicas = .three
+                settings.placement.repairAfterNanoseconds = 5_000_000_000
+                settings.placement.restAfterMoveNanoseconds = 2_000_000_000
+                configure(&settings)
+            }
+            cluster.start(host)
+        }
+        try wait("a new cluster elects leaders", seconds: 10) {
+            state.cluster != nil && cluster.hosts.allSatisfy { !$0.isWanted || $0.node?.isReady == true }
+        }
+    }
+
+    deinit { cluster.end() }
+
+    // MARK: Looking
+
+    /// The newest state of group 0 that any node has applied.
+    package var state: ControllerState { watch.state }
+
+    /// The nodes that are running.
+    package var running: [NodeID] { cluster.live.map(\.id) }
+
+    /// A running node.
+    package func node(_ id: NodeID) throws -> Node {
+        if let node = cluster.host(id).node { return node }
+        throw SimulationViolation("liveness", "node \(id) is not running: \(cluster.host(id).refusal ?? "it is down")")
+    }
+
+    /// Waits until a group has a leader, and returns its node.
+    package func leader(of group: GroupID) throws -> NodeID {
+        try waitFor("group \(group) has a leader", seconds: 10) { cluster.leader(of: group)?.id }
+    }
+
+    /// A node's disk; the data directory is `data`.
+    package func disk(of id: NodeID) -> SimulatedFileSystem { cluster.host(id).disk }
+
+    // MARK: Time
+
+    /// Lets virtual time pass.
+    package func run(for duration: Duration) throws {
+        _ = try advance(to: world.now + UInt64(duration / .nanoseconds(1))) { false }
+    }
+
+    /// Lets time pass until `condition` holds; `goal` describes it for the error.
+    package func wait(_ goal: String, seconds: UInt64 = 60, until condition: () -> Bool) throws {
+        _ = try waitFor(goal, seconds: seconds) { condition() ? true : nil }
+    }
+
+    func waitFor<Value>(_ goal: @autoclosure () -> String, seconds: UInt64, _ find: () -> Value?) throws -> Value {
+        if try advance(to: world.now + seconds * 1_000_000_000, until: { find() != nil }), let value = find() {
+            return value
+        }
+        throw SimulationViolation("liveness", "not within \(seconds) s: \(goal())\n\(watch.summary)")
+    }
+
+    private func advance(to end: UInt64, until condition: () -> Bool) throws -> Bool {
+        while !condition() {
+            guard world.now < end else { return false }
+            world.run(until: min(end, world.now + 1_000_000))
+            try watch.check()
+        }
+        return true
+    }
+
+    // MARK: Faults
+
+    /// Cuts a node's power.
+    package func crash(_ id: NodeID, _ survival: CrashSurvival = .random) { cluster.crash(cluster.host(id), survival) }
+
+    /// Starts a node that is down; a spare host asks to join.
+    package func start(_ id: NodeID) {
+        cluster.host(id).isWanted = true
+        cluster.start(cluster.host(id))
+    }
+
+    /// Stops a node and empties its disk, so that it asks to join at its next start.
+    package func wipe(_ id: NodeID) {
+        cluster.wipe(cluster.host(id))
+        cluster.host(id).isFounder = false
+    }
+
+    /// Changes a node's settings from its next start on.
+    package func configure(_ id: NodeID, _ change: (inout NodeSettings) -> Void) {
+        cluster.configure(cluster.host(id), change)
+    }
+
+    /// Freezes a node's process, with its connections open.
+    package func pause(_ id: NodeID) { cluster.host(id).domain?.pause() }
+
+    /// Resumes a frozen process.
+    package func resume(_ id: NodeID) { cluster.host(id).domain?.resume() }
+
+    /// Cuts the links between these nodes and all others.
+    package func isolate(_ ids: [NodeID]) {
+        for id in ids {
+            for other in cluster.hosts where !ids.contains(other.id) {
+                cluster.network.cut(id, other.id)
+                cluster.network.cut(other.id, id)
+            }
+        }
+    }
+
+    /// Repairs all links.
+    package func heal() { cluster.network.heal() }
+
+    /// Drops the Raft messages of one group to one node for a while.
+    package func deafen(_ id: NodeID, to group: GroupID, for duration: Duration) {
+        cluster.network.deafUntil[id, default: [:]][group] = world.now + UInt64(duration / .nanoseconds(1))
+    }
+
+    /// Makes each snapshot chunk of 1 KiB take this long on its way to a node; nil restores full speed.
+    package func slowTransfers(to id: NodeID, _ duration: Duration?) {
+        cluster.network.pieceNanoseconds[id] = duration.map { UInt64($0 / .nanoseconds(1)) }
+    }
+
+    /// Stops checking the invariants, for a test that gives up committed entries on purpose.
+    package func permitDataLoss() { watch.isEnabled = false }
+}

@@ -1,0 +1,275 @@
+import KVNode
+import KVSimulation
+
+/// What happened in a run, or in many.
+package struct SimulationTotals: Sendable {
+    /// Runs summed up.
+    package var runs = 0
+    /// Operations that succeeded.
+    package var ok = 0
+    /// Operations refused without effect.
+    package var refused = 0
+    /// Operations whose outcome the client never learned.
+    package var unknown = 0
+    /// Transactions sent.
+    package var transactions = 0
+    /// Writes sent in a session.
+    package var sessionWrites = 0
+    /// How often such writes were sent again.
+    package var sessionRetries = 0
+    /// Reads that found a key expired.
+    package var expired = 0
+    /// Nodes that heard everything late.
+    package var lags = 0
+    /// Reads that were served by lease.
+    package var leaseReads = 0
+    /// Terms in which a leader was seen.
+    package var elections = 0
+    /// Nodes that crashed.
+    package var crashes = 0
+    /// Nodes that stood still.
+    package var pauses = 0
+    /// Links cut.
+    package var cuts = 0
+    /// Nodes that were heard by nobody and heard all others.
+    package var oneWayCuts = 0
+    /// Clocks that jumped or changed speed.
+    package var clockChanges = 0
+    /// Disks made slow.
+    package var slowDisks = 0
+    /// Data directories wiped.
+    package var wipes = 0
+    /// Changes of members that were accepted.
+    package var memberChanges = 0
+    /// Of those, changes that were carried out.
+    package var memberChangesDone = 0
+    /// Groups that were added.
+    package var groupsAdded = 0
+    /// Shards that went to another group.
+    package var moves = 0
+    /// Moves that were given up.
+    package var movesGivenUp = 0
+    /// Scans of all shards that went well meanwhile.
+    package var scans = 0
+    /// Leaderships that were handed over.
+    package var transfers = 0
+    /// Messages delivered.
+    package var delivered = 0
+    /// Messages lost.
+    package var dropped = 0
+    /// Messages doubled.
+    package var duplicated = 0
+    /// Messages made late.
+    package var reordered = 0
+    /// Messages with a flipped bit.
+    package var damaged = 0
+    /// Sectors torn in crashes.
+    package var tornSectors = 0
+    /// Sectors lost in crashes.
+    package var lostSectors = 0
+    /// Changes of file names lost in crashes.
+    package var lostNames = 0
+    /// Nodes whose power went while their disk wrote.
+    package var powerLosses = 0
+    /// Logs whose torn end was cut when they were opened.
+    package var tornTails = 0
+    /// Memtables flushed.
+    package var flushes = 0
+    /// Log segments dropped.
+    package var logCuts = 0
+    /// Snapshots installed.
+    package var snapshots = 0
+    /// Replicas whose state was void and that were rebuilt.
+    package var rebuilds = 0
+    /// Logs that stood still.
+    package var stuckDisks = 0
+    /// Leaderships given away since the own disk did not follow.
+    package var stepsAway = 0
+    /// Writes and the like that failed.
+    package var writeErrors = 0
+    /// Syncs that failed.
+    package var syncErrors = 0
+    /// Reads that failed.
+    package var readErrors = 0
+    /// Writes that found the disk full.
+    package var roomRefusals = 0
+    /// Bits turned over at rest.
+    package var bitsFlipped = 0
+    /// Nodes started anew since they had stopped or refused to start.
+    package var restarts = 0
+    /// Nodes that refuse to start for good: their log is damaged.
+    package var refusals = 0
+    /// Entries applied on all nodes.
+    package var applied = 0
+
+    /// Nothing yet.
+    package init() {}
+
+    /// Adds another run's numbers.
+    package mutating func add(_ other: SimulationTotals) {
+        runs += other.runs
+        ok += other.ok
+        refused += other.refused
+        unknown += other.unknown
+        transactions += other.transactions
+        sessionWrites += other.sessionWrites
+        sessionRetries += other.sessionRetries
+        expired += other.expired
+        elections += other.elections
+        crashes += other.crashes
+        pauses += other.pauses
+        lags += other.lags
+        leaseReads += other.leaseReads
+        cuts += other.cuts
+        oneWayCuts += other.oneWayCuts
+        clockChanges += other.clockChanges
+        slowDisks += other.slowDisks
+        wipes += other.wipes
+        memberChanges += other.memberChanges
+        memberChangesDone += other.memberChangesDone
+        groupsAdded += other.groupsAdded
+        moves += other.moves
+        movesGivenUp += other.movesGivenUp
+        scans += other.scans
+        transfers += other.transfers
+        delivered += other.delivered
+        dropped += other.dropped
+        duplicated += other.duplicated
+        reordered += other.reordered
+        damaged += other.damaged
+        tornSectors += other.tornSectors
+        lostSectors += other.lostSectors
+        lostNames += other.lostNames
+        powerLosses += other.powerLosses
+        tornTails += other.tornTails
+        flushes += other.flushes
+        logCuts += other.logCuts
+        snapshots += other.snapshots
+        rebuilds += other.rebuilds
+        stuckDisks += other.stuckDisks
+        stepsAway += other.stepsAway
+        writeErrors += other.writeErrors
+        syncErrors += other.syncErrors
+        readErrors += other.readErrors
+        roomRefusals += other.roomRefusals
+        bitsFlipped += other.bitsFlipped
+        restarts += other.restarts
+        refusals += other.refusals
+        applied += other.applied
+    }
+
+    /// The enabled kinds of faults that never happened: a batch of runs with any has proved nothing about it.
+    package func missing(of faults: SimulationOptions.Faults) -> [String] {
+        var names: [String] = []
+        func need(_ fault: SimulationOptions.Faults, _ count: Int, _ name: String) {
+            if faults.contains(fault), count == 0 { names.append(name) }
+        }
+        need(.loss, dropped, "loss")
+        need(.duplication, duplicated, "duplication")
+        need(.reordering, reordered, "reordering")
+        need(.partition, cuts, "partition")
+        need(.partition, oneWayCuts, "one-way partition")
+        need(.crash, crashes, "crash")
+        need(.crash, tornSectors, "torn write")
+        need(.crash, lostSectors, "un-synced data lost")
+        need(.crash, lostNames, "un-synced file name lost")
+        need(.powerLoss, powerLosses, "power loss in a write")
+        need(.powerLoss, tornTails, "torn end of a log")
+        need(.clock, clockChanges, "clock change")
+        need(.pause, pauses, "pause")
+        need(.damage, damaged, "damaged entry")
+        need(.slowDisk, slowDisks, "slow disk")
+        need(.wipe, wipes, "wipe")
+        need(.stuckDisk, stuckDisks, "stuck disk")
+        need(.lag, lags, "lag")
+        need(.stuckDisk, stepsAway, "leader that steps away from its disk")
+        need(.diskError, writeErrors, "failed write")
+        need(.diskError, syncErrors, "failed sync")
+        need(.diskError, readErrors, "failed read")
+        need(.diskError, restarts, "node that stopped and was started anew")
+        need(.diskFull, roomRefusals, "full disk")
+        need(.bitFlip, bitsFlipped, "flipped bit")
+        need(.bitFlip, rebuilds, "replica rebuilt")
+        need(.membership, memberChangesDone, "member change")
+        need(.membership, transfers, "transfer")
+        need(.membership, snapshots, "snapshot installed")
+        need(.moves, groupsAdded, "group added")
+        need(.moves, moves, "shard moved")
+        need(.moves, movesGivenUp, "move given up")
+        need(.moves, scans, "scan")
+        if elections == 0 { names.append("election") }
+        if flushes == 0 { names.append("flush") }
+        if logCuts == 0 { names.append("log cut") }
+        if transactions == 0 { names.append("transaction") }
+        if sessionWrites == 0 { names.append("write in a session") }
+        if faults.contains(.crash), sessionRetries == 0 { names.append("retry in a session") }
+        if ok == 0 { names.append("successful operation") }
+        return names
+    }
+
+    /// One line for each number.
+    package var table: String {
+        [
+            ("runs", runs), ("operations ok", ok), ("refused", refused), ("unknown", unknown),
+            ("transactions", transactions),
+            ("writes in sessions", sessionWrites), ("retries in sessions", sessionRetries),
+            ("keys found expired", expired),
+            ("elections", elections),
+            ("reads by lease", leaseReads), ("lags", lags), ("crashes", crashes), ("pauses", pauses), ("cuts", cuts),
+            ("one-way cuts", oneWayCuts),
+            ("clock changes", clockChanges),
+            ("slow disks", slowDisks),
+            ("wipes", wipes), ("member changes", memberChanges), ("member changes done", memberChangesDone),
+            ("groups added", groupsAdded), ("shards moved", moves), ("moves given up", movesGivenUp), ("scans", scans),
+            ("transfers", transfers), ("messages delivered", delivered), ("dropped", dropped),
+            ("duplicated", duplicated),
+            ("reordered", reordered), ("damaged", damaged), ("sectors torn", tornSectors),
+            ("sectors lost", lostSectors), ("file names lost", lostNames), ("power losses in a write", powerLosses),
+            ("torn ends of logs cut", tornTails),
+            ("entries applied", applied), ("flushes", flushes), ("log cuts", logCuts),
+            ("snapshots installed", snapshots), ("replicas rebuilt", rebuilds),
+            ("logs that stood still", stuckDisks), ("leaders that stepped away from their disk", stepsAway),
+            ("failed writes", writeErrors), ("failed syncs", syncErrors), ("failed reads", readErrors),
+            ("writes without room", roomRefusals), ("bits flipped", bitsFlipped),
+            ("nodes started anew after they stopped", restarts), ("nodes with a damaged log", refusals),
+        ].map { "\($0.0): \($0.1)" }.joined(separator: "\n")
+    }
+}
+
+extension SimulationTotals {
+    /// The totals of one finished run.
+    init(_ cluster: SimulatedCluster, _ faults: FaultDriver, _ workload: Workload, _ invariants: Invariants) {
+        self = faults.allTotals
+        add(workload.totals)
+        runs = 1
+        elections = invariants.elections
+        tornTails = cluster.tornTails
+        applied = invariants.appliedCount
+        let network = cluster.network.totals
+        cuts = network.cut
+        delivered = network.delivered
+        dropped = network.dropped
+        duplicated = network.duplicated
+        reordered = network.reordered
+        damaged = network.damaged
+        for host in cluster.hosts {
+            let disk = host.disk.statistics
+            writeErrors += disk.errorsInjected - disk.syncErrors - disk.readErrors
+            syncErrors += disk.syncErrors
+            readErrors += disk.readErrors
+            roomRefusals += disk.roomRefusals
+            bitsFlipped += disk.bitsFlipped
+            tornSectors += host.disk.statistics.sectorsTorn
+            lostSectors += host.disk.statistics.sectorsDropped
+            lostNames += host.disk.statistics.namesLost
+            if let storage = host.node?.storageCounters {
+                flushes += Int(storage.flushes)
+                logCuts += Int(storage.logCuts)
+                snapshots += Int(storage.snapshotsInstalled)
+                leaseReads += host.node?.leaseReads ?? 0
+                stepsAway += host.node?.stepsAway ?? 0
+                rebuilds += host.node?.rebuilds ?? 0
+            }
+        }
+    }
+}

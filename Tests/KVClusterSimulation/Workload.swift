@@ -1,0 +1,65 @@
+import KVLinearizability
+import KVSimulation
+
+/// The clients of a run and the history that they record.
+struct Workload {
+    private let recorder = SimulatedClient.Recorder()
+    private var clients: [SimulatedClient] = []
+    private var expiringClients: [ExpiringClient] = []
+
+    /// Starts the clients; they pass each broken invariant to `report`.
+    mutating func begin(_ cluster: SimulatedCluster, report: @escaping (String, String) -> Void) {
+        let (world, options) = (cluster.world, cluster.options)
+        let shared = SimulatedClient.Shared(
+            world: world,
+            cluster: cluster,
+            recorder: recorder,
+            keys: options.keys,
+            usesLeases: options.leases,
+            report: report
+        )
+        clients = (0..<options.clients).map { SimulatedClient($0, of: options.clients, shared) }
+        for client in clients { client.next() }
+        expiringClients = (0..<options.expiringClients).map { ExpiringClient($0, world, cluster, report: report) }
+        for client in expiringClients { client.next() }
+    }
+
+    /// Stops new requests; open requests still get their answers.
+    func end() {
+        for client in clients { client.isStopped = true }
+        for client in expiringClients { client.isStopped = true }
+    }
+
+    /// How many operations have ended, with any outcome.
+    var finished: Int { clients.reduce(0) { $0 + $1.finished } }
+
+    var isIdle: Bool { clients.allSatisfy(\.isIdle) && expiringClients.allSatisfy(\.isIdle) }
+
+    /// Whether every request to a node that is still running has an answer.
+    var isAnswered: Bool {
+        clients.allSatisfy(\.answers.debtors.isEmpty) && expiringClients.allSatisfy(\.answers.debtors.isEmpty)
+    }
+
+    func checkHistory() throws {
+        switch LinearizabilityChecker(KeyValueModel()).check(recorder.operations) {
+        case .linearizable: break
+        case .violation(let report): throw SimulationViolation("linearizability", report.description)
+        case .undecided(let key):
+            throw SimulationViolation("linearizability undecided", "key \(key) has too many orders")
+        }
+    }
+
+    var totals: SimulationTotals {
+        var totals = SimulationTotals()
+        for client in clients {
+            totals.ok += client.ok
+            totals.refused += client.refused
+            totals.unknown += client.unknown
+            totals.transactions += client.transactions
+            totals.sessionWrites += client.sessionWrites
+            totals.sessionRetries += client.sessionRetries
+        }
+        totals.expired = expiringClients.reduce(0) { $0 + $1.expired }
+        return totals
+    }
+}
