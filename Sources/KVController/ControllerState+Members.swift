@@ -5,6 +5,8 @@ package import KVBase
 //     nodeAdded ─▶ nodeAnnounced ─▶ placed: a replica in each group, under an id that nobody had
 //     nodeRemoved ─▶ its replicas leave ─▶ replicasGone ─▶ forgotten; that life of the node is refused for ever
 //     nodeReplaced ─▶ nodeAnnounced ─▶ placed; the old one's replicas leave in the step that makes the new ones voters
+//
+// If placement is on, ControllerState+PlacedMembers decides which replicas a node gets and when they leave.
 
 extension ControllerState {
     /// Whether this life of a node was a member and is none any more.
@@ -29,6 +31,11 @@ extension ControllerState {
         nodes.filter { $0.value.isVoter && !$0.value.isLeaving }.keys.sorted()
     }
 
+    var refusalWhileMembersChange: String? {
+        let changing = nodes.filter { $0.value.incarnation == nil || $0.value.isLeaving || $0.value.replaces != nil }
+        return changing.keys.min().map { "the change of node \($0) is under way; wait until it has finished" }
+    }
+
     // MARK: Commands
 
     mutating func add(_ id: NodeID, _ isVoter: Bool, _ addresses: [String: String]) -> Outcome {
@@ -47,13 +54,22 @@ extension ControllerState {
     mutating func promote(_ id: NodeID) -> Outcome {
         guard let node = nodes[id], !node.isLeaving else { return .refused("node \(id) is not a member") }
         guard !node.isVoter else { return .unchanged }
+        if let reason = refusalWhileShardsMove(on: id) { return .refused(reason) }
         nodes[id]?.isVoter = true
+        guard placement == nil else {
+            promoteReplicas(on: id)
+            return .applied
+        }
+        for (group, replicas) in groups {
+            for (replica, placement) in replicas where placement.node == id { groups[group]?[replica]?.isVoter = true }
+        }
         return .applied
     }
 
     mutating func remove(_ id: NodeID) -> Outcome {
         guard let node = nodes[id] else { return .refused("node \(id) is not a member") }
         guard !node.isLeaving else { return .unchanged }
+        guard placement == nil else { return beginLeaving(id) }
         let before = self
         keepReplaced(by: id)
         guard voters.contains(where: { $0 != id }) else {
@@ -72,7 +88,7 @@ extension ControllerState {
         }
         guard !known.isLeaving else { return .refused("node \(old) is already leaving") }
         guard new == old || nodes[new] == nil else { return .refused("node \(new) is already a member") }
-        if let reason = fullness { return .refused(reason) }
+        if let reason = fullness ?? refusalWhileShardsMove(on: old) { return .refused(reason) }
         var node = Node(addresses: addresses)
         node.isVoter = known.isVoter
         node.replaces = old
@@ -114,10 +130,10 @@ extension ControllerState {
             }
         }
         guard !hasReplica, let node = nodes[id], !node.isLeaving else { return }
-        let number = ReplicaID(nextReplica)
-        nextReplica += 1
+        guard placement == nil else { return placeNewcomer(id, node) }
+        let number = takeReplicaID()
         for group in groups.keys {
-            var placement = Placement(node: id, incarnation: incarnation)
+            var placement = Placement(node: id, incarnation: incarnation, isVoter: node.isVoter)
             if let old = node.replaces {
                 let before = groups[group]?.first { $0.value.node == old && !$0.value.isLeaving }
                 if let before {
@@ -139,7 +155,11 @@ extension ControllerState {
             return "\(removed.count) node ids have been retired, which is the limit: reuse one of them"
         }
         let most = groups.values.map(\.count).max() ?? 0
-        return most < ControllerFormat.replicasMax && nodes.count < ControllerFormat.nodesMax
+        // Each node that has yet to announce itself will add a replica to group 0.
+        let awaited = nodes.values.count { $0.incarnation == nil }
+        let replicasMax =
+            placement == nil ? ControllerFormat.unplacedReplicasMax : ControllerFormat.replicasMax - awaited
+        return most < replicasMax && nodes.count < ControllerFormat.nodesMax
             ? nil
             : "the cluster is at its size limit, with \(nodes.count) nodes and \(most) replicas in one group: remove a node first"
     }
@@ -174,7 +194,7 @@ extension ControllerState {
         forgetEmptyNodes()
     }
 
-    private mutating func forgetEmptyNodes() {
+    mutating func forgetEmptyNodes() {
         let placed = Set(groups.values.flatMap { $0.values.map(\.node) })
         for (id, node) in nodes where node.isLeaving && !placed.contains(id) {
             nodes[id] = nil

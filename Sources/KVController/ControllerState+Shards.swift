@@ -1,12 +1,13 @@
 package import KVBase
 
-// Which groups there are beside the first two, and which shards are to go where: an aim, like the members, that the leaders of the groups
-// pursue (ShardCourse).
+// Plans and decides the moves of shards, which the groups' leaders carry out (ShardCourse).
 //
 //     movesPlanned ─▶ the owner freezes the shard under the attempt's epoch ─▶ shardMoved: the other group owns it under that epoch
 //                                                                           └▶ moveGivenUp: the owner keeps it, under the epoch after
 //
 // Which of the two comes first in group 0's log decides, and each makes the other impossible: no shard ever has two owners.
+//
+// If placement is on, shards move only between twins. Both groups then keep their nodes until `shardSettled`.
 
 extension ControllerState {
     /// A shard that is to go to another group.
@@ -43,13 +44,10 @@ extension ControllerState {
         }
     }
 
-    /// The move that is carried out now: one at a time, the lowest shard first.
+    /// The planned move of the lowest shard, which is the only one that runs while placement is off.
     package var currentMove: (shard: ShardID, move: Move)? {
         moves.min { $0.key < $1.key }.map { ($0.key, $0.value) }
     }
-
-    /// The groups that can own shards, ascending.
-    package var dataGroups: [GroupID] { groups.keys.filter { $0 != .controller }.sorted() }
 
     /// Who is to own which shard once all moves are carried out; nil before initialization.
     package var aimedMap: ShardMap? {
@@ -61,50 +59,53 @@ extension ControllerState {
         return map
     }
 
-    /// Whether groups were added to the first two, so that shards may move.
-    package var hasFurtherGroups: Bool { groups.count > 2 }
+    /// The shards whose moves are carried out now, ascending; the other planned moves wait.
+    package var movingShards: [ShardID] {
+        placement == nil ? currentMove.map { [$0.shard] } ?? [] : startedShards.sorted()
+    }
 
-    /// Why no group can be added now; nil where one can.
-    package var refusalOfGroup: String? {
-        guard let shardMap else { return "the cluster is not initialized yet" }
-        guard dataGroups.count < shardMap.shardCount else {
-            return "cannot add a group: there are already \(dataGroups.count) groups for \(shardMap.shardCount) shards"
+    /// Whether a planned or unsettled move has a group as its source or target.
+    package func isMovingShards(_ group: GroupID) -> Bool { lowestShard(movingAt: group) != nil }
+
+    func refusalWhileShardsMove(_ group: GroupID) -> String? {
+        lowestShard(movingAt: group).map {
+            "shard \($0) is moving from or to group \(group); wait until that has finished"
         }
-        if let (id, _) = nodes.sorted(by: { $0.key < $1.key }).first(where: {
-            $0.value.incarnation == nil || $0.value.isLeaving || $0.value.replaces != nil
-        }) {
-            return "the change of node \(id) is under way; wait until it has finished"
-        }
-        return nil
+    }
+
+    func refusalWhileShardsMove(on node: NodeID) -> String? {
+        guard placement != nil else { return nil }
+        return dataGroups.first { replica(of: $0, on: node) != nil && isMovingShards($0) }.flatMap(
+            refusalWhileShardsMove(_:)
+        )
+    }
+
+    private func lowestShard(movingAt group: GroupID) -> ShardID? {
+        let planned = moves.filter { $0.value.target == group || owner(of: $0.key) == group }
+        let unsettled = unsettledShards.filter { arrivals[$0]?.source == group || owner(of: $0) == group }
+        return unsettled.union(planned.keys).min()
+    }
+
+    private func owner(of shard: ShardID) -> GroupID? {
+        shardMap.flatMap { shard.rawValue < $0.shardCount ? $0.owner(of: shard).group : nil }
     }
 
     // MARK: Commands
 
-    /// Makes a group with a replica on every node; the voters among them are its first configuration.
-    mutating func add(_ group: GroupID) -> Outcome {
-        if groups[group] != nil, group.rawValue > 1 { return .unchanged }
-        if let refusalOfGroup { return .refused(refusalOfGroup) }
-        let next = (groups.keys.map(\.rawValue).max() ?? 0) + 1
-        guard group.rawValue == next else { return .refused("the next group is \(next), not \(group)") }
-        let placements = (groups[.controller] ?? [:]).filter { !$0.value.isLeaving }
-        guard !placements.isEmpty else { return .refused("group 0 has no replicas") }
-        groups[group] = placements.mapValues { Placement(node: $0.node, incarnation: $0.incarnation) }
-        founders[group] = placements.mapValues(\.node).filter { nodes[$0.value]?.isVoter == true }
-        return .applied
-    }
-
     /// Writes down where shards are to go.
-    mutating func plan(_ planned: [ControllerCommand.PlannedMove]) -> Outcome {
+    mutating func plan(_ planned: [ControllerCommand.PlannedMove], _ plantedBugs: PlantedBugs) -> Outcome {
         var next = self
         for move in planned {
-            if case .refused(let reason) = next.plan(move.shard, to: move.target) { return .refused(reason) }
+            if case .refused(let reason) = next.plan(move.shard, to: move.target, plantedBugs) {
+                return .refused(reason)
+            }
         }
         guard next != self else { return .unchanged }
         self = next
         return .applied
     }
 
-    private mutating func plan(_ shard: ShardID, to target: GroupID) -> Outcome {
+    private mutating func plan(_ shard: ShardID, to target: GroupID, _ plantedBugs: PlantedBugs) -> Outcome {
         guard let shardMap else { return .refused("the cluster is not initialized yet") }
         guard shard.rawValue < shardMap.shardCount else { return .refused("there is no shard \(shard)") }
         guard target != .controller, groups[target] != nil else { return .refused("there is no group \(target)") }
@@ -114,8 +115,25 @@ extension ControllerState {
                 ? .unchanged : .refused("shard \(shard) is already moving to group \(move.target)")
         }
         guard owner.group != target else { return .unchanged }
+        if placement != nil, !plantedBugs.contains(.skipsTwinCheck), let reason = refusalOfTwins(owner.group, target) {
+            return .refused(reason)
+        }
         moves[shard] = Move(to: target, epoch: owner.epoch.next)
         return .applied
+    }
+
+    /// Starts the planned moves for which there is room; a started move is never displaced, as its shard may be frozen.
+    mutating func startMoves() {
+        startedShards = startedShards.filter { moves[$0] != nil }
+        for (shard, move) in moves.sorted(by: { $0.key < $1.key }) where !unsettledShards.contains(shard) {
+            guard startedShards.count < ControllerFormat.startedMovesMax else { return }
+            // A group adopts one shard after the other, so a second one would only wait while it is frozen.
+            guard !startedShards.contains(where: { moves[$0]?.target == move.target }),
+                startedShards.count(where: { owner(of: $0) == owner(of: shard) })
+                    < ControllerFormat.startedMovesOfSourceMax
+            else { continue }
+            startedShards.insert(shard)
+        }
     }
 
     /// The shard was frozen by its owner under the attempt's epoch, as a majority of that group has it: from here on it is the target's.
@@ -132,7 +150,14 @@ extension ControllerState {
         shardMap = map
         moves[shard] = nil
         arrivals[shard] = Arrival(from: source, epoch: epoch, revision: revision, chainedHash: chainedHash)
+        guard placement != nil else { return .applied }
+        unsettledShards.insert(shard)
+        if let time = lastMultiSlotUse[source] { _ = noteMultiSlotUse(of: move.target, at: time) }
         return .applied
+    }
+
+    mutating func settle(_ shard: ShardID, _ epoch: Epoch) -> Outcome {
+        arrivals[shard]?.epoch == epoch && unsettledShards.remove(shard) != nil ? .applied : .unchanged
     }
 
     /// The attempt is over: the owner keeps the shard, under an epoch that is above the attempt's.

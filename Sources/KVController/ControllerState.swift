@@ -10,8 +10,8 @@ package import KVBase
 /// | initialized      | unchanged if the same | known node: addresses replaced, incarnation kept or first noted |
 /// |                  | cluster, else refused | known node, another incarnation: refused; unknown node: refused |
 ///
-/// What becomes of members stands in ControllerState+Members, what of groups and shards in ControllerState+Shards: there they are added, promoted, replaced and removed as an *aim*, which
-/// the leaders of the groups pursue; what was left behind is reported by `replicasGone`.
+/// The other commands change the desired state of members, groups, replicas and shards. The groups' leaders carry out
+/// each change and report when it is done. Each of these topics has an extension in a file of its own.
 ///
 /// A refusal changes nothing, and it is the same refusal on every replica. Nodes join by an order of an administrator and never
 /// by turning up: a node that nobody named is refused here even where it passed the handshake.
@@ -28,6 +28,10 @@ package struct ControllerState: Sendable, Equatable {
         package var isLeaving = false
         /// Whose place it takes; its own id where the host lost its data.
         package var replaces: NodeID?
+        /// Its failure domain; empty if it has none or placement is off.
+        package var zone = ""
+        /// Whether the placement driver moves its data to other nodes, while it stays a member.
+        package var isDraining = false
 
         /// A node with these parts.
         package init(incarnation: Incarnation? = nil, addresses: [String: String]) {
@@ -46,6 +50,10 @@ package struct ControllerState: Sendable, Equatable {
         package var isLeaving = false
         /// The replica that leaves in the very step that makes this one a voter.
         package var replaces: ReplicaID?
+        /// Whether it should vote; while placement is off, this equals its node's `isVoter`.
+        package var isVoter: Bool
+        /// Whether its group has yet to confirm that it has its role; always false while placement is off.
+        package var isArriving = false
 
         /// Whether both are replicas of one life of one host.
         package func isSameLife(as other: Placement) -> Bool {
@@ -53,7 +61,8 @@ package struct ControllerState: Sendable, Equatable {
         }
 
         /// A placement on this host.
-        package init(node: NodeID, incarnation: Incarnation? = nil) {
+        package init(node: NodeID, incarnation: Incarnation? = nil, isVoter: Bool = true) {
+            self.isVoter = isVoter
             self.node = node
             self.incarnation = incarnation
         }
@@ -80,6 +89,21 @@ package struct ControllerState: Sendable, Equatable {
     /// The newest formats and messages that the cluster may use.
     package private(set) var featureLevel: UInt32 = 0
 
+    /// Nil while placement is off; then every group is on every node, and the following fields are empty.
+    package internal(set) var placement: PlacementPolicy?
+    /// The groups that the placement driver does not move for balance.
+    package internal(set) var pinnedGroups: Set<GroupID> = []
+    /// The groups that an operator added, which the placement driver neither joins nor removes.
+    package internal(set) var manualGroups: Set<GroupID> = []
+    /// When each group last served a request over several slots, in milliseconds since 1970.
+    package internal(set) var lastMultiSlotUse: [GroupID: UInt64] = [:]
+    /// The shards that changed owner, until a majority of the new owner has stored them.
+    package internal(set) var unsettledShards: Set<ShardID> = []
+    /// The shards whose planned move has started.
+    var startedShards: Set<ShardID> = []
+    /// Group 0 if no group was ever removed.
+    var highestRemovedGroup = GroupID.controller
+
     /// A state before initialization.
     package init() {}
 
@@ -95,7 +119,13 @@ package struct ControllerState: Sendable, Equatable {
     ) {
         self.cluster = cluster
         self.nodes = nodes
-        self.groups = groups
+        self.groups = groups.mapValues { replicas in
+            replicas.mapValues { stored in
+                var placement = stored
+                placement.isVoter = nodes[stored.node]?.isVoter ?? true
+                return placement
+            }
+        }
         self.nextReplica = nextReplica
         self.removed = removed
         self.shardMap = shardMap
@@ -114,7 +144,19 @@ package struct ControllerState: Sendable, Equatable {
     /// Applies one command.
     ///
     /// The same on every replica.
-    package mutating func apply(_ command: ControllerCommand) -> Outcome {
+    package mutating func apply(_ command: ControllerCommand, plantedBugs: PlantedBugs = []) -> Outcome {
+        guard placement != nil || !command.requiresPlacement else {
+            return .refused("placement is off, so every group is on every node: run 'kvctl placement on' first")
+        }
+        let outcome = carryOut(command, plantedBugs)
+        if outcome == .applied, placement != nil {
+            advanceDepartures()
+            startMoves()
+        }
+        return outcome
+    }
+
+    private mutating func carryOut(_ command: ControllerCommand, _ plantedBugs: PlantedBugs) -> Outcome {
         switch command {
         case .initialize(let plan): initialize(plan)
         case .nodeAnnounced(let node, let incarnation, let addresses): announce(node, incarnation, addresses)
@@ -124,11 +166,27 @@ package struct ControllerState: Sendable, Equatable {
         case .nodeReplaced(let old, let new, let addresses): replace(old, by: new, addresses)
         case .replicasGone(let replicas): forget(replicas)
         case .levelRaised(let level): raise(to: level)
-        case .groupAdded(let group): add(group)
-        case .movesPlanned(let moves): plan(moves)
+        case .groupAdded(let group): add(group, plantedBugs)
+        case .movesPlanned(let moves): plan(moves, plantedBugs)
         case .shardMoved(let shard, let epoch, let revision, let chainedHash):
             finish(shard, epoch, revision: revision, chainedHash: chainedHash)
         case .moveGivenUp(let shard, let epoch): giveUp(shard, epoch)
+        case .placementOn(let replicas): turnPlacementOn(replicas: replicas)
+        case .placementPaused(let isPaused): changePolicy { $0.isPaused = isPaused }
+        case .divideAgreed(let mayDivide): changePolicy { $0.mayDivide = mayDivide }
+        case .zoneSet(let node, let zone): setZone(of: node, zone)
+        case .drainSet(let node, let isDraining): setDraining(node, isDraining)
+        case .replicaMoved(let group, let source, let target): moveReplica(of: group, from: source, to: target)
+        case .replicaAdded(let group, let node): addReplica(of: group, on: node)
+        case .replicaDropped(let group, let node): dropReplica(of: group, on: node)
+        case .replicaMoveCancelled(let group, let node): cancelArrival(of: group, on: node)
+        case .voteChanged(let node, let isVoter): changeVote(of: node, isVoter)
+        case .replicasReady(let replicas): markReady(replicas)
+        case .twinAdded(let group, let model, let isManual): add(group, like: model, isManual: isManual, plantedBugs)
+        case .groupRemoved(let group): remove(group, plantedBugs)
+        case .groupPinned(let group, let isPinned): setPinned(group, isPinned)
+        case .shardSettled(let shard, let epoch): settle(shard, epoch)
+        case .multiSlotUsed(let group, let milliseconds): noteMultiSlotUse(of: group, at: milliseconds)
         }
     }
 
@@ -144,6 +202,7 @@ package struct ControllerState: Sendable, Equatable {
         nextReplica = (plan.groups.values.flatMap(\.keys).map(\.rawValue).max() ?? 0) + 1
         shardMap = plan.shardMap
         featureLevel = plan.featureLevel
+        placement = plan.placedReplicas.map { PlacementPolicy(replicas: $0) }
         return .applied
     }
 
@@ -187,110 +246,5 @@ package struct ControllerState: Sendable, Equatable {
         nodes[id] = node
         if known.incarnation == nil { settle(id, incarnation) }
         return .applied
-    }
-}
-
-/// A command to group 0.
-package enum ControllerCommand: Sendable, Equatable {
-    /// What a cluster starts with.
-    package struct Plan: Sendable, Equatable {
-        /// The cluster's id.
-        package var cluster: ClusterID
-        /// The newest formats and messages that it may use.
-        package var featureLevel: UInt32
-        /// The nodes and their addresses.
-        package var nodes: [NodeID: [String: String]]
-        /// The groups' replicas; the controller's group and every owner of a shard must be among them.
-        package var groups: [GroupID: [ReplicaID: NodeID]]
-        /// Who owns which shard.
-        package var shardMap: ShardMap
-
-        /// A plan with these parts.
-        package init(
-            cluster: ClusterID,
-            featureLevel: UInt32,
-            nodes: [NodeID: [String: String]],
-            groups: [GroupID: [ReplicaID: NodeID]],
-            shardMap: ShardMap
-        ) {
-            self.cluster = cluster
-            self.featureLevel = featureLevel
-            self.nodes = nodes
-            self.groups = groups
-            self.shardMap = shardMap
-        }
-
-        /// Why no cluster can start so; nil where one can.
-        package var fault: String? {
-            if nodes.isEmpty { return "a cluster needs a node" }
-            guard groups[.controller] != nil else { return "no replicas for group 0" }
-            for (group, replicas) in groups.sorted(by: { $0.key < $1.key }) {
-                if replicas.isEmpty { return "group \(group) has no replicas" }
-                if Set(replicas.values).count != replicas.count { return "group \(group) has two replicas on one node" }
-                for (replica, node) in replicas.sorted(by: { $0.key < $1.key }) where nodes[node] == nil {
-                    return "replica \(replica) of group \(group) is on node \(node), which is not in the plan"
-                }
-            }
-            for shard in 0..<shardMap.shardCount {
-                let owner = shardMap.owner(of: ShardID(UInt32(shard)))
-                if groups[owner.group] == nil {
-                    return "shard \(shard) belongs to group \(owner.group), which is not in the plan"
-                }
-            }
-            return nil
-        }
-    }
-
-    /// Creates the cluster.
-    case initialize(Plan)
-    /// A node started and says where it is.
-    case nodeAnnounced(NodeID, Incarnation, addresses: [String: String])
-    /// An administrator adds a node, which will be placed in every group once it has announced itself.
-    case nodeAdded(NodeID, isVoter: Bool, addresses: [String: String])
-    /// A learner is to be a voter.
-    case nodePromoted(NodeID)
-    /// A node is to leave every group and then the cluster.
-    case nodeRemoved(NodeID)
-    /// A node is to take another's place.
-    case nodeReplaced(NodeID, by: NodeID, addresses: [String: String])
-    /// These replicas are in their group's configuration no more.
-    case replicasGone([Replica])
-    /// Every member supports this feature level, and nobody who does not is let in from now on.
-    case levelRaised(UInt32)
-    /// There is to be another group, with a replica on every node.
-    case groupAdded(GroupID)
-    /// These shards are to go to other groups: all of them, or none where one cannot.
-    case movesPlanned([PlannedMove])
-    /// The owner of a shard froze it under the move's epoch: it is the other group's.
-    case shardMoved(ShardID, Epoch, revision: UInt64, chainedHash: UInt64)
-    /// A move is over, and the shard stays where it is.
-    case moveGivenUp(ShardID, Epoch)
-
-    /// A shard and the group that it is to go to.
-    package struct PlannedMove: Sendable, Equatable {
-        /// The shard.
-        package var shard: ShardID
-        /// The group.
-        package var target: GroupID
-
-        /// A shard that is to go to a group.
-        package init(_ shard: ShardID, to target: GroupID) {
-            self.shard = shard
-            self.target = target
-        }
-    }
-
-    /// A replica of a group.
-    package struct Replica: Sendable, Equatable {
-        /// The group.
-        package var group: GroupID
-        /// The replica in it.
-        package var replica: ReplicaID
-
-        /// A replica of a group.
-        package init(_ group: GroupID, _ replica: ReplicaID) {
-            self.group = group
-            self.replica = replica
-        }
     }
 }

@@ -66,9 +66,9 @@ extension ControllerState {
         if let arrival = arrivals[shard], arrival.epoch > holding?.epoch ?? Epoch(0) { return .adopt(arrival) }
         guard let holding else { return nil }
         if holding.epoch < owner.epoch { return .resume(owner.epoch, since: arrivals[shard]?.epoch ?? Epoch(1)) }
-        guard let current = currentMove, current.shard == shard, !holding.isFrozen, holding.epoch == owner.epoch
+        guard let move = moves[shard], !holding.isFrozen, holding.epoch == owner.epoch, movingShards.contains(shard)
         else { return nil }
-        return .freeze(current.move.epoch)
+        return .freeze(move.epoch)
     }
 
     /// Whether anything is left to do for a shard, or may be: it moves, or has moved and its former group may hold data still.

@@ -10,10 +10,12 @@ import KVStorage
 final class ControllerStateMachine: GroupStateMachine {
     private static let row = TabletRows.internalKey("controller")
     private static let shardsRow = TabletRows.internalKey("shards")
+    private static let placementRow = TabletRows.internalKey("placement")
     private static let accessRow = TabletRows.internalKey("access")
 
     private var hosted: HostedTablet
     private let supportedLevel: UInt32
+    private let plantedBugs: PlantedBugs
     private(set) var state: ControllerState
     private(set) var access = AccessState()
     /// Called after each change.
@@ -23,7 +25,8 @@ final class ControllerStateMachine: GroupStateMachine {
 
     /// Goes on from what the tablet holds.
     /// - Throws: where the row cannot be read, or the cluster uses a feature level beyond the supported one.
-    init(_ hosted: HostedTablet, supportedLevel: UInt32) throws {
+    init(_ hosted: HostedTablet, supportedLevel: UInt32, plantedBugs: PlantedBugs) throws {
+        self.plantedBugs = plantedBugs
         self.hosted = hosted
         self.supportedLevel = supportedLevel
         state = ControllerState()
@@ -35,6 +38,7 @@ final class ControllerStateMachine: GroupStateMachine {
         // Before what a higher level may have brought is read.
         try check(state.featureLevel)
         if let stored = try stored(Self.shardsRow) { try stored.withUnsafeBytes { try state.takeShards($0) } }
+        if let stored = try stored(Self.placementRow) { try stored.withUnsafeBytes { try state.takePlacement($0) } }
         if let stored = try stored(Self.accessRow) { access = try stored.withUnsafeBytes { try AccessState($0) } }
     }
 
@@ -62,6 +66,9 @@ final class ControllerStateMachine: GroupStateMachine {
         onAccessChange?()
     }
 
+    /// The index of the last command that `state` includes, which orders the views of different nodes.
+    var appliedIndex: LogIndex { hosted.tablet.mark.appliedIndex }
+
     var loggedTime: UInt64 { hosted.tablet.mark.loggedTime }
 
     func check(_ command: [UInt8]) throws {
@@ -81,16 +88,18 @@ final class ControllerStateMachine: GroupStateMachine {
             return .done
         }
         let command = try entry.payload.withUnsafeBytes { try ControllerCommand($0) }
-        if case .levelRaised(let level) = command { try check(level) }
-        let outcome = state.apply(command)
+        let level = command.raisedLevel
+        if let level { try check(level) }
+        let outcome = state.apply(command, plantedBugs: plantedBugs)
         var rows: [(key: [UInt8], bytes: [UInt8])] = []
         if outcome == .applied {
             rows.append((Self.row, state.encoded))
             if let shards = state.encodedShards { rows.append((Self.shardsRow, shards)) }
+            if let placement = state.encodedPlacement { rows.append((Self.placementRow, placement)) }
         }
         try write(rows, entry)
         // In the tables soon, so that an older program refuses the directory when it is started, not when it comes to this entry.
-        if case .levelRaised = command, outcome == .applied { hosted.tablet.flush() }
+        if level != nil, outcome == .applied { hosted.tablet.flush() }
         if case .refused(let reason) = outcome {
             reply(0, .failed(ServiceError(.conflict, reason)))
         } else {

@@ -112,7 +112,11 @@ struct NodeOpener {
                 }
                 let made: ControllerStateMachine
                 do {
-                    made = try ControllerStateMachine(hosted, supportedLevel: settings.featureLevel)
+                    made = try ControllerStateMachine(
+                        hosted,
+                        supportedLevel: settings.featureLevel,
+                        plantedBugs: settings.plantedBugs
+                    )
                 } catch let error as ApplyError {
                     throw NodeError("data directory \(directory): \(error)")
                 }

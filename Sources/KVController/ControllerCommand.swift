@@ -1,0 +1,166 @@
+package import KVBase
+
+/// A command to group 0.
+package enum ControllerCommand: Sendable, Equatable {
+    /// What a cluster starts with.
+    package struct Plan: Sendable, Equatable {
+        /// The cluster's id.
+        package var cluster: ClusterID
+        /// The newest formats and messages that it may use.
+        package var featureLevel: UInt32
+        /// The nodes and their addresses.
+        package var nodes: [NodeID: [String: String]]
+        /// The groups' replicas; the controller's group and every owner of a shard must be among them.
+        package var groups: [GroupID: [ReplicaID: NodeID]]
+        /// Who owns which shard.
+        package var shardMap: ShardMap
+        /// The number of replicas of each group, if placement is on from the start.
+        package var placedReplicas: Int?
+
+        /// A plan with these parts.
+        package init(
+            cluster: ClusterID,
+            featureLevel: UInt32,
+            nodes: [NodeID: [String: String]],
+            groups: [GroupID: [ReplicaID: NodeID]],
+            shardMap: ShardMap
+        ) {
+            self.cluster = cluster
+            self.featureLevel = featureLevel
+            self.nodes = nodes
+            self.groups = groups
+            self.shardMap = shardMap
+        }
+
+        /// Why no cluster can start so; nil where one can.
+        package var fault: String? {
+            if nodes.isEmpty { return "a cluster needs a node" }
+            if let placedReplicas,
+                featureLevel < PlacementPolicy.featureLevel || !PlacementPolicy.replicasRange.contains(placedReplicas)
+            {
+                return "placement with \(placedReplicas) replicas is not possible at feature level \(featureLevel)"
+            }
+            guard groups[.controller] != nil else { return "no replicas for group 0" }
+            for (group, replicas) in groups.sorted(by: { $0.key < $1.key }) {
+                if replicas.isEmpty { return "group \(group) has no replicas" }
+                if Set(replicas.values).count != replicas.count { return "group \(group) has two replicas on one node" }
+                for (replica, node) in replicas.sorted(by: { $0.key < $1.key }) where nodes[node] == nil {
+                    return "replica \(replica) of group \(group) is on node \(node), which is not in the plan"
+                }
+            }
+            for shard in 0..<shardMap.shardCount {
+                let owner = shardMap.owner(of: ShardID(UInt32(shard)))
+                if groups[owner.group] == nil {
+                    return "shard \(shard) belongs to group \(owner.group), which is not in the plan"
+                }
+            }
+            return nil
+        }
+    }
+
+    /// Creates the cluster.
+    case initialize(Plan)
+    /// A node started and says where it is.
+    case nodeAnnounced(NodeID, Incarnation, addresses: [String: String])
+    /// An administrator adds a node, which gets its replicas once it has announced itself.
+    case nodeAdded(NodeID, isVoter: Bool, addresses: [String: String])
+    /// A learner is to be a voter.
+    case nodePromoted(NodeID)
+    /// A node is to leave every group and then the cluster.
+    case nodeRemoved(NodeID)
+    /// A node is to take another's place.
+    case nodeReplaced(NodeID, by: NodeID, addresses: [String: String])
+    /// These replicas are in their group's configuration no more.
+    case replicasGone([Replica])
+    /// Every member supports this feature level, and nobody who does not is let in from now on.
+    case levelRaised(UInt32)
+    /// Adds a group on the nodes of the first data group.
+    case groupAdded(GroupID)
+    /// These shards are to go to other groups: all of them, or none where one cannot.
+    case movesPlanned([PlannedMove])
+    /// The owner of a shard froze it under the move's epoch: it is the other group's.
+    case shardMoved(ShardID, Epoch, revision: UInt64, chainedHash: UInt64)
+    /// A move is over, and the shard stays where it is.
+    case moveGivenUp(ShardID, Epoch)
+    /// Turns placement on for good, or changes the number of replicas.
+    case placementOn(replicas: Int)
+
+    // The following commands are refused while placement is off.
+
+    /// Pauses or resumes the placement driver.
+    case placementPaused(Bool)
+    /// The operator agrees to divide groups that served requests over several slots, or takes that back.
+    case divideAgreed(Bool)
+    /// A node reports its zone.
+    case zoneSet(NodeID, String)
+    /// Starts or cancels the draining of a node.
+    case drainSet(NodeID, Bool)
+    /// A group gets a new voter, which replaces the voter on another node.
+    case replicaMoved(GroupID, from: NodeID, to: NodeID)
+    /// A group gets one more voter.
+    case replicaAdded(GroupID, on: NodeID)
+    /// A group gives up a surplus voter.
+    case replicaDropped(GroupID, from: NodeID)
+    /// Takes back the voter that is arriving on a node; the replica that it was to replace stays.
+    case replicaMoveCancelled(GroupID, to: NodeID)
+    /// A node's replica of group 0 becomes a voter or a learner.
+    case voteChanged(NodeID, isVoter: Bool)
+    /// These arriving replicas have their role in their group's configuration.
+    case replicasReady([Replica])
+    /// Adds an empty group on the nodes of another one.
+    case twinAdded(GroupID, like: GroupID, isManual: Bool)
+    /// Removes a group that owns no shards.
+    case groupRemoved(GroupID)
+    /// Pins a group to its nodes, or unpins it.
+    case groupPinned(GroupID, Bool)
+    /// A majority of a shard's owner has stored the shard that arrived under this epoch.
+    case shardSettled(ShardID, Epoch)
+    /// A group served a request over several slots at this time, in milliseconds since 1970.
+    case multiSlotUsed(GroupID, atMilliseconds: UInt64)
+
+    /// The feature level that this command sets, if earlier releases may not support that level.
+    package var raisedLevel: UInt32? {
+        switch self {
+        case .levelRaised(let level): level
+        case .initialize(let plan) where plan.placedReplicas != nil: plan.featureLevel
+        default: nil
+        }
+    }
+
+    var requiresPlacement: Bool {
+        switch self {
+        case .initialize, .nodeAnnounced, .nodeAdded, .nodePromoted, .nodeRemoved, .nodeReplaced, .replicasGone,
+            .levelRaised, .groupAdded, .movesPlanned, .shardMoved, .moveGivenUp, .placementOn:
+            false
+        default: true
+        }
+    }
+
+    /// A shard and the group that it is to go to.
+    package struct PlannedMove: Sendable, Equatable {
+        /// The shard.
+        package var shard: ShardID
+        /// The group.
+        package var target: GroupID
+
+        /// A shard that is to go to a group.
+        package init(_ shard: ShardID, to target: GroupID) {
+            self.shard = shard
+            self.target = target
+        }
+    }
+
+    /// A replica of a group.
+    package struct Replica: Sendable, Equatable {
+        /// The group.
+        package var group: GroupID
+        /// The replica in it.
+        package var replica: ReplicaID
+
+        /// A replica of a group.
+        package init(_ group: GroupID, _ replica: ReplicaID) {
+            self.group = group
+            self.replica = replica
+        }
+    }
+}

@@ -1,0 +1,82 @@
+package import KVBase
+
+// Adds and removes groups. A new group starts empty, on the nodes of an existing one.
+
+extension ControllerState {
+    /// The groups that can own shards, ascending.
+    package var dataGroups: [GroupID] { groups.keys.filter { $0 != .controller }.sorted() }
+
+    /// Whether there are several data groups, so that shards may move.
+    package var hasFurtherGroups: Bool { groups.count > 2 }
+
+    /// The id of the next group; no id is used twice.
+    package var nextGroup: GroupID { GroupID(max(groups.keys.max() ?? .controller, highestRemovedGroup).rawValue &+ 1) }
+
+    /// Why no group can be added now; nil if one can.
+    package var refusalOfGroup: String? {
+        guard let shardMap else { return "the cluster is not initialized yet" }
+        guard dataGroups.count < shardMap.shardCount, groups.count < ControllerFormat.groupsMax else {
+            return "cannot add a group: there are already \(dataGroups.count) groups for \(shardMap.shardCount) shards"
+        }
+        return placement == nil ? refusalWhileMembersChange : nil
+    }
+
+    // MARK: Commands
+
+    /// Makes a group on the nodes of the first data group, which is on every node while placement is off.
+    mutating func add(_ group: GroupID, _ plantedBugs: PlantedBugs) -> Outcome {
+        if groups[group] != nil, group.rawValue > 1 { return .unchanged }
+        if placement != nil, let model = dataGroups.first {
+            return add(group, like: model, isManual: true, plantedBugs)
+        }
+        if let reason = refusalOfGroup ?? refusalOfNumber(group) { return .refused(reason) }
+        let placements = (groups[.controller] ?? [:]).filter { !$0.value.isLeaving }
+        guard !placements.isEmpty else { return .refused("group 0 has no replicas") }
+        found(group, placements)
+        return .applied
+    }
+
+    mutating func add(_ group: GroupID, like model: GroupID, isManual: Bool, _ plantedBugs: PlantedBugs) -> Outcome {
+        if let reason = refusalOfDataGroup(model) { return .refused(reason) }
+        if group != model, founders[group] != nil, nodes(of: group) == nodes(of: model) { return .unchanged }
+        if let reason = refusalOfGroup ?? refusalOfNumber(group) ?? refusalWhileChanging(model) {
+            return .refused(reason)
+        }
+        var placements: [ReplicaID: Placement] = [:]
+        for (replica, placement) in (groups[model] ?? [:]).sorted(by: { $0.value.node < $1.value.node }) {
+            placements[plantedBugs.contains(.reusesGroupNumber) ? replica : takeReplicaID()] = placement
+        }
+        found(group, placements)
+        if isManual { manualGroups.insert(group) }
+        return .applied
+    }
+
+    /// Ends all replicas of an empty group together, which is safe because nothing depends on its log any more.
+    mutating func remove(_ group: GroupID, _ plantedBugs: PlantedBugs) -> Outcome {
+        if groups[group] == nil, group < nextGroup { return .unchanged }
+        if let reason = refusalOfDataGroup(group) ?? refusalWhileShardsMove(group) { return .refused(reason) }
+        guard shardMap?.shards(of: group).isEmpty == true else {
+            return .refused("group \(group) still owns shards: run 'kvctl group leave \(group)' first")
+        }
+        groups[group] = nil
+        founders[group] = nil
+        lastMultiSlotUse[group] = nil
+        pinnedGroups.remove(group)
+        manualGroups.remove(group)
+        if !plantedBugs.contains(.reusesGroupNumber) { highestRemovedGroup = max(highestRemovedGroup, group) }
+        forgetEmptyNodes()
+        return .applied
+    }
+
+    /// The voters among the placements are the group's first configuration.
+    private mutating func found(_ group: GroupID, _ placements: [ReplicaID: Placement]) {
+        groups[group] = placements.mapValues {
+            Placement(node: $0.node, incarnation: $0.incarnation, isVoter: $0.isVoter)
+        }
+        founders[group] = placements.filter(\.value.isVoter).mapValues(\.node)
+    }
+
+    private func refusalOfNumber(_ group: GroupID) -> String? {
+        group == nextGroup ? nil : "the next group is \(nextGroup), not \(group)"
+    }
+}

@@ -1,0 +1,86 @@
+import KVBase
+
+// The replicas of members that join or leave while placement is on.
+//
+// Group 0 takes the steps that involve no choice, so a cluster with no more nodes than replicas needs no driver. The
+// placement driver takes the other steps.
+
+extension ControllerState {
+    /// Gives a node that has just announced itself its first replicas.
+    mutating func placeNewcomer(_ id: NodeID, _ node: Node) {
+        if let old = node.replaces, replica(of: .controller, on: old) != nil { return handReplicas(of: old, to: id) }
+        nodes[id]?.replaces = nil
+        let votesEverywhere = node.isVoter && hasNoSpareNode
+        place(.controller, on: id, isVoter: votesEverywhere)
+        for group in dataGroups where !node.isVoter || (votesEverywhere && !isMovingShards(group)) {
+            place(group, on: id, isVoter: node.isVoter)
+        }
+    }
+
+    private mutating func handReplicas(of old: NodeID, to new: NodeID) {
+        for group in groups.keys.sorted() {
+            guard let (id, before) = replica(of: group, on: old) else { continue }
+            markLeaving(id, of: group)
+            // If the old replica was still arriving, the new one takes over its predecessor.
+            place(group, on: new, isVoter: before.isVoter, replacing: before.isArriving ? before.replaces ?? id : id)
+        }
+        if old != new { nodes[old]?.isLeaving = true }
+    }
+
+    /// Lets a promoted learner vote in its data groups; the driver then drops the surplus replicas.
+    mutating func promoteReplicas(on id: NodeID) {
+        for group in groups.keys where group != .controller || hasNoSpareNode {
+            if let own = replica(of: group, on: id) { setVote(own.id, of: group, true) }
+        }
+    }
+
+    /// Marks a node as leaving, and takes back the replicas that hold nothing yet or do not vote.
+    mutating func beginLeaving(_ id: NodeID) -> Outcome {
+        let before = self
+        if let old = nodes[id]?.replaces, old != id, let own = replica(of: .controller, on: id),
+            let predecessor = own.placement.replaces, let kept = groups[.controller]?[predecessor],
+            nodes[kept.node]?.incarnation == kept.incarnation
+        {
+            // The node that was to be replaced stays after all.
+            nodes[kept.node]?.isLeaving = false
+            reverse(own.id, to: predecessor, of: .controller)
+        }
+        nodes[id]?.isLeaving = true
+        nodes[id]?.replaces = nil
+        guard !joinedVoters.isEmpty else {
+            self = before
+            return .refused("node \(id) is the last voter")
+        }
+        for group in dataGroups {
+            guard let own = replica(of: group, on: id), own.placement.isArriving || !own.placement.isVoter else {
+                continue
+            }
+            _ = withdraw(own.id, of: group)
+        }
+        return .applied
+    }
+
+    /// Takes the steps for leaving nodes that have become possible; called after every change.
+    mutating func advanceDepartures() {
+        let leaving = nodes.filter(\.value.isLeaving).keys.sorted()
+        guard !leaving.isEmpty else { return }
+        let staying = joinedVoters
+        for id in leaving {
+            let held = dataGroups.filter { placements(of: $0).contains { $0.node == id } }
+            // If every other node has the group, the replica has nowhere to move. A refused drop is tried again.
+            for group in held where staying.isSubset(of: voterNodes(of: group)) { _ = dropReplica(of: group, on: id) }
+            guard held.isEmpty, let own = replica(of: .controller, on: id) else { continue }
+            let others = placements(of: .controller).count { $0.isVoter && !$0.isArriving && staying.contains($0.node) }
+            if !own.placement.isVoter || others >= min(PlacementPolicy.replicasRange.lowerBound, staying.count) {
+                markLeaving(own.id, of: .controller)
+            }
+        }
+        forgetEmptyNodes()
+    }
+
+    /// The members that have a replica of group 0, may vote, and are not leaving.
+    private var joinedVoters: Set<NodeID> { Set(voters).intersection(nodes(of: .controller)) }
+
+    /// Whether every group needs every node that may vote.
+    private var hasNoSpareNode: Bool { voters.count <= placement?.replicas ?? .max }
+}

@@ -1,0 +1,84 @@
+package import KVBase
+
+// The row `placement`. It adds fields to the nodes, groups, replicas, moves and arrivals of the other two rows, in the
+// order of those rows. docs/formats/controller.md
+
+extension ControllerState {
+    /// The bytes of everything that placement adds to the state; nil while placement is off.
+    package var encodedPlacement: [UInt8]? {
+        guard let placement else { return nil }
+        var bytes = [ControllerFormat.placementVersion, UInt8(clamping: placement.replicas)]
+        bytes.append(flags: placement.isPaused, placement.mayDivide)
+        bytes.append(varint: UInt64(highestRemovedGroup.rawValue))
+        for (_, node) in nodes.sorted(by: { $0.key < $1.key }) {
+            bytes.append(flags: node.isDraining)
+            bytes.append(lengthPrefixed: Array(node.zone.utf8))
+        }
+        for (group, replicas) in groups.sorted(by: { $0.key < $1.key }) {
+            bytes.append(flags: pinnedGroups.contains(group), manualGroups.contains(group))
+            bytes.append(varint: lastMultiSlotUse[group] ?? 0)
+            for (_, replica) in replicas.sorted(by: { $0.key < $1.key }) {
+                bytes.append(flags: replica.isVoter, replica.isArriving)
+            }
+        }
+        for shard in moves.keys.sorted() { bytes.append(flags: startedShards.contains(shard)) }
+        for shard in arrivals.keys.sorted() { bytes.append(flags: unsettledShards.contains(shard)) }
+        return bytes
+    }
+
+    /// Adds the bytes of `encodedPlacement` to a state that was read from the other two rows.
+    ///
+    /// - Throws: `truncated`, `badVarint`, or `invalid`; the state is then unchanged.
+    package mutating func takePlacement(_ bytes: UnsafeRawBufferPointer) throws(DecodingError) {
+        var reader = ByteReader(bytes)
+        var read = self
+        read.placement = try reader.readPolicy()
+        read.highestRemovedGroup = try reader.readGroup()
+        for id in nodes.keys.sorted() {
+            read.nodes[id]?.isDraining = try reader.readFlag()
+            read.nodes[id]?.zone = try reader.readText(atMost: ControllerFormat.textBytesMax)
+        }
+        for (group, replicas) in groups.sorted(by: { $0.key < $1.key }) {
+            let (isPinned, isManual) = try reader.readTwoFlags()
+            if isPinned { read.pinnedGroups.insert(group) }
+            if isManual { read.manualGroups.insert(group) }
+            let time = try reader.readVarint()
+            if time > 0 { read.lastMultiSlotUse[group] = time }
+            for (id, var replica) in replicas.sorted(by: { $0.key < $1.key }) {
+                (replica.isVoter, replica.isArriving) = try reader.readTwoFlags()
+                read.groups[group]?[id] = replica
+            }
+        }
+        for shard in moves.keys.sorted() where try reader.readFlag() { read.startedShards.insert(shard) }
+        for shard in arrivals.keys.sorted() where try reader.readFlag() { read.unsettledShards.insert(shard) }
+        try reader.expectEnd()
+        self = read
+    }
+}
+
+extension [UInt8] {
+    fileprivate mutating func append(flags first: Bool, _ second: Bool = false) {
+        append((first ? 1 : 0) | (second ? 2 : 0))
+    }
+}
+
+extension ByteReader {
+    fileprivate mutating func readPolicy() throws(DecodingError) -> PlacementPolicy {
+        let version = try readByte()
+        guard version == ControllerFormat.placementVersion else {
+            throw .invalid(offset: 0, what: "placement version \(version)")
+        }
+        var policy = PlacementPolicy(replicas: Int(try readByte()))
+        guard PlacementPolicy.replicasRange.contains(policy.replicas) else {
+            throw .invalid(offset: 1, what: "\(policy.replicas) replicas")
+        }
+        (policy.isPaused, policy.mayDivide) = try readTwoFlags()
+        return policy
+    }
+
+    fileprivate mutating func readTwoFlags() throws(DecodingError) -> (Bool, Bool) {
+        let byte = try readByte()
+        guard byte < 4 else { throw .invalid(offset: offset - 1, what: "flags \(byte)") }
+        return (byte & 1 != 0, byte & 2 != 0)
+    }
+}

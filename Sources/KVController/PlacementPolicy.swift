@@ -1,0 +1,25 @@
+/// The operator's decisions about placement, as group 0 stores them.
+package struct PlacementPolicy: Sendable, Equatable {
+    /// The feature level that placement requires.
+    package static let featureLevel: UInt32 = 3
+    /// The numbers of replicas that group 0 accepts.
+    package static let replicasRange = 3...5
+
+    /// The number of voting replicas of each data group, if the cluster has that many nodes.
+    package var replicas: Int
+    /// Whether the placement driver orders no new steps.
+    package var isPaused = false
+    /// Whether the operator agreed to divide groups that served requests over several slots.
+    package var mayDivide = false
+
+    /// A policy with this number of replicas.
+    package init(replicas: Int) { self.replicas = replicas }
+
+    /// The number of replicas for a cluster of `count` voters, unless the operator chooses one.
+    package static func defaultReplicas(forNodes count: Int) -> Int { count >= 5 ? 5 : 3 }
+
+    /// The number of voters that group 0 should have if `count` nodes may vote.
+    package func controllerVoters(forNodes count: Int) -> Int {
+        min(count, max(replicas, Self.defaultReplicas(forNodes: count)))
+    }
+}
