@@ -93,6 +93,8 @@ package struct LogRecordKind: Hashable, Sendable, RawRepresentable, CustomString
     package static let groupEdit = LogRecordKind(rawValue: 7)
     /// One Raft group's log begins anew after a snapshot.
     package static let raftReset = LogRecordKind(rawValue: 8)
+    /// The node's replica of one Raft group was deleted.
+    package static let raftForgotten = LogRecordKind(rawValue: 9)
 
     /// The name for people.
     package var description: String {
@@ -105,6 +107,7 @@ package struct LogRecordKind: Hashable, Sendable, RawRepresentable, CustomString
         case .segmentState: "segment state"
         case .groupEdit: "group edit"
         case .raftReset: "raft reset"
+        case .raftForgotten: "raft forgotten"
         default: "kind \(rawValue)"
         }
     }

@@ -96,6 +96,13 @@ extension WALReplay {
                 ],
                 "\(head): group \(group) begins after index \(cut.index) (term \(cut.term))"
             )
+        case .node(.forgotten(let group)):
+            guard selection.takes(group) else { return }
+            output.row(
+                "record",
+                location + [("group", .number(UInt64(group.rawValue)))],
+                "\(head): group \(group) was deleted from this node"
+            )
         case .node(.segmentState(let groups)):
             let taken = groups.filter { selection.takes($0.group) }
             output.row(

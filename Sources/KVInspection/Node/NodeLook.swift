@@ -21,6 +21,7 @@ struct NodeLook {
     var tables = InspectionReport()
     /// The directories of the tablets that were read.
     var tabletsRead: Set<String> = []
+    private var goneGroups: Set<GroupID> = []
     private var isHeld = false
 
     /// The longest text that a node.yaml may be.
@@ -43,6 +44,7 @@ struct NodeLook {
         readIdentity()
         let groups = readGroups()
         let offline = readLog()
+        for group in offline?.groups.keys.sorted() ?? [] where group != .controller { requireDirectory(of: group) }
         for (group, manifest) in groups { verifyTablets(group, manifest, offline) }
     }
 
@@ -137,6 +139,14 @@ struct NodeLook {
                 notes.append("\(path)/\(name) is not a group directory")
                 continue
             }
+            let folder = GroupDirectory(fileSystem, path + "/" + name)
+            if folder.isGone {
+                goneGroups.insert(GroupID(number))
+                notes.append("\(path)/\(name) belongs to a deleted replica: the node removes it")
+                continue
+            }
+            // If the log still names the group, `verify` reports the loss.
+            if folder.isEmpty { continue }
             let manifest = GroupManifestInspection.read(fileSystem, path + "/" + name)
             groups.append((GroupID(number), manifest))
             findings += manifest.findings
@@ -144,19 +154,15 @@ struct NodeLook {
             fileCount += 1
             byteCount += manifest.size
         }
-        if identity?.isFormed == true {
-            for number in 0...1 where !groups.contains(where: { $0.group.rawValue == number }) {
-                findings.append(
-                    InspectionFinding(
-                        file: "\(path)/\(number)",
-                        offset: 0,
-                        length: 0,
-                        what: "the group's directory is missing"
-                    )
-                )
-            }
-        }
+        if identity?.isFormed == true { requireDirectory(of: .controller) }
         return groups
+    }
+
+    private mutating func requireDirectory(of group: GroupID) {
+        guard !goneGroups.contains(group), !groups.contains(where: { $0.group == group }) else { return }
+        let path = "\(directory)/groups/\(group)"
+        let what = "the group's directory is \(fileSystem.exists(path) ? "empty" : "missing")"
+        findings.append(InspectionFinding(file: path, offset: 0, length: 0, what: what))
     }
 
     // MARK: Log

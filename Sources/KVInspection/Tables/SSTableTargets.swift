@@ -131,7 +131,7 @@ struct Paths {
 
     private func tablets(in directory: String, depth: Int, _ failures: inout [SSTableLook]) -> [String] {
         if ManifestInspection.isTablet(fileSystem, directory) { return [directory] }
-        guard depth < Self.depthMax else { return [] }
+        guard depth < Self.depthMax, !GroupDirectory(fileSystem, directory).isGone else { return [] }
         let names: [String]
         do throws(FileError) { names = try fileSystem.list(directory) } catch {
             // A file cannot be listed either; nobody knows what is in a directory that may not be.

@@ -11,6 +11,14 @@ struct HostedGroups {
     private(set) var sorted: [GroupReplica] = []
     /// Why the shared log is known to lack acknowledged entries; a group that opens later must stop too.
     private(set) var logLoss: String?
+    /// The replicas that have stopped and whose files are being deleted.
+    var deletions: [GroupID: ReplicaDeleter] = [:]
+    /// Groups that have a directory but no replica, because creating or deleting the replica was interrupted.
+    var leftovers: Set<GroupID> = []
+    /// Groups whose new replica could not be created at the last attempt.
+    var unopened: Set<GroupID> = []
+    /// Sees each replica as it stops for deletion; for tests.
+    var onDeleted: ((GroupID, ReplicaID) -> Void)?
 
     subscript(id: GroupID) -> GroupReplica? { replicas[id] }
 
@@ -23,8 +31,13 @@ struct HostedGroups {
 
     func isOpening(_ id: GroupID) -> Bool { opening.contains(id) }
 
-    /// Returns false if the group is already open or being opened.
-    mutating func beginOpening(_ id: GroupID) -> Bool { replicas[id] == nil && opening.insert(id).inserted }
+    /// Returns false if the group is open, or if its directory is being created or deleted.
+    mutating func beginOpening(_ id: GroupID) -> Bool {
+        guard replicas[id] == nil, deletions[id] == nil, opening.insert(id).inserted else { return false }
+        leftovers.remove(id)
+        unopened.remove(id)
+        return true
+    }
 
     mutating func endOpening(_ id: GroupID) { opening.remove(id) }
 
@@ -32,6 +45,12 @@ struct HostedGroups {
         replicas[replica.id] = replica
         shardMachines[replica.id] = machine as? ShardGroupMachine
         sorted.insert(replica, at: sorted.firstIndex { $0.id > replica.id } ?? sorted.endIndex)
+    }
+
+    mutating func remove(_ id: GroupID) {
+        replicas[id] = nil
+        shardMachines[id] = nil
+        sorted.removeAll { $0.id == id }
     }
 
     /// Records that one group found the shared log incomplete, and returns the other replicas, which must stop.

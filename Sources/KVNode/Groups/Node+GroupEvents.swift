@@ -24,7 +24,7 @@ extension Node: GroupObserver {
     package func groupStopped(_ group: GroupReplica, reason: String) {
         announceLeaders()
         // The node stopped the group deliberately.
-        guard !isStopping, !participation.isRetired else { return }
+        guard !isStopping, !participation.isRetired, groups[group.id] === group else { return }
         health.raise(.groupStopped, of: group.id, "group \(group.id) stopped on this node: \(reason)")
         log.critical("group stopped", metadata: ["group": "\(group.id)", "reason": "\(reason)"])
     }

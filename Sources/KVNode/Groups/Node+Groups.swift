@@ -29,17 +29,25 @@ extension Node {
     /// Whether requests need a group: it is group 0 or owns a shard.
     func isServing(_ group: GroupID) -> Bool { group == .controller || !shardMap.shards(of: group).isEmpty }
 
-    /// Opens the groups that group 0 names and that this node has no replica of yet.
+    /// Opens the replicas that group 0 places on this node, and deletes those that it no longer lists.
     func syncGroups() {
         let state = controller.state
-        guard state.groups.count > groups.count, isFormed, !isStopping, !isRemoved,
-            let own = state.replicas(of: settings.node, identity.incarnation)
-        else { return }
-        for (id, replica) in own.sorted(by: { $0.key < $1.key })
-        where groups.beginOpening(id) {
+        let isPlaced = state.placement != nil
+        host.isPlacementOn = isPlaced
+        guard isPlaced || state.groups.count > groups.count, isFormed, !isStopping, !isRemoved else { return }
+        let desired = DesiredReplicas(state: state, node: settings.node, incarnation: identity.incarnation)
+        if isPlaced {
+            // A state that may be wrong must not create or delete anything.
+            guard let control = groups[.controller], control.stopReason == nil, control.quarantine == nil else {
+                return
+            }
+            deleteReplicas(goneFrom: desired)
+        }
+        for (id, replica) in desired.replicas where groups.beginOpening(id) {
             let opener = NodeOpener(settings: settings, environment: environment, log: log)
             let founders = state.founders[id] ?? [:]
-            environment.background.submit { [self] in
+            // A repair must not wait behind compactions.
+            (isPlaced ? environment.errands : environment.background).submit { [self] in
                 let made = Result { () throws in try opener.makeStore(id, replica: replica, founders: founders) }
                 home.execute { [self] in open(id, made, opener) }
             }
@@ -58,6 +66,7 @@ extension Node {
             turnEnd.ask()
         } catch {
             // The next `syncGroups` tries again.
+            groups.unopened.insert(id)
             health.raise(.groupStopped, of: id, "group \(id) cannot be opened on this node: \(error)")
             log.error("cannot open a new group", metadata: ["group": "\(id)", "error": "\(error)"])
         }

@@ -13,6 +13,7 @@ extension Node {
             let parts = try opener.open()
             let node = Node(settings: settings, environment: environment, log: log, parts: parts)
             node.adopt(parts.groups)
+            node.groups.leftovers = parts.leftovers
             return node
         } catch let error as NodeError {
             throw error

@@ -18,7 +18,8 @@ extension NodeOpener {
         _ shared: SharedResources,
         _ reporter: FlushReporter
     ) throws -> OpenedGroup {
-        try openGroup(id, store, makeMachine([]), tabletOpener(id, shared, reporter), nodeLog, nil)
+        let home = TabletHome(group: id, lease: store.lease, shared: shared, reporter: reporter)
+        return try openGroup(id, store, makeMachine([]), tabletOpener(home), nodeLog, nil)
     }
 
     /// The state machine of a group that can own shards.

@@ -6,16 +6,38 @@ import KVReplication
 // Finds, opens and creates the groups' directories and manifests.
 
 extension NodeOpener {
-    /// The first two groups, those that were added while this node was a member, and those that it joins with.
-    func groupIDs(_ directory: String) throws(FileError) -> [GroupID] {
-        var ids: Set<GroupID> = [.controller, GroupID(1)]
-        for name in try fileSystem.list(directory + "/groups") {
-            // A directory without a manifest is unfinished; it is created again if group 0 names the group.
-            guard let number = UInt32(name), fileSystem.exists("\(directory)/groups/\(name)/MANIFEST") else { continue }
-            ids.insert(GroupID(number))
+    /// The groups of a data directory.
+    struct FoundGroups {
+        /// These groups are opened, and created first if the node is new.
+        var live: Set<GroupID> = [.controller]
+        var gone: Set<GroupID> = []
+        var empty: Set<GroupID> = []
+    }
+
+    /// Lists the groups on the disk; a new node adds those that it founds or joins with.
+    func findGroups(_ identity: NodeIdentity) throws(FileError) -> FoundGroups {
+        var found = FoundGroups()
+        if !identity.isFormed { found.live.formUnion(settings.join.map { Array($0.replicas.keys) } ?? [GroupID(1)]) }
+        for number in try fileSystem.list(settings.dataDirectory + "/groups").compactMap({ UInt32($0) }) {
+            let id = GroupID(number)
+            let directory = GroupDirectory(fileSystem, settings.directory(of: id))
+            if directory.isLive {
+                found.live.insert(id)
+            } else if directory.isGone {
+                found.live.remove(id)
+                found.gone.insert(id)
+            } else if !found.live.contains(id), directory.isEmpty {
+                found.empty.insert(id)
+            }
         }
-        if let join = settings.join { ids.formUnion(join.replicas.keys) }
-        return ids.sorted()
+        return found
+    }
+
+    func missingManifest(of id: GroupID) -> NodeError {
+        NodeError(
+            "\(settings.directory(of: id))/MANIFEST is missing: the data directory is incomplete. Restore it, or move the directory"
+                + " away and replace the node"
+        )
     }
 
     /// Creates the directory of a group that was added at run time; blocks, so call it on a worker.
@@ -35,7 +57,7 @@ extension NodeOpener {
         state.membership = first.encoded
         state.replica = replica.rawValue
         return try GroupStore.open(
-            settings.dataDirectory + "/groups/\(id)",
+            settings.directory(of: id),
             fileSystem: fileSystem,
             workers: environment.errands,
             home: environment.home,
@@ -44,13 +66,8 @@ extension NodeOpener {
     }
 
     func openStore(_ id: GroupID, _ identity: NodeIdentity) throws -> GroupStore {
-        let directory = settings.dataDirectory + "/groups/\(id)"
-        if identity.isFormed, !fileSystem.exists(directory + "/MANIFEST") {
-            throw NodeError(
-                "\(directory)/MANIFEST is missing: the data directory is incomplete. Restore it, or move the directory away and"
-                    + " replace the node"
-            )
-        }
+        let directory = settings.directory(of: id)
+        if identity.isFormed, !fileSystem.exists(directory + "/MANIFEST") { throw missingManifest(of: id) }
         return try GroupStore.open(
             directory,
             fileSystem: fileSystem,
@@ -104,4 +121,9 @@ extension NodeOpener {
         for tablet in state.tablets { state.highestEpoch[tablet.shard] = tablet.epoch }
         return state
     }
+}
+
+extension NodeSettings {
+    /// The directory of this node's replica of a group.
+    func directory(of group: GroupID) -> String { dataDirectory + "/groups/\(group)" }
 }

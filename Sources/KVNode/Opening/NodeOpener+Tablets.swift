@@ -5,17 +5,22 @@ import KVTelemetry
 import Logging
 
 extension NodeOpener {
-    func tabletOpener(_ id: GroupID, _ shared: SharedResources, _ reporter: FlushReporter) -> TabletOpener {
-        { [self] directory in try Tablet.open(options(directory, id, shared, reporter)) }
+    /// The parts that all tablets of one replica share.
+    struct TabletHome {
+        let group: GroupID
+        let lease: GroupDirectory.Lease
+        let shared: SharedResources
+        let reporter: FlushReporter
     }
 
-    private func options(
-        _ directory: String,
-        _ id: GroupID,
-        _ shared: SharedResources,
-        _ reporter: FlushReporter
-    ) -> TabletOptions {
+    func tabletOpener(_ home: TabletHome) -> TabletOpener {
+        { [self] directory in try Tablet.open(options(directory, home)) }
+    }
+
+    private func options(_ directory: String, _ home: TabletHome) -> TabletOptions {
+        let (id, shared, reporter) = (home.group, home.shared, home.reporter)
         var options = settings.tablet.options(directory, environment, shared) { _ in reporter.flushed(id) }
+        options.directoryLease = home.lease
         // The reserve must hold two tables: one from a compaction and one from a concurrent flush.
         if let reserve = shared.reserve { options.tableBytes = min(options.tableBytes, reserve.rules.leastBytes / 2) }
         options.onStateChange = { [log, shared] state in
@@ -34,13 +39,10 @@ extension NodeOpener {
     func openOrCreate(
         _ directory: String,
         _ name: GroupManifestState.TabletName,
-        _ open: TabletOpener,
         isUncut: Bool,
-        _ id: GroupID,
-        _ shared: SharedResources,
-        _ reporter: FlushReporter
+        _ home: TabletHome
     ) throws -> Tablet {
-        if Tablet.exists(fileSystem, directory) { return try open(directory) }
+        if Tablet.exists(fileSystem, directory) { return try Tablet.open(options(directory, home)) }
         guard isUncut else {
             throw NodeError(
                 "tablet \(directory) is missing or has lost its CURRENT file; restore the directory or replace the node"
@@ -48,6 +50,6 @@ extension NodeOpener {
         }
         var mark = TabletMark()
         mark.epoch = name.epoch
-        return try Tablet.create(options(directory, id, shared, reporter), mark: mark)
+        return try Tablet.create(options(directory, home), mark: mark)
     }
 }

@@ -57,11 +57,12 @@ struct NodeOpener {
         var stores: [GroupID: GroupStore] = [:]
         try fileSystem.createDirectory(directory + "/groups")
         try fileSystem.synchronizeDirectory(directory)
-        let ids = try groupIDs(directory)
+        let found = try findGroups(identity.identity)
+        let ids = found.live.sorted()
         try removeUnfinishedSnapshots(directory, ids)
         for id in ids { stores[id] = try openStore(id, identity.identity) }
         let (nodeLog, recovered) = try openLog(identity.identity, stores, reserve)
-        if let lost = recovered.groups.keys.sorted().first(where: { stores[$0] == nil }) {
+        if let lost = recovered.groups.keys.sorted().first(where: { stores[$0] == nil && !found.gone.contains($0) }) {
             throw NodeError(
                 "\(directory)/groups/\(lost)/MANIFEST is missing although the log has records of group \(lost): the data directory is incomplete."
                     + " Restore it, or move the directory away and replace the node"
@@ -90,19 +91,11 @@ struct NodeOpener {
         var controller: ControllerStateMachine?
         for id in ids {
             guard let store = stores[id] else { continue }
-            let opener = tabletOpener(id, shared, reporter)
+            let home = TabletHome(group: id, lease: store.lease, shared: shared, reporter: reporter)
             let tablets = try store.state.tablets.sorted { $0.shard < $1.shard }.map { name in
                 HostedTablet(
                     name: name,
-                    tablet: try openOrCreate(
-                        store.path(name.directory),
-                        name,
-                        opener,
-                        isUncut: store.state.cutIndex == 0,
-                        id,
-                        shared,
-                        reporter
-                    )
+                    tablet: try openOrCreate(store.path(name.directory), name, isUncut: store.state.cutIndex == 0, home)
                 )
             }
             let machine: any GroupStateMachine
@@ -125,9 +118,12 @@ struct NodeOpener {
             } else {
                 machine = makeMachine(tablets)
             }
-            groups.append(try openGroup(id, store, machine, opener, nodeLog, recovered.groups[id]))
+            groups.append(try openGroup(id, store, machine, tabletOpener(home), nodeLog, recovered.groups[id]))
         }
         guard let controller else { throw NodeError("group 0 is missing") }
+        if stores[GroupID(1)] == nil, !identity.identity.isJoined, controller.state.placement == nil {
+            throw missingManifest(of: GroupID(1))
+        }
         noteList(controller.state)
         if controller.state.shardMap == nil, let held = stores[GroupID(1)]?.state.tablets.count {
             try checkShardCount(held)
@@ -142,6 +138,7 @@ struct NodeOpener {
                 group: GroupID(1)
             ),
             groups: groups,
+            leftovers: found.gone.union(found.empty),
             shared: shared,
             recovered: recovered,
             reporter: reporter

@@ -13,6 +13,8 @@ struct NodeParts {
     let controller: ControllerStateMachine
     let initialShardMap: ShardMap
     let groups: [OpenedGroup]
+    /// Groups whose directory was being created or deleted when the node stopped.
+    let leftovers: Set<GroupID>
     let shared: SharedResources
     let recovered: RecoveredLog
     let reporter: FlushReporter

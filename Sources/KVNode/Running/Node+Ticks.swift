@@ -59,6 +59,7 @@ extension Node {
             compareClocks()
             logSlowRequests()
             expireBackups()
+            continueDeletions()
             storage.maintain(groups, now: clock.monotonicNanoseconds)
             let isGoingOn = !span.isDue(every: 100)
             for group in sortedGroups { group.sweep(on: environment.background, isGoingOn: isGoingOn) }

@@ -34,6 +34,9 @@ package final class GroupHost: @unchecked Sendable {
     /// When ticks pass.
     package var pace = TickPace()
 
+    /// Whether groups live on only some of the nodes, so that replicas come and go.
+    package var isPlacementOn = false
+
     private var work: [NodeLogWork] = []
 
     /// Queues a write of the log for the end of the turn: one hand-over for all groups.

@@ -13,6 +13,8 @@ package enum NodeLogRecord: Sendable {
     case segmentState([(group: GroupID, state: HardState, cut: LogCut)])
     /// The group's log begins after the cut: what came before is void.
     case reset(GroupID, LogCut)
+    /// The group's replica was deleted, so all earlier records of the group are void.
+    case forgotten(GroupID)
 
     /// The record of this kind with these bytes.
     /// - Throws: what is wrong with them; a kind that no node's log holds is `invalid`.
@@ -46,6 +48,7 @@ package enum NodeLogRecord: Sendable {
         case .raftReset:
             let group = GroupID(try reader.readLittleEndian())
             self = .reset(group, try NodeLogFormat.decodeCut(&reader))
+        case .raftForgotten: self = .forgotten(GroupID(try reader.readLittleEndian()))
         default: throw .invalid(offset: 0, what: "\(kind) in a node's log")
         }
         guard reader.isAtEnd else {

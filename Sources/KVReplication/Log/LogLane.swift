@@ -17,7 +17,7 @@ final class LogLane: @unchecked Sendable {
         case reset(GroupID, LogCut, completion: @Sendable () -> Void)
         /// What the next segment's opening record is to say; nothing is written now.
         case cut(GroupID, LogCut)
-        case forget(GroupID)
+        case forget(GroupID, completion: @Sendable () -> Void)
         case close(completion: @Sendable (LogError?) -> Void)
     }
 
@@ -33,6 +33,7 @@ final class LogLane: @unchecked Sendable {
         enum Done: Sendable {
             case append(NodeLogWork, [Run])
             case reset(GroupID, LogCut, completion: @Sendable () -> Void)
+            case forget(GroupID, completion: @Sendable () -> Void)
         }
         var done: [Done] = []
         /// Segments that were begun, with the position of their first byte and the room that they have; all their opening records are
@@ -230,8 +231,12 @@ final class LogLane: @unchecked Sendable {
             batch.done.append(.reset(group, cut, completion: completion))
         case .cut(let group, let cut):
             states[group, default: GroupLogState()].cut = cut
-        case .forget(let group):
+        case .forget(let group, let completion):
+            if !options.plantedBugs.contains(.forgetsLogWithoutRecord) {
+                try append(.raftForgotten, NodeLogFormat.encodeForgotten(group), &batch)
+            }
             states[group] = nil
+            batch.done.append(.forget(group, completion: completion))
         case .close(let completion):
             try writer.close()
             // Without it the next start is as after a crash.

@@ -214,6 +214,10 @@ struct LogReplay {
             let group = GroupID(try reader.readLittleEndian())
             groups[group, default: GroupLogIndex()].begin(after: try NodeLogFormat.decodeCut(&reader))
             segments.forget(group)
+        case .raftForgotten:
+            let group = GroupID(try reader.readLittleEndian())
+            groups[group] = nil
+            segments.forget(group)
         default:
             throw .invalid(offset: 0, what: "\(record.kind) in a node's log")
         }

@@ -252,14 +252,13 @@ package final class NodeLog: @unchecked Sendable {
         dropSegments()
     }
 
-    /// Forgets a group that this node has no replica of any more: it pins nothing, and new segments do not name it.
-    package func forget(_ group: GroupID) {
+    /// Discards the entries, term and vote of a group whose replica on this node is being deleted.
+    ///
+    /// The completion runs once that is durable. From then on the group pins no segment, and a new replica may use the log.
+    package func forget(_ group: GroupID, completion: @escaping @Sendable () -> Void) {
         home.preconditionIsCurrent("the node's log")
-        groups[group] = nil
-        released[group] = nil
-        segments.forget(group)
-        lane?.submit(.forget(group))
-        dropSegments()
+        guard failure == nil, !isClosing else { return }
+        lane?.submit(.forget(group, completion: completion))
     }
 
     /// Ends the log cleanly after everything queued; `completion` runs on the home scheduler, with an error where the end is not on
@@ -352,6 +351,10 @@ package final class NodeLog: @unchecked Sendable {
                 index.begin(after: cut)
                 groups[group] = index
                 segments.forget(group)
+            case .forget(let group, _):
+                groups[group] = nil
+                released[group] = nil
+                segments.forget(group)
             }
         }
     }
@@ -363,7 +366,7 @@ package final class NodeLog: @unchecked Sendable {
                 queuedBytes -= work.size
                 workCount += 1
                 work.completion()
-            case .reset(_, _, let completion): completion()
+            case .reset(_, _, let completion), .forget(_, let completion): completion()
             }
         }
     }

@@ -61,6 +61,12 @@ enum NodeLogFormat {
         return bytes
     }
 
+    static func encodeForgotten(_ group: GroupID) -> [UInt8] {
+        var bytes: [UInt8] = []
+        bytes.append(littleEndian: group.rawValue)
+        return bytes
+    }
+
     static func encodeSegmentState(_ groups: [GroupID: GroupLogState]) -> [UInt8] {
         var bytes: [UInt8] = []
         bytes.append(littleEndian: UInt32(groups.count))

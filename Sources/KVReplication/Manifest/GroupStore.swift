@@ -30,6 +30,8 @@ package final class GroupStore: @unchecked Sendable {
 
     /// The group's directory.
     package let directory: String
+    /// Held by everything that uses files in the directory.
+    package let lease = GroupDirectory.Lease()
     private let durable: DurableState<GroupManifestState>
     private let file: ManifestFile
 

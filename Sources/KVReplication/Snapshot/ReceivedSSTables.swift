@@ -17,9 +17,12 @@ struct ReceivedSSTables: Sendable {
 
     let fileSystem: any FileSystem
     let folder: String
+    /// Every job of a receiver carries this struct, and with it the lease.
+    private let lease: GroupDirectory.Lease?
 
     /// The tables of the group whose directory this is.
-    init(_ fileSystem: any FileSystem, ofGroupIn directory: String) {
+    init(_ fileSystem: any FileSystem, ofGroupIn directory: String, lease: GroupDirectory.Lease? = nil) {
+        self.lease = lease
         self.fileSystem = fileSystem
         folder = directory + "/" + Self.folderName
     }

@@ -41,6 +41,8 @@ package final class SnapshotCoordinator: @unchecked Sendable {
     /// How many bytes were sent to others.
     package var sentBytes: UInt64 { outgoing.values.reduce(sentBefore) { $0 + $1.sentBytes } }
     private var sentBefore: UInt64 = 0
+    /// How many bytes arrived from other nodes.
+    package private(set) var receivedBytes: UInt64 = 0
     /// How many bytes were not sent, since receivers had them from an earlier transfer.
     package private(set) var reusedBytes: UInt64 = 0
     /// How many bytes of tables are kept here from snapshots that were not installed.
@@ -81,6 +83,16 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         groups[group.id] = group
         // What cannot be looked at is found when a snapshot comes.
         if let bytes = try? tables(of: group).bytes(), bytes > 0 { leave(bytes, of: group) }
+    }
+
+    /// Ends all transfers of a group whose replica on this node is being deleted.
+    package func forget(_ id: GroupID) {
+        for target in outgoing.keys.sorted() where target.group == id { end(target, nil, nil, succeeded: false) }
+        groups[id] = nil
+        incoming[id] = nil
+        leftTables[id] = nil
+        damages[id] = nil
+        lingering = lingering.filter { $0.key.group != id }
     }
 
     /// Whether a name in a group's directory is that of a snapshot on its way; of an earlier life's it is a left-over.
@@ -135,6 +147,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         group.checkpoint(named: "outgoing-\(transfer)", on: workers) { [weak self] result in
             guard let self else { return }
             self.preparing[target] = nil
+            guard self.groups[group.id] === group else { return }
             switch result {
             case .failure(let error):
                 self.note(Self.setback(error), target)
@@ -270,6 +283,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
 
     /// A piece of a snapshot arrived.
     package func receive(_ chunk: SnapshotChunk, from node: NodeID) {
+        receivedBytes += UInt64(chunk.bytes.count)
         guard let group = groups[chunk.group] else { return }
         let now = host.clock.monotonicNanoseconds
         if let known = incoming[chunk.group], known.transfer == chunk.transfer, known.sender == node {
@@ -308,7 +322,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
     }
 
     private func tables(of group: GroupReplica) -> ReceivedSSTables {
-        ReceivedSSTables(fileSystem, ofGroupIn: group.store.directory)
+        ReceivedSSTables(fileSystem, ofGroupIn: group.store.directory, lease: group.store.lease)
     }
 
     /// Keeps the tables that arrived for the next snapshot.
@@ -354,7 +368,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         }
         incoming[group.id] = nil
         group.install(manifest, from: receiver.folder, offer, on: workers) { [weak self] isInstalled in
-            guard let self else { return }
+            guard let self, self.groups[group.id] === group else { return }
             if isInstalled { self.installedCount += 1 }
             if isInstalled { self.removeTables(of: group) } else { self.leave(receiver.tableBytes, of: group) }
             let state: SnapshotProgress.State = isInstalled ? .installed : .refused

@@ -62,6 +62,8 @@ package struct TabletOptions: Sendable {
     package var memtableAgeNanoseconds: UInt64 = 1_200_000_000_000
     /// A tablet that is smaller is not worth work for the sake of space.
     package var reclaimBytesMin: UInt64 = 1 << 20
+    /// An object that the tablet keeps alive, so that the owner of the directory can tell when the last reader has finished.
+    package var directoryLease: (any AnyObject & Sendable)?
     /// How long to wait after a failed flush or compaction before the next attempt.
     package var retryNanoseconds: UInt64 = 1_000_000_000
     /// Whether compactions start by themselves.

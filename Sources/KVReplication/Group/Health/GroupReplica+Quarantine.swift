@@ -21,7 +21,7 @@ extension GroupReplica {
     }
 
     /// This file makes a quarantine survive a restart.
-    private var quarantinePath: String { store.directory + ".quarantined" }
+    private var quarantinePath: String { store.directory + GroupDirectory.quarantineSuffix }
 
     /// The reason of a quarantine that is recorded on the disk.
     package var rebuildReason: String? {

@@ -1,8 +1,11 @@
 import KVStorage
 
-// The end of a group's files when the node stops.
+// The end of a group's files when the node stops or the replica is deleted.
 
 extension GroupReplica {
+    /// Lives until no reader or job uses the group's directory.
+    package var directoryLease: GroupDirectory.Lease { store.lease }
+
     /// Ends the group's tablets, then its manifest, so that every byte they leave is proven by another.
     ///
     /// Home scheduler only, after `stop`; `completion` is called there.

@@ -5,6 +5,9 @@ import KVStorage
 // Shortens the log: tablets are flushed, the manifest records the cut, and the log drops the entries before it.
 
 extension GroupReplica {
+    /// The applied state never falls behind this index, even after a crash or a rebuild.
+    package var durableCutIndex: LogIndex { retention.durableCut.index }
+
     /// Advances the cut; called after each flush and periodically.
     ///
     /// The cut lies just before the oldest unflushed entry of any tablet, or at the applied index if all are flushed.

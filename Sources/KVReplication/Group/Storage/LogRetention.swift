@@ -6,7 +6,7 @@ struct LogRetention {
     /// Whether a new cut is being written to the manifest.
     private(set) var isCutting = false
     /// The tablets hold everything through this entry, and the manifest durably says so.
-    private var durableCut: LogCut
+    private(set) var durableCut: LogCut
     /// The durable entries that are still in memory, one element for each write.
     private var inMemory: Deque<(last: LogIndex, bytes: Int)> = []
     private var memoryBytes = 0
