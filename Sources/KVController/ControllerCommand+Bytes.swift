@@ -107,6 +107,11 @@ extension ControllerCommand {
         case .replicasReady(let replicas):
             bytes.append(ControllerFormat.replicasReady)
             bytes.append(replicas)
+        case .replicasConfirmed(let ready, let gone, let reversals):
+            bytes.append(ControllerFormat.replicasConfirmed)
+            bytes.append(ready)
+            bytes.append(gone)
+            bytes.append(varint: reversals)
         case .twinAdded(let group, let model, let isManual):
             bytes.append(ControllerFormat.twinAdded)
             bytes.append(varint: UInt64(group.rawValue))
@@ -207,6 +212,9 @@ extension ControllerCommand {
             self = .voteChanged(NodeID(try reader.readVarint()), isVoter: try reader.readFlag())
         case ControllerFormat.replicasReady:
             self = .replicasReady(try reader.readReplicas())
+        case ControllerFormat.replicasConfirmed:
+            let (ready, gone) = (try reader.readReplicas(), try reader.readReplicas())
+            self = .replicasConfirmed(ready: ready, gone: gone, reversals: try reader.readVarint())
         case ControllerFormat.twinAdded:
             self = .twinAdded(try reader.readGroup(), like: try reader.readGroup(), isManual: try reader.readFlag())
         case ControllerFormat.groupRemoved: self = .groupRemoved(try reader.readGroup())

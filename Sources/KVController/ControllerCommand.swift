@@ -107,6 +107,8 @@ package enum ControllerCommand: Sendable, Equatable {
     case voteChanged(NodeID, isVoter: Bool)
     /// These arriving replicas have their role in their group's configuration.
     case replicasReady([Replica])
+    /// A group's sealed configuration gives the `ready` replicas their roles, and lacks the `gone` ones.
+    case replicasConfirmed(ready: [Replica], gone: [Replica], reversals: UInt64)
     /// Adds an empty group on the nodes of another one.
     case twinAdded(GroupID, like: GroupID, isManual: Bool)
     /// Removes a group that owns no shards.

@@ -10,6 +10,7 @@ extension ControllerState {
         var bytes = [ControllerFormat.placementVersion, UInt8(clamping: placement.replicas)]
         bytes.append(flags: placement.isPaused, placement.mayDivide)
         bytes.append(varint: UInt64(highestRemovedGroup.rawValue))
+        bytes.append(varint: reversals)
         for (_, node) in nodes.sorted(by: { $0.key < $1.key }) {
             bytes.append(flags: node.isDraining)
             bytes.append(lengthPrefixed: Array(node.zone.utf8))
@@ -34,6 +35,7 @@ extension ControllerState {
         var read = self
         read.placement = try reader.readPolicy()
         read.highestRemovedGroup = try reader.readGroup()
+        read.reversals = try reader.readVarint()
         for id in nodes.keys.sorted() {
             read.nodes[id]?.isDraining = try reader.readFlag()
             read.nodes[id]?.zone = try reader.readText(atMost: ControllerFormat.textBytesMax)

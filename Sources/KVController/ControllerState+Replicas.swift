@@ -94,6 +94,15 @@ extension ControllerState {
 
     // MARK: Facts
 
+    mutating func confirm(
+        ready: [ControllerCommand.Replica],
+        gone: [ControllerCommand.Replica],
+        reversals seen: UInt64
+    ) -> Outcome {
+        guard seen == reversals else { return .unchanged }
+        return [markReady(ready), forget(gone)].contains(.applied) ? .applied : .unchanged
+    }
+
     mutating func markReady(_ replicas: [ControllerCommand.Replica]) -> Outcome {
         let arrived = replicas.filter { groups[$0.group]?[$0.replica]?.isArriving == true }
         for ready in arrived { groups[ready.group]?[ready.replica]?.isArriving = false }
@@ -124,6 +133,7 @@ extension ControllerState {
     mutating func setVote(_ replica: ReplicaID, of group: GroupID, _ isVoter: Bool) {
         groups[group]?[replica]?.isVoter = isVoter
         groups[group]?[replica]?.isArriving = true
+        reversals &+= 1
     }
 
     /// Takes an arriving replica back, and keeps its predecessor if possible; returns false if no voter would remain.
@@ -146,6 +156,7 @@ extension ControllerState {
         groups[group]?[old]?.isLeaving = false
         groups[group]?[old]?.isArriving = true
         groups[group]?[old]?.replaces = new
+        reversals &+= 1
     }
 
     private func refusalWhileVoterArrives(_ group: GroupID) -> String? {

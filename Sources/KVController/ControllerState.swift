@@ -99,6 +99,11 @@ package struct ControllerState: Sendable, Equatable {
     package internal(set) var lastMultiSlotUse: [GroupID: UInt64] = [:]
     /// The shards that changed owner, until a majority of the new owner has stored them.
     package internal(set) var unsettledShards: Set<ShardID> = []
+    /// How often a leaving replica was kept after all, or a replica's vote was changed.
+    ///
+    /// Either can make a report about that replica false while the report travels. So a report carries the count from
+    /// its sender's view, and is ignored if the count has changed.
+    package internal(set) var reversals: UInt64 = 0
     /// The shards whose planned move has started.
     var startedShards: Set<ShardID> = []
     /// Group 0 if no group was ever removed.
@@ -182,6 +187,7 @@ package struct ControllerState: Sendable, Equatable {
         case .replicaMoveCancelled(let group, let node): cancelArrival(of: group, on: node)
         case .voteChanged(let node, let isVoter): changeVote(of: node, isVoter)
         case .replicasReady(let replicas): markReady(replicas)
+        case .replicasConfirmed(let ready, let gone, let seen): confirm(ready: ready, gone: gone, reversals: seen)
         case .twinAdded(let group, let model, let isManual): add(group, like: model, isManual: isManual, plantedBugs)
         case .groupRemoved(let group): remove(group, plantedBugs)
         case .groupPinned(let group, let isPinned): setPinned(group, isPinned)

@@ -1,4 +1,5 @@
 package import KVBase
+import KVController
 import KVReplication
 package import KVService
 
@@ -12,18 +13,22 @@ extension Node {
     ) {
         onHome { [self] in
             if let retirement { return completion(.failure(retirement)) }
-            if let group, groups[group] == nil {
+            if let group, groups[group] == nil, controller.state.groups[group] == nil {
                 return completion(.failure(ServiceError(.notFound, "there is no group \(group)")))
             }
             if let node, members[node] == nil {
                 return completion(.failure(ServiceError(.notFound, "node \(node) is not a member")))
             }
             let led: @Sendable () -> [GroupReplica] = { [self] in
-                sortedGroups.filter { ($0.id == group || group == nil) && $0.isLeader }
+                let all = sortedGroups.filter { ($0.id == group || group == nil) && $0.isLeader }
+                guard isPlaced, let node else { return all }
+                // The target takes the groups in which it votes; if there are none, the refusal says so.
+                let shared = all.filter { voterNodes(in: $0).contains(node) }
+                return shared.isEmpty ? all : shared
             }
             if let group, led().isEmpty {
                 let text = "node \(settings.node) does not lead group \(group)"
-                return completion(.failure(ServiceError(.notLeader, text, leader: groups[group]?.leaderNode)))
+                return completion(.failure(ServiceError(.notLeader, text, leader: leader(of: group))))
             }
             // After each check of its quorum, a leader counts followers as inactive until they answer again.
             let patience = 2 * UInt64(settings.group.electionTicks) * settings.group.tickNanoseconds
@@ -52,6 +57,7 @@ extension Node {
             switch beginTransfer(of: group, to: node, silent: silent) {
             case .failure(let error): return completion(.failure(error))
             case .success(let target):
+                noteLeaderChosenByHand(of: group.id)
                 asked.append(LeadershipTransfer(group: group.id, target: target, leader: nil))
             }
         }
@@ -101,7 +107,7 @@ extension Node {
             asked.allSatisfy { transfer in groups[transfer.group].map(isHandedOver) ?? true }
         } then: { [self] in
             let done = asked.map {
-                LeadershipTransfer(group: $0.group, target: $0.target, leader: groups[$0.group]?.leaderNode)
+                LeadershipTransfer(group: $0.group, target: $0.target, leader: leader(of: $0.group))
             }
             completion(.success(done))
         }
@@ -139,6 +145,21 @@ extension Node {
 
     private func isHandedOver(_ group: GroupReplica) -> Bool {
         group.stopReason != nil || (!group.isLeader && group.leaderNode != nil)
+    }
+
+    /// Asks a group's leader, which may be this node, to hand the group to `target`; there is no answer.
+    func requestLeadership(of group: GroupID, for target: NodeID, from leader: NodeID) {
+        tell(leader, .leadership, LeadershipRequest(group: group, target: target).encoded)
+    }
+
+    /// Hands a group over, unless the target would stall writes or pass the group on.
+    func handOverIfFit(_ request: LeadershipRequest) {
+        let target = request.target
+        guard let group = groups[request.group], group.mayChangeConfiguration, voterNodes(in: group).contains(target),
+            controller.state.voterNodes(of: group.id).contains(target), couldLead(target, group),
+            !group.isDiskFull(on: target), !host.wrongClocks.contains(target)
+        else { return }
+        handOver(group, to: target)
     }
 
     /// Hands a group's leadership to the voter on a node.

@@ -3,7 +3,7 @@ import KVController
 import KVReplication
 package import KVService
 
-// The leader of group 0 checks a membership change and logs it as the desired state. Node+Membership carries it out.
+// The leader of group 0 checks a membership change and logs it as the desired state. Node+Reconciling carries it out.
 
 extension Node: AdminService {
     package func change(
@@ -30,13 +30,21 @@ extension Node: AdminService {
         _ change: MemberChange,
         _ completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void
     ) {
+        guard groups[.controller]?.isLeader == true else { return callRollAndCarryOut(change, completion) }
+        refreshReports { [self] in callRollAndCarryOut(change, completion) }
+    }
+
+    private func callRollAndCarryOut(
+        _ change: MemberChange,
+        _ completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void
+    ) {
         callRoll { [self] silent in
             // A follower only names the leader.
             guard groups[.controller]?.isLeader == true else { return true }
             return controllerLoss(silent: silent) == nil
                 && (isAlreadyDone(change) || refusal(of: change, silent: silent) == nil)
         } then: { [self] silent in
-            carryOut(change, silent: silent, completion)
+            whenControllerIsIdle { [self] in carryOut(change, silent: silent, completion) }
         }
     }
 

@@ -65,7 +65,7 @@ extension Node {
                 let isSame = known.addresses["peer"] == address && known.isVoter == !staysLearner
                 return refusalOfKnown(node, known, isSame)
             }
-            return refusal(of: address, for: node) ?? refusalOfConcurrentChange(besides: nil)
+            return refusal(of: address, for: node) ?? (isPlaced ? nil : refusalOfConcurrentChange(besides: nil))
         case .promote(let node):
             guard let known = nodes[node] else { return unknown(node) }
             if known.isVoter { return nil }
@@ -89,10 +89,9 @@ extension Node {
             if let reason = quorumLoss(without: node, isRemoval: true, silent: silent) {
                 return ServiceError(.conflict, reason)
             }
+            if isPlaced, let reason = refusalOfEmptying(node) { return ServiceError(.conflict, reason) }
             // A node without a vote may leave during any other change.
-            let votes = sortedGroups.contains { group in
-                group.configuration.voters.contains { group.node(of: $0) == node }
-            }
+            let votes = replicas(of: node).contains { $0.role == "voter" }
             return votes ? refusalOfConcurrentChange(besides: node) : nil
         case .replace(let old, let new, let address, let isKnownLost):
             guard let known = nodes[old] else { return unknown(old) }
@@ -135,13 +134,18 @@ extension Node {
     }
 
     /// Refuses a change while a shard moves, or a member other than `node` changes.
+    ///
+    /// With placement on, group 0 itself keeps shard moves and replica changes apart, and the driver's work blocks nothing.
     func refusalOfConcurrentChange(besides node: NodeID?) -> ServiceError? {
-        if let (shard, move) = controller.state.currentMove {
+        let state = controller.state
+        let hasSpareNode = state.voters.count > state.placement?.replicas ?? .max
+        if !isPlaced, let (shard, move) = state.currentMove {
             let text =
                 "another change is under way: shard \(shard) is moving to group \(move.target); wait until it has finished"
             return ServiceError(.conflict, text)
         }
         for member in currentMembers.members where member.id != node && member.state != .steady {
+            if hasSpareNode, member.state == .catchingUp, state.nodes[member.id]?.replaces == nil { continue }
             let what =
                 switch member.state {
                 case .awaited: "node \(member.id) was added and has not joined: start it with --join, or remove it"

@@ -1,5 +1,6 @@
 import KVBase
 import KVController
+import KVPlacement
 import KVRaft
 import KVReplication
 package import KVService
@@ -11,7 +12,9 @@ extension Node {
         onHome { [self] in
             // A removed node's list is out of date.
             if let retirement, isRemoved { return completion(.failure(retirement)) }
-            completion(.success(currentMembers))
+            var list = currentMembers
+            if let noteOnDividing { list.notes.append(noteOnDividing) }
+            completion(.success(list))
         }
     }
 
@@ -53,28 +56,44 @@ extension Node {
     ) -> ClusterMembers.State {
         if node.isLeaving { return .leaving }
         if isAwaited(id) { return .awaited }
-        let wanted = node.isVoter ? "voter" : "learner"
         // A replacement is not finished until the old node has left.
-        return replicas.contains { $0.role != wanted } || node.replaces != nil ? .catchingUp : .steady
+        if node.replaces != nil { return .catchingUp }
+        let isCatchingUp = replicas.contains { replica in
+            guard isPlaced else { return replica.role != (node.isVoter ? "voter" : "learner") }
+            // A replica that moves here is routine work of the driver, and not a change of the member.
+            let placement = controller.state.groups[replica.group]?[replica.replica]
+            return placement?.isArriving == true && placement?.replaces == nil
+        }
+        return isCatchingUp ? .catchingUp : .steady
     }
 
     func replicas(of id: NodeID) -> [ClusterMembers.Replica] {
-        var found: [ClusterMembers.Replica] = []
-        for (group, placements) in controller.state.groups.sorted(by: { $0.key < $1.key }) {
-            let hosted = groups[group]
-            for (replica, placement) in placements.sorted(by: { $0.key < $1.key }) where placement.node == id {
-                let progress = hosted?.isLeader == true ? hosted?.progress.first { $0.replica == replica } : nil
-                found.append(
-                    ClusterMembers.Replica(
-                        group: group,
-                        replica: replica,
-                        role: role(of: replica, in: hosted?.configuration),
-                        lag: progress.map { (hosted?.lastIndex ?? 0) - min($0.match, hosted?.lastIndex ?? 0) }
-                    )
-                )
+        controller.state.groups.flatMap { group, placements in
+            placements.compactMap { $1.node == id ? describe($0, $1, of: group) : nil }
+        }.sorted { ($0.group, $0.replica) < ($1.group, $1.replica) }
+    }
+
+    private func describe(
+        _ replica: ReplicaID,
+        _ placement: ControllerState.Placement,
+        of group: GroupID
+    ) -> ClusterMembers.Replica {
+        let hosted = informedReplica(of: group)
+        var (role, lag) = (role(of: replica, in: hosted?.configuration), UInt64?.none)
+        if let hosted, hosted.isLeader {
+            lag = hosted.progress.first { $0.replica == replica }.map {
+                hosted.lastIndex - min($0.match, hosted.lastIndex)
+            }
+        } else if isPlaced {
+            let reported = report(of: group)?.replicas.first { $0.id == replica }
+            lag = reported?.lag
+            if !placement.isArriving, !placement.isLeaving {
+                role = placement.isVoter ? "voter" : "learner"
+            } else if hosted == nil {
+                role = reported.map { "\($0.role)" } ?? (placement.isLeaving ? "outgoing" : "planned")
             }
         }
-        return found
+        return ClusterMembers.Replica(group: group, replica: replica, role: role, lag: lag)
     }
 
     private func role(of replica: ReplicaID, in configuration: Configuration?) -> String {

@@ -26,6 +26,18 @@ extension Node {
         return group
     }
 
+    /// With placement on, waits up to a second until group 0 has applied its log, as `controllerForOrders` requires.
+    ///
+    /// The driver and the groups' leaders propose commands at any time, and an operator's order must not fail for that.
+    func whenControllerIsIdle(_ completion: @escaping @Sendable () -> Void) {
+        guard isPlaced else { return completion() }
+        wait(until: clock.monotonicNanoseconds + 1_000_000_000) { [self] in
+            groups[.controller].map { !$0.isLeader || $0.appliedIndex == $0.lastIndex } ?? true
+        } then: {
+            completion()
+        }
+    }
+
     /// Proposes a command to group 0 and reports the result.
     func order(
         _ command: ControllerCommand,

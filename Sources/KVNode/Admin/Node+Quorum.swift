@@ -1,4 +1,7 @@
 import KVBase
+import KVController
+import KVPlacement
+import KVRaft
 import KVReplication
 import KVService
 
@@ -54,42 +57,64 @@ extension Node {
 
     /// Why a group would have no majority without `node` and the `silent` peers; nil if every group keeps one.
     func quorumLoss(without node: NodeID, isRemoval: Bool, silent: Set<NodeID>) -> String? {
-        for group in sortedGroups {
-            let voters = voterNodes(in: group)
-            guard voters.contains(node) else { continue }
-            let rest = voters.filter { $0 != node }
-            let fit = rest.filter { !silent.contains($0) && couldTakeOver($0, group) }
-            // A removal shrinks the group; a stopped or lost node still counts as a voter.
-            let count = isRemoval ? rest.count : voters.count
-            guard fit.count * 2 <= count else { continue }
-            let (all, majority) = ("\(count) voter\(count == 1 ? "" : "s")", "a majority is \(count / 2 + 1)")
-            let lacks = shortfallText(of: rest, in: group, silent: silent)
-            let can = lacks.isEmpty ? "can be reached" : "could take over"
-            let left = "\(fit.count)\(Self.names(fit))"
-            if isRemoval {
-                return
-                    "without node \(node), group \(group.id) has \(all), of which \(left) \(can); \(majority)\(lacks)"
-            }
-            let now = voters.filter { !silent.contains($0) && couldTakeOver($0, group) }
-            return "group \(group.id) has \(all), of which \(now.count)\(Self.names(now)) \(can) now,"
-                + " and \(left) without node \(node); \(majority)\(lacks)"
+        let state = controller.state
+        for id in isPlaced ? state.groups.keys.sorted() : sortedGroups.map(\.id) {
+            let holders = state.voterNodes(of: id)
+            let hasSpare = isPlaced && state.voters.contains { !holders.contains($0) && isReachable($0) }
+            let loss: GroupQuorum.Loss = isRemoval ? (hasSpare ? .moved : .removed) : .stopped
+            if let reason = quorum(of: id, silent: silent).refusal(of: loss, node) { return reason }
         }
         return nil
     }
 
+    /// The local replica of a group, unless placement is on and the replica's configuration may be empty or outdated.
+    func informedReplica(of id: GroupID) -> GroupReplica? {
+        guard let group = groups[id] else { return nil }
+        let isInformed =
+            group.stopReason == nil && group.leaderNode != nil && group.configuration.contains(group.replica)
+        return isInformed || !isPlaced ? group : nil
+    }
+
+    /// A group's voters according to the best source: the local replica, the leader's report, or group 0.
+    private func quorum(of id: GroupID, silent: Set<NodeID>) -> GroupQuorum {
+        let voters: [(NodeID, ReplicaStandings.Shortfall?)] =
+            if let group = informedReplica(of: id) {
+                voterNodes(in: group).map { ($0, group.shortfall(on: $0)) }
+            } else if let report = report(of: id) {
+                report.replicas.filter { $0.role == .voter }.map {
+                    ($0.node, report.knowsStandings ? $0.shortfall : nil)
+                }
+            } else {
+                (controller.state.groups[id] ?? [:]).values.filter { $0.isVoter && !$0.isArriving }.map(\.node).sorted()
+                    .map { ($0, nil) }
+            }
+        return GroupQuorum(group: id, voters: voters.map { ($0, fitness(of: $0, $1, silent: silent)) })
+    }
+
+    private func fitness(
+        of id: NodeID,
+        _ shortfall: ReplicaStandings.Shortfall?,
+        silent: Set<NodeID>
+    ) -> GroupQuorum.Fitness {
+        guard isReachable(id) else { return .unreachable }
+        if silent.contains(id) { return .lacking("does not answer") }
+        guard let shortfall else { return .fit }
+        return .lacking(shortfall.isSilent ? "does not answer the leader" : "lacks \(Self.text(shortfall))")
+    }
+
     /// Why the connected ones among these nodes could not take over, as the end of a sentence.
     func shortfallText(of nodes: [NodeID], in group: GroupReplica, silent: Set<NodeID>) -> String {
-        let lacks = nodes.filter(isReachable).compactMap { id -> String? in
-            if silent.contains(id) { return "node \(id) does not answer" }
-            guard let shortfall = group.shortfall(on: id) else { return nil }
-            guard !shortfall.isSilent else { return "node \(id) does not answer the leader" }
-            return "node \(id) lacks \(Self.text(shortfall))"
-        }
-        return lacks.isEmpty ? "" : ": " + lacks.joined(separator: ", ")
+        GroupQuorum.lacks(of: nodes.map { ($0, fitness(of: $0, group.shortfall(on: $0), silent: silent)) })
     }
 
     /// The ids in parentheses; empty if there are none.
     static func names(_ ids: [NodeID]) -> String {
         ids.isEmpty ? "" : " (\(ids.map(\.description).joined(separator: ", ")))"
+    }
+}
+
+extension GroupReport.Replica {
+    fileprivate var shortfall: ReplicaStandings.Shortfall? {
+        isCaughtUp ? nil : .init(replica: id, entries: lag, needsSnapshot: needsSnapshot, isSilent: isSilent)
     }
 }

@@ -7,6 +7,12 @@ import KVService
 enum PeerTopic: UInt32 {
     /// The groups that the sender leads.
     case leaders = 1
+    /// A proven fact for the leader of group 0 to propose.
+    case fact = 10
+    /// A request to hand over the leadership of a group.
+    case leadership = 11
+    /// The voters of group 0.
+    case introduction = 12
 }
 
 /// Takes the answer to a call.
@@ -19,6 +25,9 @@ extension Node {
     func handle(_ topic: PeerTopic, _ payload: [UInt8], from node: NodeID, reply: @escaping CallCompletion) throws {
         switch topic {
         case .leaders: noteClaims(try LeaderClaims(decoding: payload), of: node)
+        case .fact: try proposeFact(payload)
+        case .leadership: handOverIfFit(try LeadershipRequest(decoding: payload))
+        case .introduction: meet(try Introduction(decoding: payload))
         }
     }
 }

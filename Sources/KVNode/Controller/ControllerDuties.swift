@@ -1,4 +1,4 @@
-/// Unfinished work that this node does only while it leads group 0.
+/// Unfinished work that this node does for group 0, as the leader of that group or of another.
 struct ControllerDuties {
     /// An administrator that the node was started with.
     struct Administrator {
@@ -10,6 +10,9 @@ struct ControllerDuties {
 
     private var administrator: Administrator?
     private(set) var isCheckingDepartures = false
+    var seals = Seals()
+    var sentFacts = RepeatFilter()
+    var proposedFacts = RepeatFilter()
 
     var hasPendingAdministrator: Bool { administrator != nil }
 

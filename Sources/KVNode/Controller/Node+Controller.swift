@@ -29,6 +29,7 @@ extension Node {
             self?.syncPeers()
             self?.syncGroups()
         }
+        pursueMembershipSoon()
         moving.isBusy = true
         defer { placementsChanged() }
         guard let map = controller.state.shardMap, map != shardMap else { return }

@@ -17,6 +17,10 @@ extension Node: GroupObserver {
         leadersChanged(of: [group.id])
     }
 
+    package func configurationChanged(_ group: GroupReplica) {
+        if group.isLeader { pursueMembershipSoon() }
+    }
+
     package func reroute(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin) {
         if let retirement { origin.fail(retirement) } else { wait(bytes, item: item, origin: origin) }
     }

@@ -36,6 +36,8 @@ enum Admission: Equatable {
         var isMember: Bool
         /// Whether a process is connected under the peer's id.
         var isConnected: Bool
+        /// The peer's incarnation according to a member with a newer view of group 0.
+        var introduced: Incarnation?
         var plantedBugs: PlantedBugs = []
     }
 
@@ -48,13 +50,15 @@ enum Admission: Equatable {
         if facts.participation.isSuperseded { return .refused(.ownClusterIsSuperseded) }
         if hello.node == own.node { return .refused(.sameNodeID) }
         if state.isRemoved(hello.node, hello.incarnation) { return .refused(.removed) }
-        if !facts.isMember { return .refused(state.cluster == nil ? .notConfigured : .notMember) }
+        if !facts.isMember, facts.introduced == nil {
+            return .refused(state.cluster == nil ? .notConfigured : .notMember)
+        }
         if !hello.protocolRange.overlaps(PeerProtocol.supported) { return .refused(.noCommonProtocol) }
         if hello.featureLevel < state.featureLevel { return .refused(.featureLevelTooLow(needed: state.featureLevel)) }
         // Group 0's record counts. Until there is one, the incarnation that this node met counts.
         let replacesItself = state.nodes[hello.node]?.replaces == hello.node
         let met = replacesItself ? nil : own.peers[hello.node]
-        if let known = state.nodes[hello.node]?.incarnation ?? met, known != hello.incarnation,
+        if let known = facts.introduced ?? state.nodes[hello.node]?.incarnation ?? met, known != hello.incarnation,
             !facts.plantedBugs.contains(.wipedVoter), !mayMeetAgain(hello, facts)
         {
             return .refused(.lostData(known: known))

@@ -50,6 +50,7 @@ extension Node: PeerReceiver {
             controller: controller.state,
             isMember: members[hello.node] != nil,
             isConnected: isConnected(hello.node),
+            introduced: introducedVoters[hello.node]?.incarnation,
             plantedBugs: settings.plantedBugs
         )
         return peers.answer(hello, .decide(hello, facts), as: identity, now: clock.monotonicNanoseconds)
@@ -73,9 +74,10 @@ extension Node: PeerReceiver {
     /// Hands group 0 to the voter that has been a member longest.
     ///
     /// A member that was down when this incarnation joined does not know it. That member can catch up only from a leader that it knows.
+    /// With placement on, the other members introduce this node instead.
     package func peerRefuses(_ node: NodeID, reason: String) {
         peers.noteRefusal(by: node, reason: reason)
-        guard let control = groups[.controller], control.isLeader, !control.isTransferring,
+        guard !isPlaced, let control = groups[.controller], control.isLeader, !control.isTransferring,
             let elder = control.eldestVoter(where: { $0 == settings.node || ($0 != node && isConnected($0)) }),
             elder != settings.node, control.replicaNodes.values.contains(node),
             peers.claimHandover(now: clock.monotonicNanoseconds)
@@ -90,6 +92,7 @@ extension Node: PeerReceiver {
         compareClocks()
         log.info("peer connected", metadata: ["peer": "\(hello.node)"])
         formIfComplete()
+        introduceVoters(to: hello.node)
         announceLeaders(to: hello.node)
         retryWaiting()
         turnEnd.ask()

@@ -15,6 +15,9 @@ struct Peers {
     private(set) var strangers = StrangeCallers()
     private(set) var duplicates: DuplicateProcesses
     private(set) var related = RelatedClusters()
+    var sentIntroduction = Introduction()
+    /// The introduction with the newest view of group 0.
+    var receivedIntroduction = Introduction()
     /// The members that have been connected since this process started.
     private var seenRunning: Set<NodeID> = []
     private var lastHandover: UInt64?

@@ -116,6 +116,7 @@ package struct RaftCore: Sendable {
         durableVote = vote
         forwardedReads = ForwardedReads(firstNumber: generator.next())
         reportedRole.term = term
+        commitEarlierChanges()
         drawElectionTimeout()
         // What it promised before it stopped is not known.
         promise()

@@ -7,6 +7,8 @@ struct ProgressTracker: Sendable {
     /// By replica, ascending; a group is small, so a scan beats a dictionary.
     private(set) var replicas: [Progress]
     private var votes: [ReplicaID: Bool] = [:]
+    /// The voters before the last change, for a planted bug only.
+    private var formerQuorum: JointQuorum?
 
     init(_ configuration: Configuration, lastIndex: LogIndex, settings: RaftSettings) {
         self.configuration = configuration
@@ -50,6 +52,11 @@ struct ProgressTracker: Sendable {
             )
         }
         let before = configuration.isJoint ? quorum.outgoing : quorum.incoming
+        if settings.plantedBugs.contains(.asksByOldConfiguration), !configuration.voters.isEmpty,
+            configuration.voters != new.voters
+        {
+            formerQuorum = quorum
+        }
         configuration = new
         quorum = removed.isEmpty ? new.quorum : JointQuorum(incoming: before, outgoing: Majority([]))
     }
@@ -131,6 +138,6 @@ struct ProgressTracker: Sendable {
 
     /// What the votes come to.
     var voteOutcome: VoteOutcome {
-        quorum.outcome { votes[$0] }
+        (formerQuorum ?? quorum).outcome { votes[$0] }
     }
 }

@@ -81,6 +81,8 @@ package final class GroupHost: @unchecked Sendable {
 package protocol GroupObserver: AnyObject {
     /// The role, term or leader changed.
     func groupChanged(_ group: GroupReplica)
+    /// A configuration entry is being applied.
+    func configurationChanged(_ group: GroupReplica)
     /// A request that the group took and did nothing with, because it leads no more: route it anew.
     func reroute(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin)
     /// The group cannot go on: its data or log is damaged. It neither votes, acknowledges nor applies from here on.

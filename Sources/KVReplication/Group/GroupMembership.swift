@@ -1,15 +1,60 @@
 package import KVBase
 package import KVRaft
 
-/// Who belongs to a group and on which node each replica lives: what the group's manifest holds as its configuration.
-/// docs/formats/group-manifest.md
+/// A group's configuration and the node of each replica, as manifests and snapshots store them.
 ///
-///     varint length · configuration (docs/formats/configuration.md) · varint count · count × (varint replica · varint node)
+/// See docs/formats/configuration.md.
 package struct GroupMembership: Sendable, Equatable {
+    /// Ties a configuration change to the state of group 0 from which it was derived.
+    package struct Stamp: Sendable, Equatable {
+        /// The index of group 0 that the proposing node had applied.
+        package var viewIndex: LogIndex
+        /// Whether the entry changes nothing and only confirms the configuration before it.
+        package var isSeal: Bool
+
+        package init(viewIndex: LogIndex, isSeal: Bool = false) {
+            self.viewIndex = viewIndex
+            self.isSeal = isSeal
+        }
+    }
+
+    /// The context of a configuration change, which the Raft core only carries.
+    package struct Context: Sendable, Equatable {
+        /// The nodes of the added replicas.
+        package var newcomers: [ReplicaID: NodeID] = [:]
+        /// Nil while placement is off, and in the entry that leaves a joint configuration.
+        package var stamp: Stamp?
+
+        package init(newcomers: [ReplicaID: NodeID], stamp: Stamp?) {
+            self.newcomers = newcomers
+            self.stamp = stamp
+        }
+
+        /// Decodes a context, which may be empty.
+        /// - Throws: if the bytes are malformed.
+        package init(decoding bytes: [UInt8]) throws(DecodingError) {
+            guard !bytes.isEmpty else { return }
+            self = try bytes.withUnsafeBufferPointer { (buffer) throws(DecodingError) in
+                var reader = ByteReader(UnsafeRawBufferPointer(buffer))
+                return Context(newcomers: try readNodes(&reader), stamp: try readFinalStamp(&reader))
+            }
+        }
+
+        package var encoded: [UInt8] {
+            var bytes: [UInt8] = []
+            append(newcomers, stamp, to: &bytes)
+            return bytes
+        }
+    }
+
+    private static let stampVersion: UInt8 = 1
+
     /// Voters and learners.
     package var configuration: Configuration
     /// Where each replica lives.
     package private(set) var nodes: [ReplicaID: NodeID]
+    /// The stamp of the newest change; nil until the group changes with placement on.
+    package private(set) var stamp: Stamp?
 
     /// A membership with these parts.
     package init(configuration: Configuration, nodes: [ReplicaID: NodeID]) {
@@ -25,41 +70,36 @@ package struct GroupMembership: Sendable, Equatable {
         nodes.filter { $0.value == node }.keys.max()
     }
 
-    /// The membership after a change to `configuration` that brought `newcomers`; who has no part in it is forgotten.
-    package func changed(to configuration: Configuration, newcomers: [ReplicaID: NodeID]) -> GroupMembership {
-        let known = nodes.merging(newcomers) { _, new in new }
-        return GroupMembership(configuration: configuration, nodes: known.filter { configuration.contains($0.key) })
+    /// The membership after a change to `configuration`; the nodes of removed replicas are forgotten.
+    package func changed(to configuration: Configuration, _ context: Context) -> GroupMembership {
+        let known = nodes.merging(context.newcomers) { _, new in new }
+        var next = GroupMembership(configuration: configuration, nodes: known.filter { configuration.contains($0.key) })
+        next.stamp = context.stamp ?? stamp.map { Stamp(viewIndex: $0.viewIndex) }
+        return next
     }
 
-    /// The context of a change of the configuration: where the replicas that it brings live.
-    ///
-    ///     varint count · count × (varint replica · varint node)
-    package static func context(_ newcomers: [ReplicaID: NodeID]) -> [UInt8] {
-        var bytes: [UInt8] = []
-        append(newcomers, to: &bytes)
-        return bytes
-    }
-
-    /// What a change's context says; empty bytes bring nobody.
-    /// - Throws: what is wrong with the bytes.
-    package static func newcomers(_ context: [UInt8]) throws(DecodingError) -> [ReplicaID: NodeID] {
-        guard !context.isEmpty else { return [:] }
-        return try context.withUnsafeBufferPointer { (buffer) throws(DecodingError) in
-            var reader = ByteReader(UnsafeRawBufferPointer(buffer))
-            let nodes = try readNodes(&reader)
-            guard reader.isAtEnd else {
-                throw .invalid(offset: reader.offset, what: "\(reader.remaining) bytes left over")
-            }
-            return nodes
-        }
-    }
-
-    private static func append(_ nodes: [ReplicaID: NodeID], to bytes: inout [UInt8]) {
+    private static func append(_ nodes: [ReplicaID: NodeID], _ stamp: Stamp?, to bytes: inout [UInt8]) {
         bytes.append(varint: UInt64(nodes.count))
         for (replica, node) in nodes.sorted(by: { $0.key < $1.key }) {
             bytes.append(varint: replica.rawValue)
             bytes.append(varint: node.rawValue)
         }
+        guard let stamp else { return }
+        bytes.append(stampVersion)
+        bytes.append(varint: stamp.viewIndex)
+        bytes.append(stamp.isSeal ? 1 : 0)
+    }
+
+    private static func readFinalStamp(_ reader: inout ByteReader) throws(DecodingError) -> Stamp? {
+        guard !reader.isAtEnd else { return nil }
+        let version = try reader.readByte()
+        guard version == stampVersion else {
+            throw .invalid(offset: reader.offset - 1, what: "stamp version \(version), expected \(stampVersion)")
+        }
+        let (viewIndex, flag) = (try reader.readVarint(), try reader.readByte())
+        guard flag <= 1 else { throw .invalid(offset: reader.offset - 1, what: "seal flag \(flag)") }
+        guard reader.isAtEnd else { throw .invalid(offset: reader.offset, what: "\(reader.remaining) bytes left over") }
+        return Stamp(viewIndex: viewIndex, isSeal: flag == 1)
     }
 
     private static func readNodes(_ reader: inout ByteReader) throws(DecodingError) -> [ReplicaID: NodeID] {
@@ -74,7 +114,7 @@ package struct GroupMembership: Sendable, Equatable {
     package var encoded: [UInt8] {
         var bytes: [UInt8] = []
         bytes.append(lengthPrefixed: configuration.encoded)
-        Self.append(nodes, to: &bytes)
+        Self.append(nodes, stamp, to: &bytes)
         return bytes
     }
 
@@ -84,11 +124,9 @@ package struct GroupMembership: Sendable, Equatable {
         self = try bytes.withUnsafeBufferPointer { (buffer) throws(DecodingError) in
             var reader = ByteReader(UnsafeRawBufferPointer(buffer))
             let configuration = try Configuration(decoding: Array(try reader.readLengthPrefixed()))
-            let nodes = try Self.readNodes(&reader)
-            guard reader.isAtEnd else {
-                throw .invalid(offset: reader.offset, what: "\(reader.remaining) bytes left over")
-            }
-            return GroupMembership(configuration: configuration, nodes: nodes)
+            var membership = GroupMembership(configuration: configuration, nodes: try Self.readNodes(&reader))
+            membership.stamp = try Self.readFinalStamp(&reader)
+            return membership
         }
     }
 }

@@ -23,7 +23,9 @@ extension GroupReplica {
             return
         }
         // The sender's joining is not applied here yet, but it needs an answer.
-        if membership.node(of: message.from) == nil, strangers.count < Self.strangersMax {
+        if membership.node(of: message.from) == nil {
+            // Removed replicas also end up here, and must not crowd out a new leader.
+            if strangers.count >= Self.strangersMax, let oldest = strangers.keys.min() { strangers[oldest] = nil }
             strangers[message.from] = node
         }
         var hasEntries = false

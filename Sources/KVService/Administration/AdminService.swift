@@ -114,6 +114,8 @@ package struct ClusterMembers: Sendable, Equatable {
     package var leader: NodeID?
     /// Its members by id.
     package var members: [Member]
+    /// Warnings for an operator who adds a member.
+    package var notes: [String] = []
 
     /// The members of a cluster.
     package init(cluster: ClusterID, leader: NodeID?, members: [Member]) {

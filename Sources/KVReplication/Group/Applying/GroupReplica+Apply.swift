@@ -166,12 +166,13 @@ extension GroupReplica {
         // After a restart the manifest may be ahead of what is applied again.
         guard entry.index > store.state.membershipIndex else { return }
         do {
-            let newcomers = try GroupMembership.newcomers(ConfigurationChange(decoding: entry.payload).context)
-            membership = membership.changed(to: try core.applyConfiguration(entry), newcomers: newcomers)
+            let context = try GroupMembership.Context(decoding: ConfigurationChange(decoding: entry.payload).context)
+            membership = membership.changed(to: try core.applyConfiguration(entry), context)
         } catch {
             // Every replica refuses this change and keeps its configuration.
             return
         }
+        observer?.configurationChanged(self)
         let bytes = membership.encoded
         store.change { state in
             state.membership = bytes

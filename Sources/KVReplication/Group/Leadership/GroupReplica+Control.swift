@@ -53,6 +53,8 @@ extension GroupReplica {
     package var configuration: Configuration { core.configuration }
     /// Where the replicas live.
     package var replicaNodes: [ReplicaID: NodeID] { membership.nodes }
+    /// The stamp of the last applied configuration change.
+    package var membershipStamp: GroupMembership.Stamp? { membership.stamp }
 
     /// Whether this replica leads, has committed in its term, and has no transfer or joint change in progress.
     package var mayChangeConfiguration: Bool {
@@ -61,11 +63,16 @@ extension GroupReplica {
 
     /// Proposes a change of the configuration; returns false if it is refused, as when an earlier change is pending.
     @discardableResult
-    package func change(_ items: [ConfigurationChange.Item], newcomers: [ReplicaID: NodeID]) -> Bool {
-        let change = ConfigurationChange(items: items, context: GroupMembership.context(newcomers))
+    package func change(_ items: [ConfigurationChange.Item], _ context: GroupMembership.Context) -> Bool {
+        let change = ConfigurationChange(items: items, context: context.encoded)
         guard stopReason == nil, (try? propose(.configuration, change.encoded)) != nil else { return false }
         host.turnEnd.ask()
         return true
+    }
+
+    /// Proposes an empty change that confirms the configuration, unless an earlier change is pending.
+    package func seal(viewIndex: LogIndex) {
+        change([.init(.update, replica)], .init(newcomers: [:], stamp: .init(viewIndex: viewIndex, isSeal: true)))
     }
 
     /// Records that this replica is the group's only member, overriding all membership changes in its log.

@@ -1,0 +1,54 @@
+import KVBase
+
+/// The voters of one group and their fitness, for judging whether the group can do without a node.
+struct GroupQuorum {
+    enum Fitness: Equatable {
+        case fit
+        case unreachable
+        /// The node is connected but cannot take over; the text completes "node N …".
+        case lacking(String)
+    }
+
+    /// How a node's voter would be lost.
+    enum Loss {
+        /// The voter stops but still counts.
+        case stopped
+        /// The group shrinks.
+        case removed
+        /// The voter works until another node has taken its place.
+        case moved
+    }
+
+    let group: GroupID
+    let voters: [(node: NodeID, fitness: Fitness)]
+
+    /// Why the group would have no majority; nil if it keeps one, or `node` does not vote in it.
+    func refusal(of loss: Loss, _ node: NodeID) -> String? {
+        guard voters.contains(where: { $0.node == node }) else { return nil }
+        let rest = voters.filter { loss == .moved || $0.node != node }
+        let fit = rest.filter { $0.fitness == .fit }.map(\.node)
+        let count = loss == .removed ? rest.count : voters.count
+        guard fit.count * 2 <= count else { return nil }
+        let lacks = Self.lacks(of: rest)
+        let has = "group \(group) has \(count) voter\(count == 1 ? "" : "s"), of which"
+        let can = lacks.isEmpty ? "can be reached" : "could take over"
+        let (left, majority) = ("\(fit.count)\(Node.names(fit))", "a majority is \(count / 2 + 1)\(lacks)")
+        switch loss {
+        case .removed: return "without node \(node), \(has) \(left) \(can); \(majority)"
+        case .moved:
+            return "the replica on node \(node) cannot be moved: \(has) \(left) \(can); \(majority)."
+                + " Start the other nodes, or run 'kvctl group recover \(group)' if they are lost"
+        case .stopped:
+            let now = voters.filter { $0.fitness == .fit }.map(\.node)
+            return "\(has) \(now.count)\(Node.names(now)) \(can) now, and \(left) without node \(node); \(majority)"
+        }
+    }
+
+    /// Why the connected ones among these voters could not take over, as the end of a sentence.
+    static func lacks(of voters: [(node: NodeID, fitness: Fitness)]) -> String {
+        let texts = voters.compactMap { voter -> String? in
+            if case .lacking(let text) = voter.fitness { "node \(voter.node) \(text)" } else { nil }
+        }
+        return texts.isEmpty ? "" : ": " + texts.joined(separator: ", ")
+    }
+}

@@ -1,0 +1,29 @@
+package import KVBase
+
+/// Asks a group's leader to hand the group to another node. docs/formats/peer-call.md
+package struct LeadershipRequest: Equatable {
+    let group: GroupID
+    let target: NodeID
+
+    /// A request that `target` lead `group`.
+    package init(group: GroupID, target: NodeID) {
+        self.group = group
+        self.target = target
+    }
+
+    /// The request in the payload of a notice.
+    package init(decoding payload: [UInt8]) throws(DecodingError) {
+        self = try ByteReader.decode(payload) { (reader) throws(DecodingError) in
+            let group = GroupID(try reader.readVarint(as: UInt32.self))
+            return LeadershipRequest(group: group, target: NodeID(try reader.readVarint()))
+        }
+    }
+
+    /// The bytes that are sent.
+    package var encoded: [UInt8] {
+        var bytes: [UInt8] = []
+        bytes.append(varint: UInt64(group.rawValue))
+        bytes.append(varint: target.rawValue)
+        return bytes
+    }
+}

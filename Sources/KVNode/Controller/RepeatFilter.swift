@@ -1,0 +1,17 @@
+/// Suppresses a message that was already passed on a moment ago.
+struct RepeatFilter {
+    static let periodNanoseconds: UInt64 = 200_000_000
+    static let countMax = 4_096
+
+    private var passed: Set<[UInt8]> = []
+    private var periodEnd: UInt64 = 0
+
+    /// Returns true once per period for each message, and for at most `countMax` messages.
+    mutating func admits(_ message: [UInt8], now: UInt64) -> Bool {
+        if now >= periodEnd {
+            passed.removeAll()
+            periodEnd = now + Self.periodNanoseconds
+        }
+        return passed.count < Self.countMax && passed.insert(message).inserted
+    }
+}

@@ -1,0 +1,58 @@
+package import KVBase
+import KVController
+
+/// The voters of group 0, as one member names them to another. docs/formats/peer-call.md
+///
+/// A node that was away may know none of the current voters. It would refuse them as strangers, and so never catch up.
+package struct Introduction: Equatable {
+    struct Voter: Equatable {
+        let incarnation: Incarnation
+        let address: String
+    }
+
+    /// The index of group 0 that the sender had applied.
+    private(set) var viewIndex: LogIndex = 0
+    private(set) var voters: [NodeID: Voter] = [:]
+
+    init() {}
+
+    init(_ state: ControllerState, viewIndex: LogIndex) {
+        self.viewIndex = viewIndex
+        // A voter that is leaving or being demoted may still lead.
+        for placement in (state.groups[.controller] ?? [:]).values where placement.isVoter || placement.isArriving {
+            guard let node = state.nodes[placement.node], let incarnation = node.incarnation,
+                let address = node.addresses["peer"]
+            else { continue }
+            voters[placement.node] = Voter(incarnation: incarnation, address: address)
+        }
+    }
+
+    /// The introduction in the payload of a notice.
+    package init(decoding payload: [UInt8]) throws(DecodingError) {
+        self = try ByteReader.decode(payload) { (reader) throws(DecodingError) in
+            var read = Introduction()
+            read.viewIndex = try reader.readVarint()
+            while !reader.isAtEnd {
+                guard read.voters.count < ControllerFormat.nodesMax else {
+                    throw .invalid(offset: reader.offset, what: "more than \(ControllerFormat.nodesMax) voters")
+                }
+                let (node, incarnation) = (NodeID(try reader.readVarint()), Incarnation(try reader.readVarint()))
+                let address = String(decoding: try reader.readLengthPrefixed(), as: UTF8.self)
+                read.voters[node] = Voter(incarnation: incarnation, address: address)
+            }
+            return read
+        }
+    }
+
+    /// The bytes that are sent.
+    package var encoded: [UInt8] {
+        var bytes: [UInt8] = []
+        bytes.append(varint: viewIndex)
+        for (node, voter) in voters.sorted(by: { $0.key < $1.key }) {
+            bytes.append(varint: node.rawValue)
+            bytes.append(varint: voter.incarnation.rawValue)
+            bytes.append(lengthPrefixed: Array(voter.address.utf8))
+        }
+        return bytes
+    }
+}
