@@ -34,6 +34,7 @@ extension Node {
         let state = controller.state
         let isPlaced = state.placement != nil
         host.isPlacementOn = isPlaced
+        storage.shared.discardsReleased = isPlaced
         guard isPlaced || state.groups.count > groups.count, isFormed, !isStopping, !isRemoved else { return }
         let desired = DesiredReplicas(state: state, node: settings.node, incarnation: identity.incarnation)
         if isPlaced {

@@ -60,6 +60,7 @@ extension Node {
             logSlowRequests()
             expireBackups()
             continueDeletions()
+            if host.isPlacementOn { storage.reclaim(groups) }
             storage.maintain(groups, now: clock.monotonicNanoseconds)
             let isGoingOn = !span.isDue(every: 100)
             for group in sortedGroups { group.sweep(on: environment.background, isGoingOn: isGoingOn) }

@@ -50,6 +50,16 @@ final class NodeStorage: @unchecked Sendable {
         checker.tick(groups.sorted.flatMap { $0.tablets.map(\.tablet) }, now: now)
     }
 
+    /// Frees the tables of shards that left, and keeps idle tablets from using up the memory budget.
+    ///
+    /// A tablet checks the budget only when it is written to. With many tablets, the idle ones could block all writers.
+    func reclaim(_ groups: HostedGroups) {
+        let machines = groups.sorted.filter { $0.stopReason == nil }.compactMap { groups.shardMachine(of: $0.id) }
+        for machine in machines { machine.discardReleased() }
+        let tablets = machines.flatMap(\.activeTablets).map(\.tablet)
+        tablets.max { $0.activeMemtableBytes < $1.activeMemtableBytes }?.sealIfFull()
+    }
+
     /// Returns false if another manual compaction is running.
     func beginManualCompaction() -> Bool {
         defer { isCompactingOnRequest = true }

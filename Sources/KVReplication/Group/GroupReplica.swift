@@ -119,14 +119,15 @@ package final class GroupReplica: @unchecked Sendable {
     ///
     /// It asks every tablet, so it runs for each tick or flush, not for each write.
     func noteStorage() {
+        let tablets = machine.activeTablets
         let local = StoragePressure.Local(
-            isDiskFull: host.log.isDiskFull || machine.tablets.contains { $0.tablet.isDiskFull },
-            isBehind: machine.tablets.contains { $0.tablet.pressure >= 1 },
-            isReadOnly: machine.tablets.contains { if case .readOnly = $0.tablet.state { true } else { false } }
+            isDiskFull: host.log.isDiskFull || tablets.contains { $0.tablet.isDiskFull },
+            isBehind: tablets.contains { $0.tablet.pressure >= 1 },
+            isReadOnly: tablets.contains { if case .readOnly = $0.tablet.state { true } else { false } }
         )
         pressure.measured(local, in: core.configuration)
         if !isQuarantined {
-            for hosted in machine.tablets {
+            for hosted in tablets {
                 guard case .damaged(let error) = hosted.tablet.state, hasHeir() else { continue }
                 quarantine("shard \(hosted.shard) is damaged: \(error)")
             }

@@ -50,6 +50,7 @@ extension Tablet {
     }
 
     private func wantsCompaction(_ state: borrowing BackgroundState) -> Bool {
+        if mayDiscardTables(state) { return true }
         if case .damaged = state.state { return false }
         if state.compactsAll { return true }
         return options.compactsAutomatically && plan(state) != nil

@@ -65,21 +65,22 @@ extension Tablet {
         _ mark: TabletMark?
     ) -> Result<TabletMark, StorageError> {
         let fileSystem = options.fileSystem
+        let files = (isDiscardable(flushed.mark) ? .empty : flushed.version).allFiles
         do throws(StorageError) {
             do throws(FileError) {
                 try fileSystem.removeTree(directory)
                 try fileSystem.createDirectory(directory)
-                for (_, file) in flushed.version.allFiles {
+                for (_, file) in files {
                     try fileSystem.shareFile(file.path, to: directory + "/" + SSTableFormat.name(file.metadata.number))
                 }
             } catch { throw .file(error) }
             var edit = VersionEdit()
             edit.isSnapshot = true
             edit.identity = options.randomness.next()
-            edit.added = flushed.version.allFiles.map { VersionEdit.Added(level: $0.level, table: $0.file.metadata) }
+            edit.added = files.map { VersionEdit.Added(level: $0.level, table: $0.file.metadata) }
             edit.mark = mark ?? flushed.mark
             edit.lastSequence = flushed.lastSequence
-            let number = (flushed.version.allFiles.map(\.file.metadata.number).max() ?? 0) + 1
+            let number = (files.map(\.file.metadata.number).max() ?? 0) + 1
             edit.nextFileNumber = number + 1
             let writer = try ManifestStore.write(fileSystem, directory, number: number, state: edit)
             do { try writer.close() } catch { throw StorageError(error, directory) }

@@ -5,6 +5,7 @@ extension Tablet {
     ///
     /// On a worker; one at a time.
     func runCompaction() {
+        if discardTables() { return }
         let work = background.withLock { state -> (CompactionPlan, Version, UInt64)? in
             guard !state.isClosing, let plan = plan(state) else {
                 state.isCompacting = false
@@ -196,7 +197,7 @@ extension Tablet {
         )
     }
 
-    private func compactionInstalled(_ result: Result<Void, StorageError>) {
+    func compactionInstalled(_ result: Result<Void, StorageError>) {
         // Where no flush waits either, nothing else would tell that what failed before goes well again.
         let mayBeWell = background.withLock { state in
             defer { state.isStoppedByCompaction = false }

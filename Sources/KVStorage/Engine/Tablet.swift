@@ -45,6 +45,7 @@ package final class Tablet: @unchecked Sendable {
 
     // Writer.
     var active: Memtable
+    private var isInBudget = true
     /// Whether what the next batch needs was looked up already.
     var isAnnounced = false
     /// For batches that nobody announced.
@@ -86,7 +87,18 @@ package final class Tablet: @unchecked Sendable {
         options.shared.addTablet(1)
     }
 
-    deinit { options.shared.addTablet(-1) }
+    deinit { leaveBudget() }
+
+    /// Stops counting among the tablets that share the memory budget.
+    func leaveBudget() {
+        if isInBudget { options.shared.addTablet(-1) }
+        isInBudget = false
+    }
+
+    /// How many bytes the memtable that takes writes holds.
+    ///
+    /// Home scheduler only.
+    package var activeMemtableBytes: Int { active.used }
 
     /// The mark of the last batch.
     ///

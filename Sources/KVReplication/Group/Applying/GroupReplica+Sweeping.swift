@@ -17,7 +17,7 @@ extension GroupReplica {
         else {
             return
         }
-        let pinned = shards.pin()
+        let pinned = shards.pin().filter { !host.isPlacementOn || !$0.mark.flags.contains(.released) }
         guard !pinned.isEmpty else { return }
         let shard = pinned[expirySweep.beginRound(shardCount: pinned.count)]
         let epoch = shard.mark.epoch

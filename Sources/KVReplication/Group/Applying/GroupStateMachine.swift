@@ -28,6 +28,8 @@ package enum ReadOutcome {
 package protocol GroupStateMachine: AnyObject {
     /// The tablets that hold the state, in a fixed order: what is flushed, cut for and copied in snapshots.
     var tablets: [HostedTablet] { get }
+    /// The tablets that may hold data; frequent checks skip the others.
+    var activeTablets: [HostedTablet] { get }
     /// Goes on from other tablets: those of an installed snapshot.
     /// - Throws: where their state cannot be read.
     func replace(_ tablets: [HostedTablet]) throws
@@ -46,6 +48,8 @@ package protocol GroupStateMachine: AnyObject {
 }
 
 extension GroupStateMachine {
+    package var activeTablets: [HostedTablet] { tablets }
+
     package func check(_ command: [UInt8]) throws {}
 }
 

@@ -10,6 +10,7 @@ package import KVStorage
 package final class ShardGroupMachine: GroupStateMachine {
     /// The tablets, ascending by shard.
     package private(set) var tablets: [HostedTablet]
+    package private(set) var activeTablets: [HostedTablet]
     private var applier: EntryApplier<Tablet>
     private let readers: any WorkerPool
     private let home: any Scheduler
@@ -23,6 +24,7 @@ package final class ShardGroupMachine: GroupStateMachine {
     /// A machine over these tablets.
     package init(_ tablets: [HostedTablet], readers: any WorkerPool, home: any Scheduler) {
         self.tablets = tablets
+        activeTablets = tablets
         self.readers = readers
         self.home = home
         applier = Self.applier(over: tablets)
@@ -34,6 +36,7 @@ package final class ShardGroupMachine: GroupStateMachine {
 
     package func replace(_ tablets: [HostedTablet]) {
         self.tablets = tablets
+        activeTablets = tablets
         if plantedBugs.contains(.snapshotDropsSessions) {
             for hosted in tablets { Self.dropSessions(of: hosted.tablet) }
         }
@@ -69,7 +72,11 @@ package final class ShardGroupMachine: GroupStateMachine {
         let machine = ShardStateMachine(shard: arrived.shard, store: arrived.tablet, epoch: arrived.epoch)
         machine.plantedBugs = plantedBugs
         applier.take(machine)
+        activeTablets = tablets
     }
+
+    /// Frees the data of shards that have left the group.
+    package func discardReleased() { activeTablets.removeAll { $0.tablet.discardIfReleased() } }
 
     /// Whether requests that were routed by `epoch` are served here now.
     package func serves(_ shard: ShardID, _ epoch: Epoch) -> Bool { applier[shard]?.serves(epoch) ?? false }

@@ -13,6 +13,7 @@ package final class SharedResources: Sendable {
     package let reserve: DiskReserve?
     /// Whether the log's disk is full, too, or first.
     private let isLogFull = Atomic<Bool>(false)
+    private let isDiscarding = Atomic<Bool>(false)
     let scratches = ReadScratchPool()
     let memory = MemoryLedger()
     private let tabletCount = Atomic<Int>(0)
@@ -51,6 +52,12 @@ package final class SharedResources: Sendable {
 
     /// Says whether the log has no room for its next file.
     package func noteLogFull(_ isFull: Bool) { isLogFull.store(isFull, ordering: .relaxed) }
+
+    /// Whether released tablets drop their tables unread, instead of compacting them.
+    package var discardsReleased: Bool {
+        get { isDiscarding.load(ordering: .relaxed) }
+        set { isDiscarding.store(newValue, ordering: .relaxed) }
+    }
 
     func addTablet(_ count: Int) { tabletCount.add(count, ordering: .relaxed) }
 
