@@ -136,6 +136,11 @@ package final class SnapshotCoordinator: @unchecked Sendable {
             return false
         }
         guard outgoing[target] == nil else { return false }
+        guard hasRoomToSend(group, to: request.replica) else {
+            // The core asks again after the next heartbeat.
+            group.snapshotFailed(to: request.replica)
+            return false
+        }
         guard host.log.retainedBytes <= group.settings.snapshotLogBytesMax else {
             note(.postponed(outgrown(host.log.retainedBytes)), target)
             group.snapshotFailed(to: request.replica)
@@ -156,6 +161,16 @@ package final class SnapshotCoordinator: @unchecked Sendable {
             }
         }
         return true
+    }
+
+    private func hasRoomToSend(_ group: GroupReplica, to replica: ReplicaID) -> Bool {
+        guard host.isPlacementOn, group.id != .controller else { return true }
+        return TransferLimits(chunkBytes: group.settings.snapshotChunkBytes).admits(
+            .outgoing,
+            bytes: group.snapshotBytes,
+            isForVoter: group.configuration.isVoter(replica),
+            running: outgoing.values.map(\.totalBytes) + preparing.keys.compactMap { groups[$0.group]?.snapshotBytes }
+        )
     }
 
     /// What it means that a snapshot could not be made.
@@ -219,7 +234,8 @@ package final class SnapshotCoordinator: @unchecked Sendable {
             retries[target] = nil
             // All of its tables were read.
             damages[target.group] = nil
-        } else {
+        } else if sender.wasAnswered || !host.isPlacementOn {
+            // An unanswered offer may only have waited for its turn.
             failedCount += 1
         }
         sentBefore += sender.sentBytes
@@ -243,6 +259,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
     package func receive(_ progress: SnapshotProgress, from node: NodeID) {
         let target = Target(group: progress.group, node: node)
         guard let sender = outgoing[target], sender.transfer == progress.transfer else { return }
+        sender.wasAnswered = true
         switch progress.state {
         case .receiving:
             let before = sender.heldBytes
@@ -300,6 +317,9 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         }
         // One that leads no more would take the place of what the new leader sends, again and again.
         if incoming[chunk.group] != nil, let leader = group.leaderNode, leader != node { return }
+        // The sender repeats a manifest that gets no answer.
+        let bytes = chunk.announcedBytes
+        guard hasRoomToReceive(bytes, of: group, now: now) else { return }
         let receiver = SnapshotReceiver(
             group: chunk.group,
             transfer: chunk.transfer,
@@ -315,10 +335,25 @@ package final class SnapshotCoordinator: @unchecked Sendable {
                 host.turnEnd.ask()
             }
         )
+        receiver.announcedBytes = bytes
         if let old = incoming[chunk.group] { discard(old.folder) }
         leftTables[chunk.group] = nil
         incoming[chunk.group] = receiver
         receiver.receive(chunk, now: now)
+    }
+
+    private func hasRoomToReceive(_ bytes: UInt64, of group: GroupReplica, now: UInt64) -> Bool {
+        guard host.isPlacementOn, group.id != .controller else { return true }
+        let others = incoming.values.filter {
+            $0.group != group.id && !$0.isComplete && !$0.isRefused
+                && now < $0.lastHeard + TransferLimits.silenceNanoseconds
+        }
+        return TransferLimits(chunkBytes: group.settings.snapshotChunkBytes).admits(
+            .incoming,
+            bytes: bytes,
+            isForVoter: group.configuration.isVoter(group.replica),
+            running: others.map(\.announcedBytes)
+        )
     }
 
     private func tables(of group: GroupReplica) -> ReceivedSSTables {
@@ -428,7 +463,8 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         for target in outgoing.keys.sorted() {
             guard let sender = outgoing[target] else { continue }
             let isLeader = groups[target.group]?.isLeader == true
-            if !isLeader || now > sender.lastHeard + Self.patienceNanoseconds {
+            let isCancelled = host.isPlacementOn && !isOwed(target)
+            if !isLeader || isCancelled || now > sender.lastHeard + Self.patienceNanoseconds {
                 end(target, groups[target.group], replicas[target], succeeded: false)
             } else if let group = groups[target.group], host.log.retainedBytes > group.settings.snapshotLogBytesMax {
                 let left = sender.totalBytes - min(sender.arrivedBytes, sender.totalBytes)

@@ -28,6 +28,8 @@ final class SnapshotReceiver: @unchecked Sendable {
     /// How many bytes of tables are here already, those of earlier transfers included.
     private(set) var tableBytes: UInt64 = 0
     var lastHeard: UInt64
+    /// The size of the whole snapshot, for the limits on transfers.
+    var announcedBytes: UInt64 = 0
 
     private let fileSystem: any FileSystem
     private let workers: any WorkerPool

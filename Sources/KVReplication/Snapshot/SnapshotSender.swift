@@ -61,6 +61,9 @@ final class SnapshotSender: @unchecked Sendable {
         return heldBytes + bytesBefore[next.file] + next.offset
     }
 
+    /// Whether the receiver has accepted or refused anything.
+    var wasAnswered = false
+
     /// How many chunks may be on their way.
     private static let window: UInt64 = 8
     /// After so long without a sign of the receiver what it has not acknowledged is sent again.

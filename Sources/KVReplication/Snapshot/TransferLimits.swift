@@ -1,0 +1,42 @@
+import KVStorage
+
+/// Decides whether a node has room for another snapshot transfer.
+///
+/// Concurrent transfers share the disk and the network, so each would pin the shared log for longer. Only large snapshots
+/// for new replicas wait. A voter never waits, because its group may need it for a majority.
+struct TransferLimits {
+    enum Direction {
+        case incoming
+        case outgoing
+
+        var countMax: Int { self == .incoming ? 1 : 2 }
+    }
+
+    /// A transfer that was silent for this long no longer counts, because its other end may be dead.
+    static let silenceNanoseconds: UInt64 = 5_000_000_000
+    /// A snapshot of up to this many chunks is over too soon to matter.
+    private static let smallChunksMax: UInt64 = 32
+
+    let chunkBytes: Int
+
+    /// Whether a snapshot of `bytes` may start next to transfers of the sizes in `running`.
+    func admits(_ direction: Direction, bytes: UInt64, isForVoter: Bool, running: [UInt64]) -> Bool {
+        isForVoter || !isLarge(bytes) || running.count(where: isLarge) < direction.countMax
+    }
+
+    private func isLarge(_ bytes: UInt64) -> Bool { bytes > Self.smallChunksMax * UInt64(chunkBytes) }
+}
+
+extension GroupReplica {
+    /// The approximate size of a snapshot that is made now.
+    var snapshotBytes: UInt64 {
+        machine.activeTablets.reduce(0) {
+            $0 + $1.tablet.statistics.bytesPerLevel.reduce(UInt64($1.tablet.activeMemtableBytes), +)
+        }
+    }
+}
+
+extension SnapshotChunk {
+    /// The size of the snapshot whose manifest this chunk holds; 0 if the manifest is invalid.
+    var announcedBytes: UInt64 { (try? SnapshotManifest(decoding: bytes))?.files.reduce(0) { $0 &+ $1.size } ?? 0 }
+}
