@@ -19,7 +19,7 @@ extension Metric {
         .processStartTime, .buildInfo, .raftLeaderChangesTotal, .raftMessagesRefusedTotal, .raftLeaseReadsTotal,
         .raftBatchRequests,
         .raftReadBatchRequests, .slowRequestsTotal, .snapshotsSentTotal, .snapshotsFailedTotal, .snapshotTransfers,
-        .snapshotSentBytesTotal, .snapshotReusedBytesTotal, .snapshotKeptBytes,
+        .snapshotSentBytesTotal, .snapshotReceivedBytesTotal, .snapshotReusedBytesTotal, .snapshotKeptBytes,
         .logWriteSeconds, .logSyncSeconds, .logWrittenBytesTotal, .logSegments, .queueLength, .queueBytes,
         .peerConnected, .peerQueueBytes, .peerSentBytesTotal, .flushedBytesTotal, .compactionReadBytesTotal,
         .compactionWrittenBytesTotal, .compactionBacklogBytes, .trivialMovesTotal, .writeStallsTotal,

@@ -60,6 +60,12 @@ extension Metric {
         .counter,
         help: "Bytes of snapshots sent to peers."
     )
+    /// Bytes of snapshots that arrived.
+    package static let snapshotReceivedBytesTotal = Metric(
+        "kv_snapshot_received_bytes_total",
+        .counter,
+        help: "Bytes of snapshots received from peers."
+    )
     /// Bytes of snapshots that peers had already.
     package static let snapshotReusedBytesTotal = Metric(
         "kv_snapshot_reused_bytes_total",

@@ -36,6 +36,7 @@ extension NodeMetrics {
         registry.counter(.snapshotsFailedTotal).set(node.snapshots.failed)
         registry.gauge(.snapshotTransfers).set(Double(node.snapshots.transfers))
         registry.counter(.snapshotSentBytesTotal).set(node.snapshotBytes.sent)
+        registry.counter(.snapshotReceivedBytesTotal).set(node.snapshotBytes.received)
         registry.counter(.snapshotReusedBytesTotal).set(node.snapshotBytes.reused)
         registry.gauge(.snapshotKeptBytes).set(Double(node.snapshotBytes.kept))
     }

@@ -15,6 +15,14 @@ final class NodeMetrics: Sendable {
         var peers: [NodeID: PeerStatistics]
     }
 
+    /// Metrics whose series must disappear with their peer, replica, shard or leadership.
+    private static let transient: [Metric] = [
+        .raftReplicationLag, .peerConnected, .peerQueueBytes, .shardBytes, .shardMemtableBytes, .raftState, .raftTerm,
+        .raftIsLeader, .raftLeaderID, .raftCommittedIndex, .raftAppliedIndex, .raftLogSize, .raftLogBytes,
+        .raftElectionsTotal, .raftLeaderChangesTotal, .raftMessagesRefusedTotal, .raftLeaseReadsTotal,
+        .writeStallSecondsTotal,
+    ]
+
     private let last = Mutex<Last?>(nil)
     private let startSeconds: Double
     private let watch: HostWatch
@@ -40,10 +48,7 @@ final class NodeMetrics: Sendable {
         for alarm in NodeAlarm.allCases {
             registry.gauge(.alarm, alarm.rawValue).set(node.alarms.contains(alarm) ? 1 : 0)
         }
-        // What is labelled by a peer, a group or a shard must not stay when that is gone; a follower's lag is known to the leader alone.
-        for metric in [Metric.raftReplicationLag, .peerConnected, .peerQueueBytes, .shardBytes, .shardMemtableBytes] {
-            registry.removeAll(metric)
-        }
+        for metric in Self.transient { registry.removeAll(metric) }
         registry.gauge(.featureLevel).set(Double(node.featureLevel))
         registry.gauge(.shardsMoving).set(Double(node.moves.underWay))
         registry.counter(.shardMovesTotal, "moved").set(node.moves.finished)

@@ -1,6 +1,7 @@
 package import KVBase
 import KVEnvironment
 import KVReplication
+import KVStorage
 
 /// A deletion in progress, with the resources that it waits for.
 struct ReplicaDeleter {
@@ -46,6 +47,7 @@ extension Node {
         )
         groups.remove(id)
         snapshots.forget(id)
+        for hosted in group.tablets { storage.deletedWork.add(hosted.tablet.statistics) }
         group.stop("its replica has moved to another node, or the group was removed; try again")
         // The replica's last writes must reach the log before the record that voids them.
         host.submitWork()

@@ -29,12 +29,13 @@ extension Node {
             logSegments: host.log.segmentCount,
             snapshots: (snapshots.sentCount, snapshots.failedCount, snapshots.transferCount)
         )
-        found.snapshotBytes = (snapshots.sentBytes, snapshots.reusedBytes, snapshots.keptBytes)
+        found.snapshotBytes = (snapshots.sentBytes, snapshots.receivedBytes, snapshots.reusedBytes, snapshots.keptBytes)
         found.featureLevel = clusterFeatureLevel
         found.moves = (controller.state.moves.count, moving.finishedCount, moving.givenUpCount)
         found.queues.leader = parked.count(.leader)
         found.queues.proxied = proxies.count
         found.queues.logBytes = host.log.queuedBytes
+        found.storage = storage.deletedWork.counters
         for group in sortedGroups {
             add(group, to: &found)
             for hosted in group.tablets { add(hosted, of: group.id, to: &found) }
@@ -72,13 +73,8 @@ extension Node {
                 memtableBytes: UInt64(statistics.activeMemtableBytes)
             )
         )
-        found.storage.flushedBytes += statistics.flushedBytes
-        found.storage.trivialMoves += statistics.trivialMoves
-        found.storage.compactionBytesRead += statistics.compactionBytesRead
-        found.storage.compactionBytesWritten += statistics.compactionBytesWritten
+        found.storage.addCounters(statistics)
         found.storage.compactionBacklogBytes += hosted.tablet.compactionBacklogBytes
-        found.storage.stalls += statistics.stalls
-        found.storage.failures += statistics.failures
         found.storage.sealedMemtables += UInt64(statistics.sealedMemtables)
         found.storage.pressure = max(found.storage.pressure, hosted.tablet.pressure)
         found.storage.tablesPerLevel.add(statistics.tablesPerLevel.map { UInt64($0) })

@@ -123,6 +123,8 @@ extension Node {
     /// Home scheduler.
     package var storageCounters: NodeStatus.Storage {
         var storage = NodeStatus.Storage()
+        storage.flushes = self.storage.deletedWork.flushes
+        storage.compactions = self.storage.deletedWork.compactions
         for group in sortedGroups {
             for hosted in group.tablets {
                 let statistics = hosted.tablet.statistics

@@ -121,5 +121,5 @@ package struct NodeMeasurements: Sendable {
     /// Snapshots sent and installed elsewhere, given up, and under way.
     package var snapshots: (sent: UInt64, failed: UInt64, transfers: Int)
     /// Bytes of snapshots: sent, not sent since the receiver had them, and kept here until a snapshot is installed.
-    package var snapshotBytes: (sent: UInt64, reused: UInt64, kept: UInt64) = (0, 0, 0)
+    package var snapshotBytes: (sent: UInt64, received: UInt64, reused: UInt64, kept: UInt64) = (0, 0, 0, 0)
 }

@@ -11,6 +11,7 @@ final class NodeStorage: @unchecked Sendable {
     /// Whether opening the log truncated a torn write.
     let hasCutTornTail: Bool
     var backups = OpenBackups()
+    var deletedWork = DeletedWork()
     private let log: NodeLog
     private let locks: [any FileLock]
     private let checker: SSTableChecker

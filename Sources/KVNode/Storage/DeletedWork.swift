@@ -1,0 +1,26 @@
+import KVStorage
+
+/// The counters of deleted replicas' tablets, so that the node's totals do not fall when a group moves away.
+struct DeletedWork {
+    private(set) var flushes: UInt64 = 0
+    private(set) var compactions: UInt64 = 0
+    private(set) var counters = NodeMeasurements.Storage()
+
+    mutating func add(_ statistics: TabletStatistics) {
+        flushes += statistics.flushes
+        compactions += statistics.compactions
+        counters.addCounters(statistics)
+    }
+}
+
+extension NodeMeasurements.Storage {
+    /// Adds those numbers of a tablet that only grow.
+    mutating func addCounters(_ statistics: TabletStatistics) {
+        flushedBytes += statistics.flushedBytes
+        trivialMoves += statistics.trivialMoves
+        compactionBytesRead += statistics.compactionBytesRead
+        compactionBytesWritten += statistics.compactionBytesWritten
+        stalls += statistics.stalls
+        failures += statistics.failures
+    }
+}
