@@ -36,6 +36,11 @@ extension ControllerState {
         groups[one] != nil && groups[other] != nil && refusalOfTwins(one, other) == nil
     }
 
+    /// The data groups, in sets of groups on the same nodes, ordered by their lowest group.
+    package var groupsByNodes: [Set<GroupID>] {
+        Dictionary(grouping: dataGroups) { nodes(of: $0) }.values.sorted { $0[0] < $1[0] }.map { Set($0) }
+    }
+
     /// Why no shard can move between two groups; nil if they are twins.
     package func refusalOfTwins(_ one: GroupID, _ other: GroupID) -> String? {
         let (own, others) = (nodes(of: one), nodes(of: other))

@@ -15,11 +15,8 @@ package struct PlacementPolicy: Sendable, Equatable {
     /// A policy with this number of replicas.
     package init(replicas: Int) { self.replicas = replicas }
 
-    /// The number of replicas for a cluster of `count` voters, unless the operator chooses one.
-    package static func defaultReplicas(forNodes count: Int) -> Int { count >= 5 ? 5 : 3 }
-
     /// The number of voters that group 0 should have if `count` nodes may vote.
     package func controllerVoters(forNodes count: Int) -> Int {
-        min(count, max(replicas, Self.defaultReplicas(forNodes: count)))
+        min(count, max(replicas, count >= 5 ? 5 : 3))
     }
 }

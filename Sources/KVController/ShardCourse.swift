@@ -71,6 +71,12 @@ extension ControllerState {
         return .freeze(move.epoch)
     }
 
-    /// Whether anything is left to do for a shard, or may be: it moves, or has moved and its former group may hold data still.
-    package var hasMoves: Bool { !moves.isEmpty || !arrivals.isEmpty }
+    /// Whether a move was ever planned, so that a group may have a step left; an aborted move leaves only its epoch.
+    package var hasMoves: Bool { !moves.isEmpty || shardMap?.owners.contains { $0.epoch > Epoch(1) } == true }
+
+    /// Whether a majority of the group that got a shard under `epoch` is known to have stored it.
+    package func isSettled(_ shard: ShardID, _ epoch: Epoch) -> Bool {
+        guard placement != nil, let arrival = arrivals[shard] else { return false }
+        return arrival.epoch > epoch || (arrival.epoch == epoch && !unsettledShards.contains(shard))
+    }
 }

@@ -23,12 +23,16 @@ package enum ShardPlacement {
     ///
     /// Groups that own most may keep the odd ones, so that no shard moves that need not. The same for equal arguments.
     ///
+    /// The shards of the groups in `ignored` stay where they are and do not count.
+    ///
     /// - Complexity: O(shards × groups).
     /// - Precondition: `groups` is not empty and has no controller.
-    package static func steps(_ map: ShardMap, over groups: Set<GroupID>) -> [Step] {
+    package static func steps(_ map: ShardMap, over groups: Set<GroupID>, ignoring ignored: Set<GroupID> = []) -> [Step]
+    {
         precondition(!groups.isEmpty && !groups.contains(.controller), "shards over groups \(groups)")
         var owned = Dictionary(uniqueKeysWithValues: groups.map { ($0, map.shards(of: $0)) })
-        let (least, odd) = map.shardCount.quotientAndRemainder(dividingBy: groups.count)
+        let count = map.owners.count { !ignored.contains($0.group) }
+        let (least, odd) = count.quotientAndRemainder(dividingBy: groups.count)
         // The odd shards stay with those that own most.
         let bySize = groups.sorted { ((owned[$1]?.count ?? 0), $0) < ((owned[$0]?.count ?? 0), $1) }
         var room: [GroupID: Int] = [:]
@@ -37,7 +41,7 @@ package enum ShardPlacement {
         for number in 0..<map.shardCount {
             let shard = ShardID(UInt32(number))
             let source = map.owner(of: shard).group
-            if !groups.contains(source) { homeless.append((shard, source)) }
+            if !groups.contains(source), !ignored.contains(source) { homeless.append((shard, source)) }
         }
         for group in groups.sorted() {
             while let shards = owned[group], shards.count > room[group] ?? 0, let last = shards.last {

@@ -26,6 +26,22 @@ struct MovingShardsTests {
         #expect(verdicts([(1, .frozen, 0), (1, .ready, 99)]) == [.wait, .finish])
     }
 
+    @Test func `moves that run together have their own limits`() {
+        var moves = MovingShards(frozenNanosecondsMax: 5 * second)
+        let looks: [(shard: UInt32, seconds: UInt64)] = [(1, 0), (2, 3), (1, 6), (2, 6)]
+        let found = looks.map { moves.judge(ShardID($0.shard), Epoch(2), .frozen, now: $0.seconds * second) }
+        #expect(found == [.wait, .wait, .abortFrozenTooLong, .wait])
+    }
+
+    @Test func `settling waits three seconds at most for slow replicas`() {
+        var moves = MovingShards(frozenNanosecondsMax: second)
+        let looks: [(epoch: UInt64, seconds: UInt64)] = [(2, 10), (2, 13), (2, 14), (3, 15)]
+        let found = looks.map {
+            moves.maySettle(ShardID(0), Epoch($0.epoch), hasStragglers: true, now: $0.seconds * second)
+        }
+        #expect(found == [false, false, true, false])
+    }
+
     @Test(arguments: [(7, 3, MovingShards.FlushStep.wait), (8, 1, .done), (7, 4, .done)])
     func `a freeze waits three seconds at most for earlier writes to be flushed`(
         unflushed: LogIndex,

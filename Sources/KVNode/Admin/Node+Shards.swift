@@ -1,9 +1,10 @@
 package import KVBase
 import KVController
+import KVPlacement
 import KVReplication
 package import KVService
 
-// What administrators ask of groups and shards. As with members, an order is checked here and written down as an aim; see Node+Moving.
+// Checks administrators' orders about groups and shards, and logs them in group 0. Node+Moving carries them out.
 
 extension Node: ShardAdministration {
     /// The feature level from which on there can be more groups than the first two.
@@ -21,7 +22,8 @@ extension Node: ShardAdministration {
                     slots: map.slots(of: shard),
                     group: owner.group,
                     epoch: owner.epoch,
-                    target: state.moves[shard]?.target
+                    // A move lasts until it is settled, so the next order after a `--wait` is not refused.
+                    target: state.moves[shard]?.target ?? (state.unsettledShards.contains(shard) ? owner.group : nil)
                 )
             }
             let known = state.cluster == nil ? [GroupID(1)] : state.dataGroups
@@ -48,7 +50,10 @@ extension Node: ShardAdministration {
         // A cluster serves before its leader has written down who its members are, which takes it a moment.
         let state = controller.state
         let isNew = state.cluster == nil || state.nodes.contains { $0.value.incarnation == nil && !isAwaited($0.key) }
-        guard !isNew || patience == 0 || retirement != nil else {
+        // With placement on, the cluster's own commands would cause needless refusals.
+        let isBusy =
+            state.placement != nil && groups[.controller].map { $0.isLeader && $0.appliedIndex < $0.lastIndex } == true
+        guard !(isNew || isBusy) || patience == 0 || retirement != nil else {
             _ = home.schedule(afterNanoseconds: Self.introductionNanoseconds) { [self] in
                 addGroup(group, patience: patience - 1, completion)
             }
@@ -57,15 +62,15 @@ extension Node: ShardAdministration {
         do throws(ServiceError) {
             let control = try controllerForOrders()
             if let group, group != .controller, state.groups[group] != nil { return completion(.success(group)) }
-            let id = GroupID((state.groups.keys.map(\.rawValue).max() ?? 0) + 1)
+            let id = state.nextGroup
             if let group, group != id {
                 throw ServiceError(.conflict, "the next group is \(id), not \(group)")
             }
             if let reason = state.refusalOfGroup { throw ServiceError(.conflict, reason) }
-            if let error = refusalOfConcurrentChange(besides: nil) { throw error }
+            if state.placement == nil, let error = refusalOfConcurrentChange(besides: nil) { throw error }
             if state.featureLevel < Self.levelOfGroups {
                 // Ahead in the same log: nobody who does not know groups and moves meets what follows.
-                control.proposeControl(try rise().encoded)
+                control.proposeControl(try rise(to: Self.levelOfGroups, for: "additional groups").encoded)
             }
             log.notice("adding a group", metadata: ["group": "\(id)"])
             order(.groupAdded(id), control) { completion($0.map { .failure($0) } ?? .success(id)) }
@@ -74,31 +79,25 @@ extension Node: ShardAdministration {
         }
     }
 
-    /// The order to raise the feature level to that of groups.
-    private func rise() throws(ServiceError) -> ControllerCommand {
-        guard settings.featureLevel >= Self.levelOfGroups else {
-            throw ServiceError(
-                .conflict,
-                "this version serves all shards with one group; upgrade it to add groups"
-            )
-        }
+    /// The command that raises the feature level; `feature` names its purpose in refusals.
+    func rise(to needed: UInt32, for feature: String) throws(ServiceError) -> ControllerCommand {
         var levels = connected.mapValues(\.featureLevel)
         levels[settings.node] = settings.featureLevel
         for id in controller.state.nodes.keys.sorted() {
             guard let level = levels[id] else {
                 throw ServiceError(
                     .conflict,
-                    "node \(id) is not connected: every member must confirm that it supports additional groups"
+                    "node \(id) is not connected: every member must confirm that it supports \(feature)"
                 )
             }
-            guard level >= Self.levelOfGroups else {
+            guard level >= needed else {
                 throw ServiceError(
                     .conflict,
-                    "node \(id) runs a version that does not support additional groups: upgrade it first"
+                    "node \(id) runs a version that does not support \(feature): upgrade it first"
                 )
             }
         }
-        return .levelRaised(Self.levelOfGroups)
+        return .levelRaised(needed)
     }
 
     package func place(
@@ -106,7 +105,7 @@ extension Node: ShardAdministration {
         isDryRun: Bool,
         completion: @escaping @Sendable (Result<[ShardMove], ServiceError>) -> Void
     ) {
-        onHome { [self] in
+        whenReadyForShardOrder { [self] in
             do throws(ServiceError) {
                 let control = try controllerForOrders()
                 let moves = try plan(change)
@@ -118,7 +117,7 @@ extension Node: ShardAdministration {
                         completion($0.map { .failure($0) } ?? .success(moves))
                     }
                 }
-                for group in Set(moves.map(\.target)) where groups[group]?.leaderNode == nil {
+                for group in Set(moves.map(\.target)) where leader(of: group) == nil {
                     throw ServiceError(.noLeader, "group \(group) has no leader yet; try again")
                 }
                 for move in moves { try checkTimes(move) }
@@ -131,9 +130,18 @@ extension Node: ShardAdministration {
         }
     }
 
+    /// Runs `body` on the home scheduler, with fresh reports about the groups that this node lacks.
+    private func whenReadyForShardOrder(_ body: @escaping @Sendable () -> Void) {
+        onHome { [self] in
+            guard controller.state.placement != nil else { return body() }
+            refreshReports { [self] in whenControllerIsIdle(body) }
+        }
+    }
+
     /// - Throws: if the groups of a move have logged different times: the later one would count for both, and keys of the other expire by it.
     private func checkTimes(_ move: ShardMove) throws(ServiceError) {
-        guard let source = groups[move.source]?.logTime, let target = groups[move.target]?.logTime else { return }
+        func logTime(_ id: GroupID) -> UInt64? { groups[id]?.logTime ?? report(of: id)?.logTime }
+        guard let source = logTime(move.source), let target = logTime(move.target) else { return }
         let (ahead, behind) = source > target ? (move.source, move.target) : (move.target, move.source)
         let difference = max(source, target) - min(source, target)
         guard difference > UInt64(ClockComparison.toleranceMilliseconds) else { return }
@@ -160,7 +168,9 @@ extension Node: ShardAdministration {
         let underWay = state.moves.sorted { $0.key < $1.key }.map {
             ShardMove($0.key, from: map.owner(of: $0.key).group, to: $0.value.target)
         }
-        let groups: Set<GroupID>
+        // Shards are spread within each set of groups on the same nodes.
+        let sets = state.groupsByNodes
+        let spreads: [(among: Set<GroupID>, over: Set<GroupID>)]
         switch change {
         case .move(let shard, let group):
             guard shard.rawValue < map.shardCount else {
@@ -178,32 +188,49 @@ extension Node: ShardAdministration {
                 return [ShardMove(shard, from: under.target, to: group)]
             }
             if owner == group { return [] }
-            try checkQuiet()
-            return [ShardMove(shard, from: owner, to: group)]
+            return try checked([ShardMove(shard, from: owner, to: group)])
         case .join(let group):
             try check(group)
-            groups = owners.union([group])
+            let twins = sets.first { $0.contains(group) } ?? []
+            guard !twins.isDisjoint(with: owners) else { throw lackOfTwin(group) }
+            spreads = [(twins, twins.intersection(owners).union([group]))]
         case .leave(let group):
             try check(group)
             // It has given all: the others' shards stay where they are.
             guard owners.contains(group) else { return underWay.filter { $0.source == group } }
-            groups = owners.subtracting([group])
-            guard !groups.isEmpty else {
+            guard owners.count > 1 else {
                 throw ServiceError(
                     .conflict,
                     "group \(group) is the last group that owns shards: let another group join first"
                 )
             }
-        case .rebalance: groups = owners
+            let twins = sets.first { $0.contains(group) } ?? []
+            let heirs = twins.intersection(owners).subtracting([group])
+            guard !heirs.isEmpty else { throw lackOfTwin(group) }
+            spreads = [(twins, heirs)]
+        case .rebalance: spreads = sets.filter { !$0.isDisjoint(with: owners) }.map { ($0, $0.intersection(owners)) }
         }
-        let steps = ShardPlacement.steps(aim, over: groups)
-        guard !steps.isEmpty else { return underWay }
-        try checkQuiet()
-        return steps.map { ShardMove($0.shard, from: $0.source, to: $0.target) }
+        let steps = spreads.flatMap { ShardPlacement.steps(aim, over: $0.over, ignoring: owners.subtracting($0.among)) }
+        return steps.isEmpty ? underWay : try checked(steps.map { ShardMove($0.shard, from: $0.source, to: $0.target) })
     }
 
-    /// - Throws: where other shards move or members change.
-    private func checkQuiet() throws(ServiceError) {
-        if let error = refusalOfConcurrentChange(besides: nil) { throw error }
+    private func lackOfTwin(_ group: GroupID) -> ServiceError {
+        let nodes = controller.state.nodes(of: group).map(\.description).joined(separator: ", ")
+        return ServiceError(
+            .conflict,
+            "no other group with shards is on the nodes of group \(group) (\(nodes)), and shards move only between groups"
+                + " on the same nodes: use 'kvctl group move' first"
+        )
+    }
+
+    /// Returns the moves, unless another change is in their way.
+    private func checked(_ moves: [ShardMove]) throws(ServiceError) -> [ShardMove] {
+        guard controller.state.placement != nil else {
+            if let error = refusalOfConcurrentChange(besides: nil) { throw error }
+            return moves
+        }
+        let command = ControllerCommand.movesPlanned(moves.map { .init($0.shard, to: $0.target) })
+        if let reason = controller.state.refusal(of: command) { throw ServiceError(.conflict, reason) }
+        return moves
     }
 }

@@ -1,4 +1,5 @@
 import KVBase
+import KVController
 
 /// Times the shard moves that this node sees, and decides when a move finishes or is aborted.
 struct MovingShards {
@@ -10,7 +11,7 @@ struct MovingShards {
         case ready
     }
 
-    /// The next step for the leader of group 0.
+    /// The next step for the node that judges a move.
     enum Verdict {
         case wait
         case finish
@@ -26,24 +27,29 @@ struct MovingShards {
     }
 
     private struct Watch {
-        let shard: ShardID
         let epoch: Epoch
         let beganAt: UInt64
         var frozenAt: UInt64?
+        /// The alarm, if this node asked for an abort.
+        var abortText: String?
+        var isFinishing = false
     }
 
     private static let untilFreezeNanosecondsMax: UInt64 = 30_000_000_000
     private static let flushNanosecondsMax: UInt64 = 3_000_000_000
+    private static let stragglerNanosecondsMax: UInt64 = 3_000_000_000
     /// How long the alarm for an aborted move lasts.
     private static let alarmNanoseconds: UInt64 = 600_000_000_000
 
     /// Whether a move may have work left; while this is false, ticks and requests skip their checks for moves.
     var isBusy = true
-    /// Moves that this node finished or aborted as leader of group 0.
+    /// Moves that finished or were aborted by this node's verdict.
     private(set) var finishedCount: UInt64 = 0
     private(set) var givenUpCount: UInt64 = 0
     private let frozenNanosecondsMax: UInt64
-    private var watch: Watch?
+    private var watches: [ShardID: Watch] = [:]
+    /// When a majority of the target was first seen to have each shard.
+    private var majorities: [ShardID: (epoch: Epoch, at: UInt64)] = [:]
     private var flushes: [ShardID: (epoch: Epoch, index: LogIndex, at: UInt64)] = [:]
     private var aborts: [ShardID: (text: String, at: UInt64)] = [:]
 
@@ -67,11 +73,11 @@ struct MovingShards {
         return (firstUnflushed ?? .max) > begun.index || now > begun.at + Self.flushNanosecondsMax ? .done : .wait
     }
 
-    /// Judges the current move; its time counts from the first call for this shard and epoch.
+    /// Judges a move; its time counts from the first call for this shard and epoch.
     mutating func judge(_ shard: ShardID, _ epoch: Epoch, _ progress: Progress, now: UInt64) -> Verdict {
-        let known = watch.flatMap { $0.shard == shard && $0.epoch == epoch ? $0 : nil }
-        var current = known ?? Watch(shard: shard, epoch: epoch, beganAt: now)
-        defer { watch = current }
+        let known = watches[shard].flatMap { $0.epoch == epoch ? $0 : nil }
+        var current = known ?? Watch(epoch: epoch, beganAt: now)
+        defer { watches[shard] = current }
         aborts[shard] = nil
         guard progress != .notFrozen else {
             return now > current.beganAt + Self.untilFreezeNanosecondsMax ? .abortNotFrozen : .wait
@@ -79,15 +85,41 @@ struct MovingShards {
         let frozenAt = current.frozenAt ?? now
         current.frozenAt = frozenAt
         guard progress == .ready else { return now > frozenAt + frozenNanosecondsMax ? .abortFrozenTooLong : .wait }
-        finishedCount += 1
+        current.isFinishing = true
         return .finish
     }
 
-    mutating func stopWatching() { watch = nil }
+    /// Forgets the times of a move that another node judges now.
+    mutating func stopWatching(_ shard: ShardID) { watches[shard] = nil }
 
-    mutating func noteAbort(of shard: ShardID, text: String, now: UInt64) {
-        givenUpCount += 1
-        aborts[shard] = (text, now)
+    /// Keeps the alarm for an abort until group 0 has logged it.
+    mutating func noteAbort(of shard: ShardID, text: String) { watches[shard]?.abortText = text }
+
+    /// Counts the judged moves that group 0 has decided, and returns them; a finished move has no text.
+    mutating func conclude(by state: ControllerState, now: UInt64) -> [(shard: ShardID, abortText: String?)] {
+        var ended: [(shard: ShardID, abortText: String?)] = []
+        for (shard, watch) in watches.sorted(by: { $0.key < $1.key }) where state.moves[shard]?.epoch != watch.epoch {
+            watches[shard] = nil
+            if state.arrivals[shard]?.epoch == watch.epoch {
+                guard watch.isFinishing else { continue }
+                finishedCount += 1
+                ended.append((shard, nil))
+            } else if let text = watch.abortText {
+                givenUpCount += 1
+                aborts[shard] = (text, now)
+                ended.append((shard, text))
+            }
+        }
+        return ended
+    }
+
+    /// Whether a shard that a majority of its new group has stored may be reported as settled.
+    ///
+    /// Slower replicas get a few seconds, because they need a snapshot once the source is gone from their node.
+    mutating func maySettle(_ shard: ShardID, _ epoch: Epoch, hasStragglers: Bool, now: UInt64) -> Bool {
+        let since = majorities[shard].flatMap { $0.epoch == epoch ? $0.at : nil } ?? now
+        majorities[shard] = (epoch, since)
+        return !hasStragglers || now > since + Self.stragglerNanosecondsMax
     }
 
     mutating func expireAlarms(now: UInt64) { aborts = aborts.filter { now < $0.value.at + Self.alarmNanoseconds } }

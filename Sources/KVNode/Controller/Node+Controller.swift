@@ -1,6 +1,7 @@
 import KVBase
 import KVController
 import KVReplication
+import KVService
 
 extension Node {
     /// As leader of group 0, proposes the cluster's initial state.
@@ -13,14 +14,30 @@ extension Node {
         let replicas = Dictionary(uniqueKeysWithValues: settings.members.map { (ReplicaID($0.id.rawValue), $0.id) })
         // If this node's member list was edited after the group was created, another leader must do it.
         guard replicas == group.replicaNodes else { return }
-        let plan = ControllerCommand.Plan(
+        var plan = ControllerCommand.Plan(
             cluster: identity.cluster,
             featureLevel: min(settings.featureLevel, settings.usualFeatureLevel),
             nodes: Dictionary(uniqueKeysWithValues: settings.members.map { ($0.id, ["peer": $0.peerAddress]) }),
             groups: [.controller: replicas, GroupID(1): replicas],
             shardMap: shardMap
         )
+        plan.placedReplicas = replicasAtFounding()
+        if plan.placedReplicas != nil { plan.featureLevel = max(plan.featureLevel, PlacementPolicy.featureLevel) }
         group.proposeControl(ControllerCommand.initialize(plan).encoded)
+    }
+
+    /// The number of replicas for a new cluster; nil if it starts with placement off.
+    private func replicasAtFounding() -> Int? {
+        guard let replicas = settings.placement.replicas.count(nodes: settings.members.count) else { return nil }
+        var levels = peers.seenLevels
+        levels[settings.node] = settings.featureLevel
+        let unconfirmed = settings.members.map(\.id).filter { levels[$0, default: 0] < PlacementPolicy.featureLevel }
+        guard !unconfirmed.isEmpty else { return replicas }
+        log.warning(
+            "placement stays off, because some nodes are down or too old; run 'kvctl placement on' when all support it",
+            metadata: ["nodes": "\(unconfirmed)"]
+        )
+        return nil
     }
 
     func controllerChanged() {

@@ -8,7 +8,7 @@ import KVStorage
 //
 // - The source group's leader freezes the shard, resumes it if the move is aborted, and finally releases its data.
 // - The target group's leader has its replicas adopt the shard.
-// - The leader of group 0 changes the owner once a majority of the source agrees on the frozen data, or aborts a slow move.
+// - Group 0 changes the owner or aborts the move; see Node+MoveVerdicts.
 //
 // Only times are remembered between steps, so any leader can resume a move. See docs/design.md, "Moving shards".
 
@@ -27,29 +27,40 @@ extension Node {
             moving.isBusy = false
             return
         }
-        var isBusy = !state.moves.isEmpty
+        let isPlaced = state.placement != nil
+        let owned = Dictionary(grouping: (0..<map.shardCount).map { ShardID(UInt32($0)) }) { map.owner(of: $0).group }
+        let open = state.movingShards + state.unsettledShards
+        let awaitingAgreement = Set(open.map { map.owner(of: $0).group })
+        var isBusy = !open.isEmpty
         for group in sortedGroups where group.id != .controller {
-            let isFree = group.hasAppliedItsTerm && !group.isTransferring && !group.hasControlInFlight
-            var hasProposed = false
-            for number in 0..<map.shardCount {
-                let shard = ShardID(UInt32(number))
-                let tablet = group.tablet(of: shard)
-                let holding = tablet.map {
-                    ShardHolding(epoch: $0.presentEpoch, isFrozen: $0.isFrozen, isReleased: $0.isReleased)
-                }
-                guard let next = state.course(of: shard, in: group.id, holding: holding, isSafe: true) else { continue }
-                isBusy = true
-                if case .freeze(let epoch) = next, let tablet {
-                    // Writes that wait for storage were accepted before the move, so they go first.
-                    guard isFlushed(tablet, group, ahead: epoch), !group.isStorageBehind else { continue }
-                }
-                guard isFree, !hasProposed else { continue }
-                hasProposed = propose(next, shard, group, owner: map.owner(of: shard).group)
-            }
-            if isBusy { group.compareSoon() }
+            if pursueMoves(of: group, owning: owned[group.id] ?? [], map) { isBusy = true }
+            if isPlaced ? awaitingAgreement.contains(group.id) : isBusy { group.compareSoon() }
         }
-        decide(state, map)
+        judgeMoves(state, map)
         moving.isBusy = isBusy
+    }
+
+    /// Proposes at most one step if this node leads the group; returns whether the group has a step left.
+    private func pursueMoves(of group: GroupReplica, owning owned: [ShardID], _ map: ShardMap) -> Bool {
+        let state = controller.state
+        var mayPropose = group.hasAppliedItsTerm && !group.isTransferring && !group.hasControlInFlight
+        var hasStep = false
+        for shard in Set(owned).union(group.tablets.filter { !$0.isReleased }.map(\.shard)).sorted() {
+            let tablet = group.tablet(of: shard)
+            let holding = tablet.map {
+                ShardHolding(epoch: $0.presentEpoch, isFrozen: $0.isFrozen, isReleased: $0.isReleased)
+            }
+            guard let next = state.course(of: shard, in: group.id, holding: holding, isSafe: true) else { continue }
+            hasStep = true
+            if case .freeze(let epoch) = next, let tablet {
+                // Writes that wait for storage were accepted before the move, so they go first.
+                guard isFlushed(tablet, group, ahead: epoch), !group.isStorageBehind else { continue }
+                // The shard keeps serving while a new group elects its first leader.
+                if state.placement != nil, let move = state.moves[shard], !canReceiveShard(move.target) { continue }
+            }
+            if mayPropose, propose(next, shard, group, owner: map.owner(of: shard).group) { mayPropose = false }
+        }
+        return hasStep
     }
 
     /// Proposes the next step for a shard; returns whether it did.
@@ -65,7 +76,10 @@ extension Node {
             )
             group.propose(order, shard: shard, epoch: arrival.epoch)
         case .release(let epoch):
-            guard isTaken(shard, by: owner) else { return false }
+            let state = controller.state
+            guard state.placement == nil ? isTaken(shard, by: owner) : state.isSettled(shard, epoch) else {
+                return false
+            }
             group.propose(.release(to: owner), shard: shard, epoch: epoch)
         }
         log.info(
@@ -89,56 +103,11 @@ extension Node {
     }
 
     /// Whether a majority of the owner's replicas has taken a shard over.
-    private func isTaken(_ shard: ShardID, by owner: GroupID) -> Bool {
+    func isTaken(_ shard: ShardID, by owner: GroupID) -> Bool {
         guard let group = groups[owner], let tablet = group.tablet(of: shard), !tablet.isReleased,
             let arrival = controller.state.arrivals[shard], tablet.presentEpoch >= arrival.epoch
         else { return false }
         return group.isAgreed(shard)
-    }
-
-    /// As leader of group 0, finishes or aborts the current move.
-    private func decide(_ state: ControllerState, _ map: ShardMap) {
-        guard let (shard, move) = state.currentMove, let control = groups[.controller], control.hasAppliedItsTerm,
-            !control.hasControlInFlight, !control.isTransferring
-        else {
-            if state.moves.isEmpty || groups[.controller]?.isLeader != true { moving.stopWatching() }
-            return
-        }
-        let owner = map.owner(of: shard).group
-        var progress = MovingShards.Progress.notFrozen
-        var mark = TabletMark()
-        if let source = groups[owner], let tablet = source.tablet(of: shard), tablet.isFrozen,
-            tablet.presentEpoch == move.epoch
-        {
-            mark = tablet.tablet.mark
-            let isReady = source.isAgreed(shard) && groups[move.target]?.leaderNode.map(isReachable) == true
-            progress = isReady ? .ready : .frozen
-        }
-        switch moving.judge(shard, move.epoch, progress, now: clock.monotonicNanoseconds) {
-        case .wait: break
-        case .finish:
-            let command = ControllerCommand.shardMoved(
-                shard,
-                move.epoch,
-                revision: mark.revision,
-                chainedHash: mark.chainedHash
-            )
-            control.proposeControl(command.encoded)
-            log.notice("a shard has moved", metadata: ["shard": "\(shard)", "to": "\(move.target)"])
-        case .abortFrozenTooLong:
-            let reason =
-                "the replicas of group \(owner) have not agreed on the frozen data, or group \(move.target) has no leader"
-            giveUp(shard, move, control, reason)
-        case .abortNotFrozen: giveUp(shard, move, control, "the shard was not frozen in time")
-        }
-    }
-
-    private func giveUp(_ shard: ShardID, _ move: ControllerState.Move, _ control: GroupReplica, _ reason: String) {
-        control.proposeControl(ControllerCommand.moveGivenUp(shard, move.epoch).encoded)
-        let text =
-            "the move of shard \(shard) to group \(move.target) was aborted: \(reason); the shard stays in its group"
-        moving.noteAbort(of: shard, text: text, now: clock.monotonicNanoseconds)
-        log.warning("a shard move was aborted", metadata: ["shard": "\(shard)", "reason": "\(reason)"])
     }
 }
 
@@ -146,11 +115,15 @@ extension Node {
 
 extension Node {
     package func source(of shard: ShardID, _ epoch: Epoch, in group: GroupID) -> ShardSource {
-        guard let former = groups[group] else { return .awaited }
-        guard let tablet = former.tablet(of: shard) else { return .awaited }
+        let isSettled = controller.state.isSettled(shard, epoch)
+        let pending: ShardSource = isSettled ? .late : .awaited
+        guard let former = groups[group] else {
+            return isSettled && isElsewhere(group) ? .gone("group \(group) has no replica on this node") : pending
+        }
+        guard let tablet = former.tablet(of: shard) else { return pending }
         if settings.plantedBugs.contains(.skipsMoveCheck), !tablet.isReleased { return .ready(tablet) }
         // A quarantined source gets a snapshot. A stopped one needs the node replaced, and other nodes lead meanwhile.
-        guard former.quarantine == nil, former.stopReason == nil, tablet.presentEpoch >= epoch else { return .awaited }
+        guard former.quarantine == nil, former.stopReason == nil, tablet.presentEpoch >= epoch else { return pending }
         guard tablet.presentEpoch == epoch, tablet.isFrozen, !tablet.isReleased else {
             return .gone("group \(group) has already released the shard on this node")
         }
@@ -159,10 +132,16 @@ extension Node {
 
     package func taking(_ shard: ShardID, _ epoch: Epoch, by group: GroupID) -> ShardTaking {
         // It may not be open here yet.
-        guard let next = groups[group] else { return .awaited }
+        guard let next = groups[group] else { return isElsewhere(group) ? .settled : .awaited }
         if next.isTakingOver { return .underWay }
         if let tablet = next.tablet(of: shard), tablet.presentEpoch >= epoch { return .settled }
         return next.stopReason == nil && next.quarantine == nil ? .awaited : .settled
+    }
+
+    /// Whether group 0 has removed a group, or has placed it on other nodes only.
+    private func isElsewhere(_ group: GroupID) -> Bool {
+        let state = controller.state
+        return state.placement != nil && group < state.nextGroup && state.replica(of: group, on: settings.node) == nil
     }
 
     package func shardMoves(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin) {

@@ -18,8 +18,8 @@ struct Peers {
     var sentIntroduction = Introduction()
     /// The introduction with the newest view of group 0.
     var receivedIntroduction = Introduction()
-    /// The members that have been connected since this process started.
-    private var seenRunning: Set<NodeID> = []
+    /// The last feature level of each member that has been connected since this process started.
+    private(set) var seenLevels: [NodeID: UInt32] = [:]
     private var lastHandover: UInt64?
 
     /// The transport closes a silent connection after `idleNanoseconds`.
@@ -27,7 +27,7 @@ struct Peers {
 
     mutating func noteConnected(_ hello: PeerHello) {
         connected[hello.node] = hello
-        seenRunning.insert(hello.node)
+        seenLevels[hello.node] = hello.featureLevel
         refusals[hello.node] = nil
     }
 
@@ -55,7 +55,7 @@ struct Peers {
         let seenNanoseconds = related.note(hello, lineage, now: now)
         guard lineage == .successor else { return false }
         if let member { return connected[member] == nil }
-        return own.peers[hello.node] == hello.incarnation && !seenRunning.contains(hello.node)
+        return own.peers[hello.node] == hello.incarnation && seenLevels[hello.node] == nil
             && seenNanoseconds >= Self.originalWaitNanoseconds
     }
 

@@ -46,6 +46,9 @@ package struct ReplicaHealth: Sendable {
     /// The newest sample of this replica.
     package var newest: Sample? { own.last }
 
+    /// As leader: the index of another replica's newest sample; 0 if it has sent none.
+    func reportedIndex(of replica: ReplicaID) -> LogIndex { reports[replica]?.last?.index ?? 0 }
+
     /// This replica applied the entry at `index`, after which its state comes to `digest`.
     package mutating func note(_ sample: Sample) {
         if let last = own.last, last.index >= sample.index { own.removeAll() }

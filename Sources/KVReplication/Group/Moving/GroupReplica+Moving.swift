@@ -5,9 +5,8 @@ import KVStorage
 
 // Shards that arrive from another group or leave for one.
 //
-// Every node has a replica of every group, so a moving shard is already on each node. Once its tablet is frozen, the
-// new group's replica links the tables into a tablet of its own. No data is sent, so the time does not grow with the
-// shard.
+// Both groups are on the same nodes, so a moving shard is already on each of them. Once its tablet is frozen, the new
+// group's replica links the tables into a tablet of its own. No data is sent, so the time does not grow with the shard.
 //
 // 1. The order to adopt is an entry of the new group's log. Applying it waits until the former group's replica on this
 //    node has frozen the shard under the same epoch.
@@ -19,6 +18,8 @@ import KVStorage
 package enum ShardSource: Sendable {
     /// The former group's replica on this node has not frozen it yet.
     case awaited
+    /// Like `awaited`, but the group's leader has the shard, so the wait has a limit.
+    case late
     /// The frozen tablet.
     case ready(HostedTablet)
     /// The data is no longer on this node and must come from the group's leader.
@@ -28,6 +29,8 @@ package enum ShardSource: Sendable {
 extension GroupReplica {
     /// How often a waiting order is tried again.
     private static let moveCheckNanoseconds: UInt64 = 2_000_000
+    /// How long an adoption waits for a late source before the replica fetches a snapshot.
+    private static let lateSourceNanosecondsMax: UInt64 = 10_000_000_000
 
     /// Adopts the shard or starts waiting for it; returns whether the adoption is complete.
     func adopt(_ arrival: ShardOrderEntry, _ entry: Entry) -> Bool {
@@ -42,7 +45,10 @@ extension GroupReplica {
         if let present, present.presentEpoch >= arrival.epoch { return true }
         let source = observer?.source(of: arrival.shard, arrival.epoch, in: group) ?? .awaited
         switch source {
-        case .awaited: block(forNanoseconds: Self.moveCheckNanoseconds)
+        case .late
+        where handover.isAdoptionStalled(longerThan: Self.lateSourceNanosecondsMax, at: host.clock.monotonicNanoseconds):
+            quarantine("shard \(arrival.shard) is not available on this node: group \(group) has not caught up here")
+        case .awaited, .late: block(forNanoseconds: Self.moveCheckNanoseconds)
         case .gone(let reason): quarantine("shard \(arrival.shard) is not available on this node: \(reason)")
         case .ready(let frozen):
             let mark = frozen.tablet.mark
@@ -154,6 +160,13 @@ extension GroupReplica {
     /// Home scheduler only.
     package func isAgreed(_ shard: ShardID) -> Bool {
         health.verifiedIndex >= handover.lastOrder(about: shard, applied: appliedIndex)
+    }
+
+    /// As leader: the other nodes that have not reported applying the last order about a shard.
+    package func nodesBehind(on shard: ShardID) -> [NodeID] {
+        let index = handover.lastOrder(about: shard, applied: appliedIndex)
+        return configuration.replicas.filter { $0 != replica && health.reportedIndex(of: $0) < index }
+            .compactMap { membership.node(of: $0) }
     }
 
     /// Proposes an order about a shard, as leader.
