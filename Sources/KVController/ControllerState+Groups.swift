@@ -56,7 +56,7 @@ extension ControllerState {
         if groups[group] == nil, group < nextGroup { return .unchanged }
         if let reason = refusalOfDataGroup(group) ?? refusalWhileShardsMove(group) { return .refused(reason) }
         guard shardMap?.shards(of: group).isEmpty == true else {
-            return .refused("group \(group) still owns shards: run 'kvctl group leave \(group)' first")
+            return .refused("group \(group) still owns shards: run 'kvctl shard leave \(group)' first")
         }
         groups[group] = nil
         founders[group] = nil

@@ -166,19 +166,16 @@ private struct ShardModel {
     private var states: [ControllerState]
     private var tablets: [GroupID: Tablet] = [GroupID(1): Tablet(holding: ShardHolding(epoch: Epoch(1)), writes: 0)]
     private var acknowledged = 0
-    private var random: UInt64
+    private var random: Xorshift
     private let shard = ShardID(0)
 
     init(state: ControllerState, seed: UInt64) {
         states = [state]
-        random = seed &* 0x9e37_79b9_7f4a_7c15 | 1
+        random = Xorshift(seed: seed)
     }
 
     private mutating func below(_ count: Int) -> Int {
-        random ^= random << 13
-        random ^= random >> 7
-        random ^= random << 17
-        return Int(random % UInt64(count))
+        Int(random.next() % UInt64(count))
     }
 
     mutating func step() throws {

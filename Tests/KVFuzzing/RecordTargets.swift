@@ -28,11 +28,15 @@ enum RecordTargets {
             }
         case 5: consume(try? TabletMark(decoding: rest))
         case 6: consume((try? StagedBatch(validating: rest))?.count)
-        case 7: consume(try? ControllerCommand(rest))
+        case 7:
+            var state = RecordSeeds.placedState
+            consume(try? state.apply(ControllerCommand(rest)))
         case 8:
             consume(try? ControllerState(rest))
             var state = ControllerState()
             consume(try? state.takeShards(rest))
+            state = RecordSeeds.placedState
+            consume(try? state.takePlacement(rest))
         case 9:
             var reader = ByteReader(rest)
             consume(try? ShardMap(&reader))

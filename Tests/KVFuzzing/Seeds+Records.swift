@@ -73,6 +73,26 @@ enum LogSeeds {
 
 /// One input for each decoder of `RecordTargets`, the number of the decoder first.
 enum RecordSeeds {
+    /// A state with placement on and a planned move; the row `placement` is read against its lists.
+    static let placedState: ControllerState = {
+        var state = ControllerState()
+        guard let map = try? ShardMap(shardCount: 4, group: GroupID(1)) else { return state }
+        let replicas = [ReplicaID(1): NodeID(1)]
+        let plan = ControllerCommand.Plan(
+            cluster: ClusterID(high: 1, low: 2),
+            featureLevel: PlacementPolicy.featureLevel,
+            nodes: [NodeID(1): [:]],
+            groups: [.controller: replicas, GroupID(1): replicas],
+            shardMap: map
+        )
+        let commands: [ControllerCommand] = [
+            .initialize(plan), .nodeAnnounced(NodeID(1), Incarnation(1), addresses: [:]), .placementOn(replicas: 3),
+            .groupAdded(GroupID(2)), .movesPlanned([.init(ShardID(0), to: GroupID(2))]),
+        ]
+        for command in commands { _ = state.apply(command) }
+        return state
+    }()
+
     @Sendable static func all() -> [[UInt8]] {
         var group = GroupManifestState()
         group.membership = [1, 2, 3]
@@ -95,6 +115,7 @@ enum RecordSeeds {
         return [
             [0] + requests, [1] + entry.take(), [2, 0, 3, 1, 2, 3], [3] + reply, [4] + group.encoded, [5] + mark,
             [6] + batch.bytes, [7, 1, 0, 0], [8] + ControllerState().encoded, [9, 1, 2, 3, 4],
+            [7, 19, 1, 1, 2], [8] + (placedState.encodedPlacement ?? []),
             [10] + Array("format = 1\ncluster = 1\nnode = 1\n".utf8), [11] + snapshot.encoded, [12, 1, 2, 3, 4, 5, 6],
         ]
     }

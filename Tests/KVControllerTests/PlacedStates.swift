@@ -1,0 +1,87 @@
+import KVBase
+import KVController
+import Testing
+
+// Builds and inspects states with placement on.
+
+extension ControllerState {
+    /// A cluster of eight shards as it is founded, with groups 0 and 1 on all nodes.
+    static func founded(nodes count: UInt64, replicas: Int? = 3, level: UInt32 = 3) throws -> ControllerState {
+        let nodes = (1...count).map { NodeID($0) }
+        let everywhere = Dictionary(uniqueKeysWithValues: nodes.map { (ReplicaID($0.rawValue), $0) })
+        var plan = ControllerCommand.Plan(
+            cluster: ClusterID(high: 7, low: 9),
+            featureLevel: level,
+            nodes: Dictionary(uniqueKeysWithValues: nodes.map { ($0, [:]) }),
+            groups: [.controller: everywhere, GroupID(1): everywhere],
+            shardMap: try ShardMap(shardCount: 8, group: GroupID(1))
+        )
+        plan.placedReplicas = replicas
+        var state = ControllerState()
+        try state.accept(.initialize(plan))
+        for node in nodes { try state.accept(.nodeAnnounced(node, Incarnation(node.rawValue), addresses: [:])) }
+        return state
+    }
+
+    /// Five nodes; group 1 and its empty twin 2 are on nodes 1 to 3.
+    static func grown() throws -> ControllerState {
+        var state = try founded(nodes: 3)
+        try state.join(4)
+        try state.join(5)
+        try state.accept(.twinAdded(GroupID(2), like: GroupID(1), isManual: false))
+        state.finishReplicaChanges()
+        return state
+    }
+
+    /// Applies commands by way of their bytes; each must change the state.
+    mutating func accept(_ commands: ControllerCommand..., at location: SourceLocation = #_sourceLocation) throws {
+        for command in commands {
+            let outcome = apply(try command.encoded.withUnsafeBytes { try ControllerCommand($0) })
+            try #require(outcome == .applied, "\(command)", sourceLocation: location)
+        }
+    }
+
+    mutating func join(_ node: UInt64, isVoter: Bool = true) throws {
+        try accept(.nodeAdded(NodeID(node), isVoter: isVoter, addresses: [:]))
+        try accept(.nodeAnnounced(NodeID(node), Incarnation(node), addresses: [:]))
+    }
+
+    /// Reports every change as done, as the groups' leaders would.
+    mutating func finishReplicaChanges() {
+        while groups.keys.contains(where: isChanging) {
+            _ = apply(.replicasConfirmed(ready: allReplicas, gone: allReplicas, reversals: reversals))
+        }
+    }
+
+    var allReplicas: [ControllerCommand.Replica] {
+        groups.sorted { $0.key < $1.key }.flatMap { group, replicas in replicas.keys.sorted().map { .init(group, $0) } }
+    }
+
+    func voting(in group: UInt32) -> [UInt64] { voterNodes(of: GroupID(group)).map(\.rawValue) }
+
+    func refuses(_ command: ControllerCommand, saying text: String) -> Bool {
+        refusal(of: command)?.contains(text) == true
+    }
+
+    /// The state as a restarted node reads it.
+    func reloaded() throws -> ControllerState {
+        var read = try encoded.withUnsafeBytes { try ControllerState($0) }
+        try encodedShards?.withUnsafeBytes { try read.takeShards($0) }
+        try encodedPlacement?.withUnsafeBytes { try read.takePlacement($0) }
+        return read
+    }
+}
+
+extension ControllerCommand {
+    static func move(group: UInt32, from source: UInt64, to target: UInt64) -> Self {
+        .replicaMoved(GroupID(group), from: NodeID(source), to: NodeID(target))
+    }
+
+    static func move(shard: UInt32, to group: UInt32) -> Self {
+        .movesPlanned([.init(ShardID(shard), to: GroupID(group))])
+    }
+
+    static func finish(shard: UInt32, epoch: UInt64 = 2) -> Self {
+        .shardMoved(ShardID(shard), Epoch(epoch), revision: 5, chainedHash: 6)
+    }
+}

@@ -1,0 +1,67 @@
+import KVBase
+import KVController
+import Testing
+
+/// Invariants of the state under any sequence of commands.
+struct RandomCommandTests {
+    @Test(arguments: UInt64(1)...40)
+    func `random commands keep the state sound`(seed: UInt64) throws {
+        var random = Xorshift(seed: seed)
+        var state = try ControllerState.grown()
+        for _ in 0..<800 {
+            let (before, command) = (state, command(for: state, &random))
+            try #require(try command.encoded.withUnsafeBytes { try ControllerCommand($0) } == command)
+            let fault =
+                state.apply(command) == .applied
+                ? try fault(in: state, after: before) : state == before ? nil : "a change without `applied`"
+            try #require(fault == nil, "after \(command)")
+        }
+    }
+
+    private func fault(in state: ControllerState, after before: ControllerState) throws -> String? {
+        guard try state.reloaded() == state else { return "the state is not stored completely" }
+        for (group, replicas) in state.groups {
+            let nodes = state.nodes(of: group)
+            if state.voterNodes(of: group).isEmpty { return "group \(group) has no voter" }
+            if Set(nodes).count < nodes.count { return "group \(group) is twice on one node" }
+            if !Set(nodes).isSubset(of: state.nodes(of: .controller)) { return "group \(group) is without group 0" }
+            if state.isMovingShards(group),
+                replicas.values.contains(where: { $0.isVoter && ($0.isLeaving || $0.isArriving) })
+            {
+                return "group \(group) changes its voters while a shard moves"
+            }
+            for (id, placement) in replicas {
+                if before.isGone(id, of: group) { return "replica \(id) came back" }
+                if state.nodes[placement.node] == nil { return "replica \(id) is not on a member" }
+                if let old = placement.replaces, replicas[old]?.isLeaving != true {
+                    return "replica \(old) is replaced but stays"
+                }
+            }
+        }
+        return nil
+    }
+
+    private func command(for state: ControllerState, _ random: inout Xorshift) -> ControllerCommand {
+        let (node, other) = (NodeID(1 + random.next() % 6), NodeID(1 + random.next() % 6))
+        let group = state.dataGroups.randomElement(using: &random) ?? .controller
+        let shard = ShardID(UInt32(random.next() % 2))
+        let flag = random.next() % 4 > 0
+        let epoch = state.moves[shard]?.epoch ?? Epoch(1)
+        let some = state.allReplicas.filter { _ in random.next() % 4 > 0 }
+        let commands: [ControllerCommand] = [
+            .nodeAdded(node, isVoter: flag, addresses: [:]), .nodePromoted(node),
+            flag ? .drainSet(node, random.next() % 4 == 0) : .nodeRemoved(node),
+            flag ? .zoneSet(node, "zone \(other)") : .nodeReplaced(node, by: other, addresses: [:]),
+            .nodeAnnounced(node, Incarnation(random.next()), addresses: [:]), .voteChanged(node, isVoter: flag),
+            .replicaMoved(group, from: node, to: other), .replicaAdded(group, on: node),
+            .replicaDropped(group, from: node), .replicaMoveCancelled(group, to: node),
+            .replicasConfirmed(ready: some, gone: [], reversals: state.reversals), .replicasGone(some),
+            .twinAdded(state.nextGroup, like: group, isManual: flag), .groupRemoved(group),
+            .movesPlanned([.init(shard, to: group)]), .shardSettled(shard, state.arrivals[shard]?.epoch ?? epoch),
+            flag && state.movingShards.contains(shard)
+                ? .finish(shard: shard.rawValue, epoch: epoch.rawValue) : .moveGivenUp(shard, epoch),
+            .groupPinned(group, flag), .divideAgreed(flag), .placementOn(replicas: flag ? 3 : 5),
+        ]
+        return commands[Int(random.next() % UInt64(commands.count))]
+    }
+}
