@@ -18,6 +18,10 @@ node:
   # Takes text of 1 to 4096 bytes. Environment: KVNODE_NODE_DATA_DIR.
   # Required.
   data_dir: "data"
+  # The rack or availability zone of this host. The cluster spreads the replicas of each group over the zones.
+  # Takes text of 1 to 64 bytes. Environment: KVNODE_NODE_ZONE.
+  # Default: The node shares a zone with no other node.
+  # zone: "/fast-disk/log"
 
 # The initial cluster. These settings are read when the data directory is created. Make later changes with kvctl.
 cluster:
@@ -34,6 +38,33 @@ cluster:
   # The number of shards. It cannot be changed after the cluster is created.
   # Takes a number from 1 to 1024. Environment: KVNODE_CLUSTER_SHARDS.
   shards: 16
+
+# How data is spread over the nodes: docs/operations/placement.md. Use the same values on every node, except for capacity.
+placement:
+  # The number of replicas of each group. auto means 3, or 5 if cluster.nodes lists five or more nodes. all
+  # turns placement off, so that every node holds every key. This setting is read when the cluster is created.
+  # Make later changes with 'kvctl placement on'.
+  # Takes one of auto, 3, 5, all. Environment: KVNODE_PLACEMENT_REPLICAS.
+  replicas: auto
+  # How long a node may be unreachable before its replicas are rebuilt on other nodes. Set it higher than the
+  # time that a reboot takes.
+  # Takes a duration from 1s to 8760h. Environment: KVNODE_PLACEMENT_REPAIR_AFTER.
+  repair_after: 10m
+  # Allows the cluster to divide a group, so that more nodes can share its data. With several groups, all keys
+  # of a transaction or script must be in one shard. ask waits for 'kvctl placement divide' if such requests
+  # used several slots in the last week.
+  # Takes one of ask, auto, never. Environment: KVNODE_PLACEMENT_DIVIDE.
+  divide: ask
+  # The maximum number of shards in a group. 0 means that groups are divided only as far as balance needs.
+  # Takes a number from 0 to 1024. Environment: KVNODE_PLACEMENT_SHARDS_PER_GROUP.
+  shards_per_group: 0
+  # How long a group that has moved stays in place before it may move again for balance. Adding or removing a
+  # node ends the wait.
+  # Takes a duration from 0ms to 24h. Environment: KVNODE_PLACEMENT_REST_AFTER_MOVE.
+  rest_after_move: 10m
+  # The disk space that this node offers to the cluster. Set it if the disk is shared. 0B means the whole disk.
+  # Takes a size from 0B to 1024TiB. Environment: KVNODE_PLACEMENT_CAPACITY.
+  capacity: 0B
 
 # The listener for Redis clients.
 resp:

@@ -16,7 +16,8 @@ extension LoadedConfiguration {
     /// The settings that a running process takes changes of.
     package static let livePaths: Set<String> = [
         "logging.level", "limits.connections", "alarms.disk_free", "alarms.memory_percent",
-        "alarms.descriptors_percent",
+        "alarms.descriptors_percent", "placement.repair_after", "placement.divide", "placement.shards_per_group",
+        "placement.rest_after_move", "placement.capacity",
     ]
 
     /// Every setting in the order of the reference file.

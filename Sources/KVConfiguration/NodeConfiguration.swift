@@ -48,6 +48,8 @@ package struct NodeConfiguration: Sendable, Equatable {
         package var id = NodeID(0)
         /// The value of `node.data_dir`.
         package var dataDirectory = ""
+        /// The value of `node.zone`.
+        package var zone: String?
     }
     /// The cluster as it is first set up.
     package struct Cluster: Sendable, Equatable {
@@ -262,6 +264,8 @@ package struct NodeConfiguration: Sendable, Equatable {
     package var node = Node()
     /// The settings under `cluster`.
     package var cluster = Cluster()
+    /// The settings under `placement`.
+    package var placement = Placement()
     /// The values of `resp.listen` and `resp.advertise`.
     package var resp = Listener()
     /// The values of `resp_cluster.listen` and `resp_cluster.advertise`.

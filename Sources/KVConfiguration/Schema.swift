@@ -17,6 +17,11 @@ enum Schema {
             "The initial cluster. These settings are read when the data directory is created. Make later changes "
                 + "with kvctl."
         ),
+        (
+            "placement",
+            "How data is spread over the nodes: docs/operations/placement.md. Use the same values on every node, "
+                + "except for capacity."
+        ),
         ("resp", "The listener for Redis clients."),
         (
             "resp_cluster",
@@ -39,7 +44,7 @@ enum Schema {
     ]
 
     /// Every setting, in the order of the reference file.
-    static let all: [Setting] = basics + listeners + security + consensus + storage + serving + watching
+    static let all: [Setting] = basics + placement + listeners + security + consensus + storage + serving + watching
 
     /// The settings by their paths.
     static let byPath: [String: Setting] = Dictionary(uniqueKeysWithValues: all.map { ($0.path, $0) })
@@ -65,6 +70,7 @@ enum Schema {
             bytesMax: 4096,
             "The data directory, created if it is missing. A relative path starts at the working directory."
         ),
+        zone,
         .text(
             "cluster.name",
             \.cluster.name,

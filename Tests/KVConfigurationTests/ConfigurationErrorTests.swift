@@ -21,7 +21,7 @@ struct ConfigurationErrorTests {
         ),
         Case(
             least + "election_timeout: 5s",
-            "f.yaml:2:1: unknown key \"election_timeout\"; expected one of insecure, node, cluster, resp, "
+            "f.yaml:2:1: unknown key \"election_timeout\"; expected one of insecure, node, cluster, placement, resp, "
                 + "resp_cluster, http, grpc, peer, tls, auth, raft, log, storage, limits, request, threads, logging, metrics, alarms; nearest: raft.election_timeout"
         ),
         Case(
