@@ -145,7 +145,7 @@ struct HTTPEdge: HTTPResponder {
             return text(.ok, scrapes.text(format), contentType: format.contentType)
         case .key, .increment, .batch, .session, .openapi, .query, .members, .member, .leadership, .stop, .users, .user,
             .shards, .shardMoves, .groups, .authentication, .unknown, .logLevel, .slowRequests, .snapshots, .snapshot,
-            .log, .config, .compact:
+            .log, .config, .compact, .placement, .placementPlan:
             throw HTTPFailure(.notFound, "not_found", "unknown path '\(target.path)'")
         }
     }

@@ -20,6 +20,8 @@ enum Endpoint: String, CaseIterable {
     case shardMoves = "/admin/v1/shards/moves"
     case groups = "/admin/v1/groups"
     case leadership = "/admin/v1/leadership"
+    case placement = "/admin/v1/placement"
+    case placementPlan = "/admin/v1/placement/plan"
     case stop = "/admin/v1/stop"
     case snapshots = "/admin/v1/snapshots"
     case snapshot = "/admin/v1/snapshots/{id}"

@@ -74,6 +74,7 @@ let openAPIComponents = #"""
         }
       },
       "schemas": {
+        \#(openAPIPlacementSchemas),
         "Error": {
           "type": "object",
           "required": ["code", "message", "retryable", "requestId"],

@@ -17,7 +17,7 @@ let openAPIDescription = """
       "security": [{}, {"basic": []}, {"token": []}],
       "tags": [{"name": "keys"}, {"name": "sessions"}, {"name": "node"}, {"name": "administration"}],
       "paths": {
-    \(withRefusals([openAPIKeyPaths, openAPISessionPaths, openAPINodePaths, openAPIOperatorPaths, openAPIMemberPaths, openAPIUserPaths].joined(separator: ",\n")))
+    \(withRefusals([openAPIKeyPaths, openAPISessionPaths, openAPINodePaths, openAPIOperatorPaths, openAPIMemberPaths, openAPIPlacementPaths, openAPIUserPaths].joined(separator: ",\n")))
       },
     \(openAPIComponents)
     }

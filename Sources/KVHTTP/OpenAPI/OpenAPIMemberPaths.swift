@@ -242,7 +242,7 @@ let openAPIMemberPaths = #"""
       "post": {
         "operationId": "addGroup",
         "tags": ["administration"],
-        "summary": "Adds an empty group with a replica on every node",
+        "summary": "Adds an empty group",
         "requestBody": {
           "required": false,
           "content": {

@@ -12,6 +12,7 @@ import KVService
 //     POST   /admin/v1/members/{id}/promote        makes a learner a voter
 //     POST   /admin/v1/members/{id}/replace        {"by","peer"}: another takes its place
 //     GET, POST /admin/v1/shards …                 groups and shards: see ShardRoutes
+//     GET, POST /admin/v1/placement …              the nodes of each group: see PlacementRoutes
 //     POST   /admin/v1/leadership                  {"group","to"}, both optional: hands over what this node leads
 //     POST   /admin/v1/stop                        {"force"}: stops this node
 //
@@ -29,6 +30,8 @@ extension HTTPEdge {
         case "/admin/v1/shards/moves": return .shardMoves
         case "/admin/v1/groups": return .groups
         case "/admin/v1/leadership": return .leadership
+        case "/admin/v1/placement": return .placement
+        case "/admin/v1/placement/plan": return .placementPlan
         case "/admin/v1/stop": return .stop
         default: return path.hasPrefix("/admin/v1/members/") ? .member : nil
         }
@@ -70,6 +73,8 @@ extension HTTPEdge {
             let node = try body.to.map { name throws(HTTPFailure) in try nodeID(name.text, "to") }
             let transfers = try await value { admin.transferLeadership(of: group, to: node, completion: $0) }
             return json(.ok, Self.json(transfers))
+        case (.placement, _), (.placementPlan, _):
+            return try await administer(placement: endpoint, request, context, admin)
         case (.stop, .post):
             let body = try await adminBody(request, context, [.force])
             try await done { admin.stopNode(force: body.force ?? false, completion: $0) }
@@ -122,9 +127,13 @@ extension HTTPEdge {
         var change: String?
         var shard: Name?
         var dryRun: Flag?
+        var from: Name?
+        var like: Name?
+        var node: Name?
+        var replicas: Name?
 
         enum CodingKeys: String, CodingKey {
-            case id, by, to, group, peer, role, force, change, shard, dryRun
+            case id, by, to, group, peer, role, force, change, shard, dryRun, from, like, node, replicas
         }
     }
 
@@ -190,13 +199,13 @@ extension HTTPEdge {
         }
     }
 
-    func groupID(_ text: String?) throws(HTTPFailure) -> GroupID {
-        guard let text else { throw .badRequest("'group' is missing; expected a group number") }
-        guard let number = UInt32(text) else { throw .badRequest("'group' is '\(text)'; expected a number") }
+    func groupID(_ text: String?, _ name: String = "group") throws(HTTPFailure) -> GroupID {
+        guard let text else { throw .badRequest("'\(name)' is missing; expected a group number") }
+        guard let number = UInt32(text) else { throw .badRequest("'\(name)' is '\(text)'; expected a number") }
         return GroupID(number)
     }
 
-    private func nodeID(_ text: String?, _ name: String) throws(HTTPFailure) -> NodeID {
+    func nodeID(_ text: String?, _ name: String) throws(HTTPFailure) -> NodeID {
         guard let text else { throw .badRequest("'\(name)' is missing; expected a node id") }
         guard let number = UInt64(text), number > 0, number <= UInt64(Int64.max) else {
             throw .badRequest("'\(text)' is not a node id; expected a positive integer")
