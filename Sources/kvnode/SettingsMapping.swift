@@ -25,6 +25,8 @@ extension NodeConfiguration {
         )
         settings.clusterName = cluster.name
         settings.shardCount = cluster.shards
+        settings.zone = node.zone ?? ""
+        settings.placement = placementSettings
         settings.logDirectory = log.directory
         settings.logSegmentBytes = UInt64(log.segmentBytes)
         settings.limits = KVService.RequestLimits(keyBytesMax: limits.keyBytes, valueBytesMax: limits.valueBytes)
@@ -48,6 +50,28 @@ extension NodeConfiguration {
         settings.tablet.levelZeroStopAt = storage.levelZeroStopAt
         settings.peerIdleNanoseconds = peerLinks.idleTimeout.wholeNanoseconds
         settings.checkedBytesPerSecond = UInt64(storage.checkedBytesPerSecond)
+        return settings
+    }
+
+    var placementSettings: PlacementSettings {
+        var settings = PlacementSettings()
+        settings.replicas =
+            switch placement.replicas {
+            case .auto: .auto
+            case .three: .three
+            case .five: .five
+            case .all: .all
+            }
+        settings.divide =
+            switch placement.divide {
+            case .ask: .ask
+            case .auto: .auto
+            case .never: .never
+            }
+        settings.repairAfterNanoseconds = placement.repairAfter.wholeNanoseconds
+        settings.shardsPerGroup = placement.shardsPerGroup
+        settings.restAfterMoveNanoseconds = placement.restAfterMove.wholeNanoseconds
+        settings.capacityBytes = UInt64(placement.capacityBytes)
         return settings
     }
 
