@@ -23,6 +23,7 @@ struct KVCtl: AsyncParsableCommand {
             RecoverCommand.self, AlarmCommand.self, LogLevelCommand.self, SlowCommand.self, UserCommand.self,
             AuthCommand.self,
             BatchCommand.self, GroupCommand.self, ShardCommand.self, ConfigCommand.self, CompactCommand.self,
+            PlacementCommand.self, LocateCommand.self,
             CheckCommand.self, DebugCommand.self, ContextCommand.self, ShellCommand.self, CompletionCommand.self,
         ]
     )

@@ -6,8 +6,11 @@ import SystemPackage
 struct GroupCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "group",
-        abstract: "Show or add Raft groups.",
-        subcommands: [GroupList.self, GroupShow.self, GroupAdd.self],
+        abstract: "Show, add, move or remove Raft groups.",
+        subcommands: [
+            GroupList.self, GroupShow.self, GroupAdd.self, GroupMoveCommand.self, GroupPinCommand.self,
+            GroupUnpinCommand.self, GroupRemoveCommand.self,
+        ],
         defaultSubcommand: GroupList.self
     )
 }
@@ -135,39 +138,54 @@ private struct GroupShow: AsyncParsableCommand {
 private struct GroupAdd: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "add",
-        abstract: "Add a group with a replica on every node. This cannot be undone, and it restricts MULTI.",
+        abstract: "Add an empty group. This restricts MULTI.",
         discussion: """
-            A group cannot be removed. After the first 'group add', all keys in MULTI/EXEC must be in one shard, as in \
-            Redis Cluster. Some clients wrap every pipeline in MULTI, so read docs/operations/shards.md first. On a \
-            terminal, the command asks for confirmation.
+            With placement on, the cluster adds groups automatically as it grows. With placement off, a group has a \
+            replica on every node and cannot be removed.
+
+            After the first 'group add', all keys in MULTI/EXEC must be in one shard, as in Redis Cluster. Some \
+            clients wrap every pipeline in MULTI, so read docs/operations/shards.md first. On a terminal, the command \
+            asks for confirmation.
 
             All nodes must run a version that supports multiple groups. Older versions can no longer open the nodes' \
             data.
 
-            The new group owns no shards until you run 'kvctl shard join'.
+            The new group owns no shards until you run 'kvctl shard join' or 'kvctl shard move'.
             """
     )
-    @OptionGroup var global: GlobalOptions
+    @OptionGroup var order: OrderOptions
+    @Option(help: ArgumentHelp("Put the new group on the same nodes as this group.", valueName: "group"))
+    var like: UInt32?
     @Flag(name: .long, help: "Add the group without asking for confirmation.") var yes = false
 
+    func validate() throws {
+        if order.dryRun, like == nil { throw ValidationError("--dry-run needs --like") }
+    }
+
     func run() async throws {
-        try await global.perform(changing: .administration) { session in
-            try session.requireHTTP()
-            guard
-                yes
-                    || Confirmation.isGiven(
-                        "Add a group to \(session.clusterText(.administration))? It cannot be removed, and from then on"
-                            + " all keys in MULTI/EXEC must be in one shard."
-                    )
-            else { throw CtlFailure(.error, "not_confirmed", "nothing was changed") }
-            let group = try await session.client.addGroup()
-            switch global.output {
-            case .json: try writeJSON(["group": group])
-            case .table:
-                write("group \(group) is added; 'kvctl shard join \(group)' gives it shards\n")
-                write("the group cannot be removed; from now on, all keys in MULTI/EXEC must be in one shard\n")
+        try await order.perform { session in
+            // An earlier version does not answer, and cannot remove groups.
+            let isRemovable = (try? await session.client.placement().isEnabled) ?? false
+            let warning =
+                (isRemovable ? "" : "the group cannot be removed; ")
+                + "from now on, all keys in MULTI/EXEC must be in one shard"
+            if !yes, !order.dryRun {
+                try Confirmation.require(
+                    "Add a group to \(session.clusterText(.administration))? If you do, \(warning)."
+                )
             }
-            return .ok
+            if let like {
+                return try await order.give(.addGroup(like: String(like)), session) { plan in
+                    let group = plan.group ?? "?"
+                    return
+                        "group \(group) is added; 'kvctl shard move SHARD --to \(group)' gives it a shard of group \(like)"
+                }
+            }
+            let group = try await session.client.addGroup()
+            switch order.global.output {
+            case .json: try writeJSON(["group": group])
+            case .table: write("group \(group) is added; 'kvctl shard join \(group)' gives it shards\n\(warning)\n")
+            }
         }
     }
 }

@@ -15,7 +15,7 @@ struct MemberCommand: AsyncParsableCommand {
             """,
         subcommands: [
             MemberListCommand.self, MemberAddCommand.self, MemberPromoteCommand.self, MemberRemoveCommand.self,
-            MemberReplaceCommand.self, MemberTransferCommand.self, MemberStopCommand.self,
+            MemberReplaceCommand.self, MemberDrainCommand.self, MemberTransferCommand.self, MemberStopCommand.self,
         ],
         defaultSubcommand: MemberListCommand.self
     )
@@ -33,16 +33,25 @@ struct WaitOptions: ParsableArguments {
         )
     )
     var waitTimeout: TimeSpan?
+
+    func limit(_ global: GlobalOptions) -> Duration { (waitTimeout ?? global.givenTimeout)?.duration ?? .seconds(600) }
 }
 
 /// What the commands that change members share.
 enum MemberChanges {
+    /// The work that a change of members leaves to the placement driver.
+    enum Consequence {
+        case filling
+        case emptying
+    }
+
     /// Gives the change, then says that it is written down or waits until `isDone` and shows how far it is.
     static func carryOut(
         _ global: GlobalOptions,
         _ options: WaitOptions,
         _ what: String,
         member name: String? = nil,
+        causing consequence: Consequence? = nil,
         _ change: @escaping @Sendable (KVClient, String) async throws(ClientError) -> Bool,
         isDone: @escaping @Sendable (ClusterMembers, String, KVClient) async -> Bool
     ) async throws {
@@ -54,10 +63,22 @@ enum MemberChanges {
             let isDone = { @Sendable (members: ClusterMembers) async in await isDone(members, member, session.client) }
             var isChanged = try await change(session.client, member)
             if options.wait {
+                let deadline = ContinuousClock.now + options.limit(global)
+                if consequence == .emptying, await spreadPlacement(session.client) != nil {
+                    let (_, hasWaited) = try await PlacementWatch.wait(
+                        for: .emptied(node: member),
+                        what,
+                        session.client,
+                        within: options.limit(global),
+                        isQuiet: global.output == .json
+                    )
+                    isChanged = isChanged || hasWaited
+                }
                 // The same again, where the change was still under way, has seen it done.
                 let hasWaited = try await wait(
                     session.client,
-                    (options.waitTimeout ?? global.givenTimeout ?? TimeSpan(.seconds(600))).duration,
+                    options.limit(global),
+                    until: deadline,
                     what,
                     isDone,
                     isQuiet: global.output == .json
@@ -72,9 +93,29 @@ enum MemberChanges {
                     break
                 }
                 write(options.wait ? "\(what): done\n" : "\(what): accepted; 'kvctl member list' shows the progress\n")
+                if let consequence, let placement = await spreadPlacement(session.client) {
+                    write(note(on: consequence, placement, hasWaited: options.wait))
+                }
             }
             return .ok
         }
+    }
+
+    /// The placement, if the cluster has more nodes than replicas.
+    private static func spreadPlacement(_ client: KVClient) async -> ClusterPlacement? {
+        // An earlier version has no placement, and the change does not depend on this answer.
+        guard let placement = try? await client.placement(), placement.isEnabled else { return nil }
+        return placement.nodes.count > placement.replicas ? placement : nil
+    }
+
+    /// Says what the placement driver does next, or why it cannot.
+    static func note(on consequence: Consequence, _ placement: ClusterPlacement, hasWaited: Bool) -> String {
+        if consequence == .emptying, hasWaited { return "" }
+        if placement.isPaused { return "placement is paused, so no data moves until 'kvctl placement resume'\n" }
+        let blocked = placement.waiting.filter(\.isBlocked)
+        guard blocked.isEmpty else { return PlacementText.waits(blocked) }
+        return (consequence == .filling ? "the cluster fills the node" : "keep the node running until it is empty")
+            + "; 'kvctl placement status --wait' follows the progress\n"
     }
 
     /// Refuses a name that is none.
@@ -87,11 +128,11 @@ enum MemberChanges {
     private static func wait(
         _ client: KVClient,
         _ limit: Duration,
+        until deadline: ContinuousClock.Instant,
         _ what: String,
         _ isDone: (ClusterMembers) async -> Bool,
         isQuiet: Bool
     ) async throws -> Bool {
-        let deadline = ContinuousClock.now + limit
         var (told, toldKind) = ("", "")
         var toldAt = ContinuousClock.now
         var last = "no node answers"
@@ -145,15 +186,24 @@ struct MemberListCommand: AsyncParsableCommand {
         }
     }
 
+    /// A member's replicas; the short form names each role once, with the greatest lag.
+    static func groups(_ replicas: [ClusterMembers.Replica], isShort: Bool) -> String {
+        let roles = Set(replicas.map(\.role)).sorted(by: >)
+        let parts = isShort ? roles.map { role in replicas.filter { $0.role == role } } : replicas.map { [$0] }
+        return parts.map { part in
+            let lag = part.compactMap(\.lag).max() ?? 0
+            return "\(PlacementText.ranges(part.map(\.group))) \(part[0].role)" + (lag > 0 ? " (\(lag) behind)" : "")
+        }.joined(separator: isShort ? "; " : ", ")
+    }
+
     private func show(_ members: ClusterMembers) {
         let titles = ["NODE", "PEER", "ROLE", "STATE", "REACHABLE", "GROUPS", "INCARNATION"]
+        let isShort = members.members.contains { $0.replicas.count > 3 }
         let rows = members.members.map { member in
             [
                 member.id, member.addresses["peer"] ?? "?", member.role, member.state,
                 member.isReachable ? "yes" : "no",
-                member.replicas.map { replica in
-                    "\(replica.group) \(replica.role)" + (replica.lag.map { $0 > 0 ? " (\($0) behind)" : "" } ?? "")
-                }.joined(separator: ", "),
+                Self.groups(member.replicas, isShort: isShort),
                 member.incarnation ?? "-",
             ]
         }
@@ -165,7 +215,7 @@ struct MemberListCommand: AsyncParsableCommand {
 struct MemberAddCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "add",
-        abstract: "Add a node. It starts as a learner and becomes a voter once it has caught up.",
+        abstract: "Add a node. The cluster then gives it its share of the data.",
         discussion:
             "Before or after this command, start the node with 'kvnode --config FILE --join HOST:PORT'. HOST:PORT is the peer address of any member."
     )
@@ -181,7 +231,9 @@ struct MemberAddCommand: AsyncParsableCommand {
 
     func run() async throws {
         let (node, peer, learner) = (node, peer, learner)
-        try await MemberChanges.carryOut(global, waiting, "add node \(node)") { client, _ throws(ClientError) in
+        try await MemberChanges.carryOut(global, waiting, "add node \(node)", causing: learner ? nil : .filling) {
+            client,
+            _ throws(ClientError) in
             try await client.addMember(node, peerAddress: peer, staysLearner: learner)
         } isDone: { members, _, client in
             guard let member = members.members.first(where: { $0.id == node }), member.isSteady, member.isReachable
@@ -217,7 +269,8 @@ struct MemberPromoteCommand: AsyncParsableCommand {
 struct MemberRemoveCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "remove",
-        abstract: "Remove a node from the cluster. Its data directory can never rejoin."
+        abstract: "Remove a node from the cluster. Its data directory can never rejoin.",
+        discussion: "The cluster first moves the node's data to other nodes. 'member drain --dry-run' shows the moves."
     )
 
     @OptionGroup var global: GlobalOptions
@@ -227,7 +280,7 @@ struct MemberRemoveCommand: AsyncParsableCommand {
     func validate() throws { try MemberChanges.check(node) }
 
     func run() async throws {
-        try await MemberChanges.carryOut(global, waiting, "remove node \(node)", member: node) {
+        try await MemberChanges.carryOut(global, waiting, "remove node \(node)", member: node, causing: .emptying) {
             client,
             node throws(ClientError) in
             try await client.removeMember(node)

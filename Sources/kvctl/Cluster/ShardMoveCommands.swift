@@ -17,8 +17,7 @@ private enum ShardMoves {
             let before = isWaiting ? try await session.client.shards().shards : []
             let (moves, isChanged) = try await session.client.moveShards(change, isDryRun: isDryRun)
             if isWaiting, !moves.isEmpty {
-                let limit = waiting.waitTimeout ?? global.givenTimeout ?? TimeSpan(.seconds(600))
-                try await wait(session.client, moves, from: before, limit.duration)
+                try await wait(session.client, moves, from: before, waiting.limit(global))
             }
             switch global.output {
             case .json: try writeJSON(moves)

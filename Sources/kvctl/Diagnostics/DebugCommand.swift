@@ -16,8 +16,8 @@ private struct DebugBundle: AsyncParsableCommand {
         commandName: "bundle",
         abstract: "Save diagnostics from all nodes in a tar file, without secrets or stored values.",
         discussion: """
-            The bundle holds each node's status, readiness, metrics, settings, members, slow requests and log level. \
-            It holds no users or tokens, and no keys unless you pass --with-keys. Log files are included only if you \
+            The bundle holds each node's status, readiness, metrics, settings, members, placement, slow requests and \
+            log level. It holds no users or tokens, and no keys unless you pass --with-keys. Log files are included only if you \
             add them with --log. Anything in them that looks like a password or token is redacted.
             """
     )
@@ -36,6 +36,7 @@ private struct DebugBundle: AsyncParsableCommand {
         ("status.json", "/status"), ("readyz.json", "/readyz"), ("metrics.txt", "/metrics"),
         ("config.json", "/admin/v1/config"), ("members.json", "/admin/v1/members"),
         ("slow-requests.json", "/admin/v1/slow-requests"), ("log-level.json", "/admin/v1/log-level"),
+        ("placement.json", "/admin/v1/placement"),
     ]
     private static let logBytesMax = 16 << 20
 
@@ -70,6 +71,8 @@ private struct DebugBundle: AsyncParsableCommand {
                     case .success(let bytes):
                         let isSlow = name == "slow-requests.json"
                         add("\(String(folder))/\(name)", isSlow && !withKeys ? Self.withoutKeys(bytes) : bytes)
+                    // An earlier version has no placement.
+                    case .failure(.httpStatus(404, _)) where name == "placement.json": break
                     case .failure(let error): missing.append("\(answer.endpoint)\(path): \(error)")
                     }
                 }

@@ -10,6 +10,10 @@ struct StatusCommand: AsyncParsableCommand {
     )
 
     @OptionGroup var global: GlobalOptions
+    @Flag(name: .long, help: "Show a line for every replica, even if the cluster has many groups.") var replicas = false
+
+    /// With more groups than this, the table has one line for each node.
+    private static let listedGroupsMax = 3
 
     private struct Payload: Encodable {
         struct Node: Encodable {
@@ -80,6 +84,22 @@ struct StatusCommand: AsyncParsableCommand {
         let clusters = Set(statuses.map(\.cluster)).sorted().joined(separator: ", ")
         let versions = Set(statuses.map(\.softwareVersion)).sorted().joined(separator: ", ")
         if !statuses.isEmpty { write("cluster \(clusters)   version \(versions)\n\n") }
+        if replicas || Set(statuses.flatMap(\.groups).map(\.id)).count <= Self.listedGroupsMax {
+            showReplicas(answers, statuses)
+        } else {
+            write(Self.nodeTable(answers, statuses))
+        }
+        if !verdict.notes.isEmpty { write("\nnote: " + verdict.notes.joined(separator: "\n      ") + "\n") }
+        if verdict.isHealthy {
+            write("\nhealthy: every member answers and is ready, every group has a leader\n")
+        } else {
+            write("\nUNHEALTHY: " + verdict.reasons.joined(separator: "\n           ") + "\n")
+            let isReached = answers.contains { if case .failure(.httpStatus) = $0.result { true } else { false } }
+            if statuses.isEmpty, !isReached { write("\n\(CtlFailure.connectRemedy)\n") }
+        }
+    }
+
+    private func showReplicas(_ answers: [NodeAnswer<NodeStatus>], _ statuses: [NodeStatus]) {
         let rows = answers.flatMap { Self.rows($0, statuses) }
         let titles = [
             "NODE", "HTTP", "STATE", "GROUP", "ROLE", "TERM", "LEADER", "COMMIT", "APPLIED", "LAG", "LOG", "SHARDS",
@@ -94,14 +114,26 @@ struct StatusCommand: AsyncParsableCommand {
                     + status.disks.map(Self.text).joined() + "\n"
             )
         }
-        if !verdict.notes.isEmpty { write("\nnote: " + verdict.notes.joined(separator: "\n      ") + "\n") }
-        if verdict.isHealthy {
-            write("\nhealthy: every member answers and is ready, every group has a leader\n")
-        } else {
-            write("\nUNHEALTHY: " + verdict.reasons.joined(separator: "\n           ") + "\n")
-            let isReached = answers.contains { if case .failure(.httpStatus) = $0.result { true } else { false } }
-            if statuses.isEmpty, !isReached { write("\n\(CtlFailure.connectRemedy)\n") }
+    }
+
+    /// One line for each node, with the greatest lag of its replicas.
+    static func nodeTable(_ answers: [NodeAnswer<NodeStatus>], _ statuses: [NodeStatus]) -> String {
+        let titles = ["NODE", "HTTP", "STATE", "LAG", "TABLES", "FREE", "LEADS", "FOLLOWS"]
+        let lines = answers.map { answer -> [String] in
+            let rows = rows(answer, statuses)
+            guard let status = try? answer.result.get(), !status.isRemoved else {
+                let peer = statuses.lazy.flatMap(\.peers).first { $0.addresses["http"] == rows[0].endpoint }
+                return [peer?.id ?? rows[0].node, rows[0].endpoint, rows[0].state, "", "", "", "", ""]
+            }
+            let lag = rows.contains { $0.lag == "?" } ? "?" : String(rows.compactMap { UInt64($0.lag) }.max() ?? 0)
+            return [
+                status.node, rows[0].endpoint, rows[0].state, lag, sizeText(status.storage.tableBytes),
+                status.disks.map(\.freeBytes).min().map(sizeText) ?? "?",
+                PlacementText.ranges(rows.filter { $0.role == "leader" }.map(\.group)),
+                PlacementText.ranges(rows.filter { $0.role != "leader" }.map(\.group)),
+            ]
         }
+        return tableText(titles, lines, right: ["LAG", "TABLES", "FREE"])
     }
 
     private static func text(_ disk: NodeStatus.Disk) -> String {

@@ -9,6 +9,11 @@ enum Confirmation {
         return isYes(readLine())
     }
 
+    /// Ends the command unless the answer is yes.
+    static func require(_ question: String) throws {
+        guard isGiven(question) else { throw CtlFailure(.error, "not_confirmed", "nothing was changed") }
+    }
+
     /// What counts as yes; an end of the input does not.
     static func isYes(_ answer: String?) -> Bool {
         let word = (answer ?? "").split(whereSeparator: \.isWhitespace).joined(separator: " ").lowercased()

@@ -136,8 +136,19 @@ func writeJSON<Payload: Encodable>(_ payload: Payload, ok: Bool = true, error: E
 
 /// Writes rows below their titles; the columns named by `right` stand at the right, as numbers do.
 func writeTable(_ titles: [String], _ rows: [[String]], right: Set<String>) {
-    for line in columnLines([titles] + rows, isRight: { right.contains(titles[$1]) }) { write(line + "\n") }
+    write(tableText(titles, rows, right: right))
 }
+
+/// The text that `writeTable` writes.
+func tableText(_ titles: [String], _ rows: [[String]], right: Set<String>) -> String {
+    columnLines([titles] + rows, isRight: { right.contains(titles[$1]) }).map { $0 + "\n" }.joined()
+}
+
+/// A number with its noun, as in "1 node" and "2 nodes".
+func counted(_ count: Int, _ noun: String) -> String { "\(count) \(noun)\(count == 1 ? "" : "s")" }
+
+/// A share of a whole in percent, at most 100.
+func percentText(_ share: Double) -> String { "\(Int(min(1, share) * 100))%" }
 
 /// Whether a person looks at standard output.
 var isTerminal: Bool { isatty(STDOUT_FILENO) == 1 }

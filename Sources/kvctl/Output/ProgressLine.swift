@@ -12,27 +12,46 @@ struct ProgressLine {
     private var isDrawn = false
     private let isTerminal = isatty(STDERR_FILENO) == 1
 
-    init(unit: String, total: UInt64?) {
+    init(unit: String = "", total: UInt64? = nil) {
         self.unit = unit
         self.total = total
     }
 
     /// Shows how far it is, where it is time to: nothing within the first second.
     mutating func show(count: UInt64, position: UInt64, note: String = "") {
+        guard let elapsed = elapsedIfDue() else { return }
+        let text = "\(count) \(unit), \(Int(Double(count) / (elapsed / .seconds(1))))/s\(note)"
+        guard let total, total > 0 else { return draw(text) }
+        draw(Self.bar(Double(position) / Double(total)) + text)
+    }
+
+    /// Shows a bar for a share between 0 and 1, followed by a text.
+    mutating func show(share: Double, _ text: String) {
+        if elapsedIfDue() != nil { draw(Self.bar(share) + text) }
+    }
+
+    /// Writes complete lines that stay above the progress line.
+    func insert(_ lines: String) {
+        guard !lines.isEmpty else { return }
+        end()
+        write(lines, to: .standardError)
+    }
+
+    private mutating func elapsedIfDue() -> Duration? {
         let now = ContinuousClock.now
-        let elapsed = now - start
-        guard elapsed > .seconds(1) else { return }
-        if let last, now - last < (isTerminal ? .milliseconds(100) : .seconds(2)) { return }
+        guard now - start > .seconds(1) else { return nil }
+        if let last, now - last < (isTerminal ? .milliseconds(100) : .seconds(2)) { return nil }
         last = now
-        let rate = Int(Double(count) / (elapsed / .seconds(1)))
-        var text = "\(count) \(unit), \(rate)/s\(note)"
-        if let total, total > 0 {
-            let share = min(1, Double(position) / Double(total))
-            let filled = Int(share * 30)
-            text =
-                "[" + String(repeating: "=", count: filled) + String(repeating: " ", count: 30 - filled)
-                + "] \(Int(share * 100))% " + text
-        }
+        return now - start
+    }
+
+    private static func bar(_ share: Double) -> String {
+        let filled = Int(min(1, share) * 30)
+        return "[" + String(repeating: "=", count: filled) + String(repeating: " ", count: 30 - filled)
+            + "] \(percentText(share)) "
+    }
+
+    private mutating func draw(_ text: String) {
         isDrawn = true
         write(isTerminal ? "\r\u{1b}[K\(text)" : text + "\n", to: .standardError)
     }

@@ -1,0 +1,156 @@
+/// The nodes of each group, and the work of the placement driver.
+public struct ClusterPlacement: Sendable, Equatable, Codable {
+    /// A node and its part of the data; group 0 is not counted.
+    public struct Node: Sendable, Equatable, Codable {
+        /// The node's id.
+        public var id: String
+        /// Its `node.zone`; empty if it has none.
+        public var zone: String
+        /// Whether it answers the driver.
+        public var isReachable: Bool
+        /// Whether it is being emptied or kept empty.
+        public var isDraining: Bool
+        /// The size of its replicas.
+        public var bytes: UInt64
+        /// How much of its capacity is in use, including other files on its disk.
+        public var usedBytes: UInt64
+        /// Its `placement.capacity` or the size of its disk; 0 if unknown.
+        public var capacityBytes: UInt64
+        /// How many groups it holds.
+        public var replicas: Int
+        /// How many groups it leads.
+        public var leaders: Int
+
+        private enum CodingKeys: String, CodingKey {
+            case id, zone, bytes, usedBytes, capacityBytes, replicas, leaders
+            case isReachable = "reachable"
+            case isDraining = "draining"
+        }
+    }
+
+    /// A group that can own shards.
+    public struct Group: Sendable, Equatable, Codable {
+        /// The group's number.
+        public var id: String
+        /// Its leader, if known.
+        public var leader: String?
+        /// The nodes with a replica, including arriving and leaving replicas.
+        public var nodes: [String]
+        /// The shards that it owns.
+        public var shards: [String]
+        /// The size of one replica.
+        public var bytes: UInt64
+        /// Whether balancing leaves it alone.
+        public var isPinned: Bool
+
+        private enum CodingKeys: String, CodingKey {
+            case id, leader, nodes, shards, bytes
+            case isPinned = "pinned"
+        }
+    }
+
+    /// A goal of the driver.
+    public struct Goal: Sendable, Equatable, Codable {
+        /// The goal's name: `replicas`, `drain`, `zones`, `disks`, `bytes` or `leaders`.
+        public var goal: String
+        /// Whether nothing remains to be done for it.
+        public var isMet: Bool
+        /// Its state in a few words.
+        public var text: String
+
+        private enum CodingKeys: String, CodingKey {
+            case goal, text
+            case isMet = "met"
+        }
+    }
+
+    /// A step of the driver.
+    public struct Step: Sendable, Equatable, Codable {
+        /// The kind of step, such as `move`, `add`, `drop`, `divide` or `lead`.
+        public var kind: String
+        /// The goal that it serves, if known.
+        public var goal: String?
+        /// The group that changes.
+        public var group: String
+        /// The node that gives.
+        public var from: String?
+        /// The node that takes.
+        public var to: String?
+        /// About how many bytes it sends.
+        public var bytes: UInt64
+        /// How many of the bytes have arrived.
+        public var arrivedBytes: UInt64
+        /// The step and its reason as one sentence.
+        public var text: String
+    }
+
+    /// The reason why the driver does not take a step.
+    public struct Wait: Sendable, Equatable, Codable {
+        /// The goal that has to wait.
+        public var goal: String
+        /// Whether the wait lasts until an operator acts or the cluster changes.
+        public var isBlocked: Bool
+        /// The reason, and the remedy if there is one.
+        public var text: String
+
+        private enum CodingKeys: String, CodingKey {
+            case goal, text
+            case isBlocked = "blocked"
+        }
+    }
+
+    /// Whether placement is on; otherwise every node holds every group.
+    public var isEnabled: Bool
+    /// Whether the driver begins no new steps.
+    public var isPaused: Bool
+    /// Whether no step is under way or due; goals may still be blocked.
+    public var isAtRest: Bool
+    /// The desired number of replicas of each group.
+    public var replicas: Int
+    /// The node that runs the driver; nil if it could not be asked, so that the other fields may be outdated.
+    public var driver: String?
+    /// The nodes that vote in group 0.
+    public var controllers: [String]
+    /// The members.
+    public var nodes: [Node]
+    /// All groups except group 0.
+    public var groups: [Group]
+    /// The goals, most important first.
+    public var goals: [Goal]
+    /// The steps that are under way.
+    public var steps: [Step]
+    /// The reasons for steps that are not taken.
+    public var waiting: [Wait]
+
+    private enum CodingKeys: String, CodingKey {
+        case replicas, driver, controllers, nodes, groups, goals, steps, waiting
+        case isEnabled = "enabled"
+        case isPaused = "paused"
+        case isAtRest = "atRest"
+    }
+}
+
+/// The steps that the placement driver expects to take until it is at rest.
+public struct PlacementPlan: Sendable, Equatable, Codable {
+    /// Whether the order changed anything, or would do so if it were not a dry run.
+    public var isChanged: Bool
+    /// The group that the order added.
+    public var group: String?
+    /// The steps in their order.
+    public var steps: [ClusterPlacement.Step]
+    /// About how many bytes all steps send.
+    public var bytes: UInt64
+    /// How many lost nodes every group survives now.
+    public var lossesSurvivedBefore: Int
+    /// How many lost nodes every group survives after all steps.
+    public var lossesSurvivedAfter: Int
+    /// Sentences that the operator should read.
+    public var notes: [String]
+    /// The cluster after all steps.
+    public var result: ClusterPlacement
+
+    private enum CodingKeys: String, CodingKey {
+        case group, steps, bytes, lossesSurvivedBefore, lossesSurvivedAfter, notes, result
+        case isChanged = "changed"
+    }
+}

@@ -1,0 +1,110 @@
+import FoundationEssentials
+
+/// An order about which nodes hold which groups.
+public enum PlacementChange: Sendable, Equatable {
+    /// Turns placement on for good, or changes the number of replicas; nil keeps the present number, at most 5.
+    case turnOn(replicas: Int?)
+    /// Keeps the driver from beginning new steps.
+    case pause
+    /// Ends a pause.
+    case resume
+    /// Agrees that groups are divided even if they served requests over several slots.
+    case agreeToDivide
+    /// Moves one replica of a group to another node, and pins the group.
+    case move(group: String, from: String, to: String)
+    /// Keeps balancing from moving a group.
+    case pin(group: String)
+    /// Lets balancing move a group again.
+    case unpin(group: String)
+    /// Adds an empty group on the same nodes as another group.
+    case addGroup(like: String)
+    /// Removes a group that owns no shard.
+    case removeGroup(String)
+    /// Moves all data off a node, which stays a member.
+    case drain(node: String)
+    /// Lets a drained node hold data again.
+    case cancelDrain(node: String)
+
+    fileprivate var body: [String: String] {
+        switch self {
+        case .turnOn(nil): ["change": "on"]
+        case .turnOn(let replicas?): ["change": "on", "replicas": String(replicas)]
+        case .pause: ["change": "pause"]
+        case .resume: ["change": "resume"]
+        case .agreeToDivide: ["change": "divide"]
+        case .move(let group, let from, let to): ["change": "move", "group": group, "from": from, "to": to]
+        case .pin(let group): ["change": "pin", "group": group]
+        case .unpin(let group): ["change": "unpin", "group": group]
+        case .addGroup(let like): ["change": "addGroup", "like": like]
+        case .removeGroup(let group): ["change": "removeGroup", "group": group]
+        case .drain(let node): ["change": "drain", "node": node]
+        case .cancelDrain(let node): ["change": "cancelDrain", "node": node]
+        }
+    }
+}
+
+extension KVClient {
+    private static let placementPath = "/admin/v1/placement"
+
+    /// Reports the nodes of each group, and the work of the placement driver.
+    ///
+    /// If no endpoint can reach the driver, the result is one node's own view, and its `driver` is nil.
+    /// - Throws: `ClientError` if no node answers; `.httpStatus(404, …)` if the nodes' version has no placement.
+    public func placement() async throws(ClientError) -> ClusterPlacement {
+        let deadline = ContinuousClock.now + configuration.requestTimeout
+        var failure: ClientError = .noHTTPEndpoint
+        var ownView: ClusterPlacement?
+        for endpoint in http.ordered(configuration.httpEndpoints) where ContinuousClock.now < deadline {
+            do throws(ClientError) {
+                // The node may itself wait for the driver, but a frozen node must leave time for the next endpoint.
+                let limit = min(left(deadline), configuration.connectTimeout * 3)
+                let answer = try await http.fetch(Self.placementPath, from: endpoint, within: limit)
+                let placement: ClusterPlacement = try Self.decode(answer, endpoint)
+                if placement.driver != nil || !placement.isEnabled { return placement }
+                ownView = ownView ?? placement
+            } catch {
+                // A node's refusal says more than a later connection error.
+                if case .httpStatus = failure { continue }
+                failure = error
+            }
+        }
+        guard let ownView else { throw failure }
+        return ownView
+    }
+
+    /// Computes the steps that the placement driver would take until it is at rest.
+    /// - Throws: `ClientError` if the leader of group 0 does not answer.
+    public func placementPlan() async throws(ClientError) -> PlacementPlan {
+        try await plan("GET", Self.placementPath + "/plan", nil, isReadOnly: true)
+    }
+
+    /// Records an order and returns its consequences, without waiting until the cluster has carried it out.
+    /// - Throws: `ClientError`; `.httpStatus(409, …)` with the reason if the cluster refuses the order.
+    @discardableResult
+    public func changePlacement(
+        _ change: PlacementChange,
+        isDryRun: Bool = false
+    ) async throws(ClientError) -> PlacementPlan {
+        var body = change.body
+        if isDryRun { body["dryRun"] = "true" }
+        return try await plan("POST", Self.placementPath, body, isReadOnly: isDryRun)
+    }
+
+    private func plan(
+        _ method: String,
+        _ path: String,
+        _ body: [String: String]?,
+        isReadOnly: Bool
+    ) async throws(ClientError) -> PlacementPlan {
+        do {
+            let (answer, mayHaveBeenDone) = try await order(method, path, body)
+            var plan = try JSONDecoder().decode(PlacementPlan.self, from: Data(answer))
+            if mayHaveBeenDone, !isReadOnly { plan.isChanged = true }
+            return plan
+        } catch ClientError.unknownOutcome(let reason) where isReadOnly {
+            throw .unavailable(reason)
+        } catch {
+            throw error as? ClientError ?? .protocolViolation("cannot parse the placement plan: \(error)")
+        }
+    }
+}

@@ -1,0 +1,65 @@
+import ArgumentParser
+import KVClient
+
+/// The options of a command that gives an order about placement, and the way in which all such orders are given.
+struct OrderOptions: ParsableArguments {
+    @OptionGroup var global: GlobalOptions
+    @Flag(name: .long, help: "Show the consequences without changing anything.") var dryRun = false
+
+    /// Runs a command that changes the cluster unless it is a dry run.
+    func perform(_ body: (Session) async throws -> Void) async throws {
+        try await global.perform(changing: dryRun ? nil : .administration) { session in
+            try session.requireHTTP()
+            try await body(session)
+            return .ok
+        }
+    }
+
+    /// Gives an order that takes effect immediately, and prints `outcome`.
+    func give(_ change: PlacementChange, _ session: Session, outcome: (PlacementPlan) -> String) async throws {
+        if dryRun { return try await preview(change, session) }
+        let plan = try await session.client.changePlacement(change)
+        try report(plan, outcome(plan) + (plan.isChanged ? "" : " (nothing was changed)"))
+    }
+
+    /// Gives an order that takes time, and waits for `target` if the user asked for that.
+    func give(
+        _ change: PlacementChange,
+        _ session: Session,
+        _ subject: String,
+        _ waiting: WaitOptions,
+        for target: PlacementTarget
+    ) async throws {
+        if dryRun { return try await preview(change, session) }
+        var plan = try await session.client.changePlacement(change)
+        let unchanged = "\(subject): already done, nothing was changed"
+        guard waiting.wait else {
+            let work = plan.steps.isEmpty ? "" : " (\(PlacementText.work(plan)))"
+            let accepted = "\(subject): accepted\(work); 'kvctl placement status' shows the progress"
+            let isDone = try? await target.verdict(session.client.placement()) == .reached
+            return try report(plan, !plan.isChanged && isDone == true ? unchanged : accepted)
+        }
+        let (placement, hasWaited) = try await PlacementWatch.wait(
+            for: target,
+            subject,
+            session.client,
+            within: waiting.limit(global),
+            isQuiet: global.output == .json
+        )
+        plan.result = placement
+        try report(plan, plan.isChanged || hasWaited ? "\(subject): done" : unchanged)
+    }
+
+    private func preview(_ change: PlacementChange, _ session: Session) async throws {
+        let plan = try await session.client.changePlacement(change, isDryRun: true)
+        guard global.output == .table else { return try writeJSON(plan) }
+        write(PlacementText.plan(plan, from: try? await session.client.placement()) + "dry run: nothing was changed\n")
+    }
+
+    private func report(_ plan: PlacementPlan, _ outcome: String) throws {
+        guard global.output == .table else { return try writeJSON(plan) }
+        var plan = plan
+        plan.result.waiting.removeAll { !$0.isBlocked }
+        write(outcome + "\n" + PlacementText.remarks(plan))
+    }
+}

@@ -1,0 +1,97 @@
+import KVClient
+
+/// The state that a command with `--wait` waits for.
+enum PlacementTarget: Equatable {
+    case rest
+    case moved(group: String, from: String, to: String)
+    case emptied(node: String)
+    case removed(group: String)
+
+    enum Verdict: Equatable {
+        case reached
+        case pending
+        /// Waiting does not help, for this reason.
+        case blocked(String)
+    }
+
+    func verdict(_ placement: ClusterPlacement) -> Verdict {
+        guard placement.isEnabled else { return .reached }
+        guard placement.driver != nil else { return .pending }
+        switch self {
+        case .rest:
+            if placement.isAtRest { return .reached }
+        case .moved(let group, let from, let to):
+            let nodes = placement.groups.first { $0.id == group }?.nodes ?? []
+            guard nodes.contains(to) else { return .blocked("the move was cancelled; see 'kvctl placement status'") }
+            return nodes.contains(from) ? .pending : .reached
+        case .removed(let group):
+            return placement.groups.contains { $0.id == group } ? .pending : .reached
+        case .emptied(let node):
+            guard placement.groups.contains(where: { $0.nodes.contains(node) }) else { return .reached }
+            if placement.nodes.contains(where: { $0.id == node && !$0.isDraining }) {
+                return .blocked("the drain was cancelled")
+            }
+            if placement.isAtRest, let wait = placement.waiting.first(where: { $0.isBlocked && $0.goal == "drain" }) {
+                return .blocked(wait.text)
+            }
+        }
+        return placement.isPaused && placement.steps.isEmpty
+            ? .blocked("placement is paused; run 'kvctl placement resume'") : .pending
+    }
+
+    /// Whether a step counts towards the progress of this target.
+    func needs(_ step: ClusterPlacement.Step) -> Bool {
+        switch self {
+        case .rest: true
+        case .moved(let group, _, _), .removed(let group): step.group == group
+        case .emptied(let node): step.from == node
+        }
+    }
+}
+
+/// Estimates the progress towards a target from the steps that remain.
+///
+/// The driver plans again after every step, so the total can change. The share that is done never falls.
+struct PlacementProgress {
+    /// A step counts as this many bytes more than it sends, so that steps without data advance the bar too.
+    private static let stepCostBytes = Double(1 << 20)
+
+    private let target: PlacementTarget
+    private var workBefore = 0.0
+    private var told: Set<String> = []
+    /// The part of the work that is done, from 0 to 1.
+    private(set) var share = 0.0
+    /// The remaining work in a few words.
+    private(set) var text = "no leader of group 0 answers"
+
+    init(_ target: PlacementTarget) { self.target = target }
+
+    /// Updates the estimate; a planned step that is already under way counts once.
+    mutating func update(running: [ClusterPlacement.Step], planned: [ClusterPlacement.Step]) {
+        let begun = Set(running.map(Self.identity))
+        let steps = (running + planned.filter { !begun.contains(Self.identity($0)) }).filter(target.needs)
+        let bytes = steps.reduce(0) { $0 + $1.bytes - min($1.bytes, $1.arrivedBytes) }
+        let work = Double(bytes) + Double(steps.count) * Self.stepCostBytes
+        // The last percent is kept for the end, because an empty plan may be followed by more steps.
+        if work < workBefore { share = min(0.99, 1 - (1 - share) * work / workBefore) }
+        workBefore = work
+        text =
+            steps.isEmpty
+            ? "waiting" : counted(steps.count, "step") + (bytes > 0 ? " and \(sizeText(bytes))" : "") + " left"
+    }
+
+    /// The steps and reasons that the previous call did not see.
+    mutating func news(_ placement: ClusterPlacement) -> String {
+        let steps = placement.steps.filter(target.needs).map { (key: Self.identity($0), line: $0.text + "\n") }
+        // While steps run, it is normal that other steps wait. A countdown in a reason is not news.
+        let waits = placement.waiting.filter { $0.isBlocked || placement.steps.isEmpty }.map { wait in
+            (key: wait.text.filter { !$0.isNumber }, line: PlacementText.waits([wait]))
+        }
+        defer { told = Set((steps + waits).map(\.key)) }
+        return (steps + waits).filter { !told.contains($0.key) }.map(\.line).joined()
+    }
+
+    private static func identity(_ step: ClusterPlacement.Step) -> String {
+        "\(step.kind) \(step.group) \(step.from ?? "") \(step.to ?? "")"
+    }
+}

@@ -1,0 +1,56 @@
+import KVClient
+
+/// Follows the placement driver, and shows its steps and a progress bar on standard error.
+enum PlacementWatch {
+    private static let pollInterval = Duration.milliseconds(200)
+    /// A new leader of group 0 knows little at first, so an obstacle must last this long to end the wait.
+    private static let blockedPatience = Duration.seconds(5)
+
+    /// Waits until the target is reached; `hasWaited` is false if it was reached from the start.
+    /// - Throws: `CtlFailure` if the time is up or the target is blocked.
+    @discardableResult
+    static func wait(
+        for target: PlacementTarget,
+        _ subject: String,
+        _ client: KVClient,
+        within limit: Duration,
+        isQuiet: Bool
+    ) async throws -> (placement: ClusterPlacement, hasWaited: Bool) {
+        let deadline = ContinuousClock.now + limit
+        var progress = PlacementProgress(target)
+        var line = ProgressLine()
+        defer { line.end() }
+        var (lastUnblocked, nextPlan) = (ContinuousClock.now, ContinuousClock.now)
+        var hasWaited = false
+        repeat {
+            // The cluster continues without kvctl, so a failed request is simply repeated.
+            if let placement = try? await client.placement() {
+                switch target.verdict(placement) {
+                case .reached: return (placement, hasWaited)
+                case .pending: lastUnblocked = .now
+                case .blocked(let reason):
+                    if .now - lastUnblocked > blockedPatience {
+                        throw CtlFailure(.partial, "blocked", "\(subject): \(reason)")
+                    }
+                }
+                hasWaited = true
+                let asked = ContinuousClock.now
+                if asked >= nextPlan, placement.driver != nil, let plan = try? await client.placementPlan() {
+                    progress.update(running: placement.steps, planned: plan.steps)
+                    // The plan of a large cluster is costly, and must take only a small part of the leader's time.
+                    nextPlan = .now + min(max(.milliseconds(500), (.now - asked) * 20), .seconds(10))
+                }
+                if !isQuiet {
+                    line.insert(progress.news(placement))
+                    line.show(share: progress.share, progress.text)
+                }
+            }
+            try await Task.sleep(for: pollInterval)
+        } while ContinuousClock.now < deadline
+        throw CtlFailure(
+            .partial,
+            "timeout",
+            "\(subject): not done within \(limit): \(progress.text); the change continues; run the same command again to keep waiting"
+        )
+    }
+}
