@@ -31,6 +31,15 @@ groups:
         annotations:
           summary: "only {{ $value }} nodes are up: quorum is lost, or one more failure will lose it"
           description: "Bring a node back before you change anything else."
+      # KVQuorumAtRisk counts nodes, but a group with three replicas is at risk even if most nodes are up. The delay
+      # leaves time for placement.repair_after and for the repair itself.
+      - alert: KVRepairOverdue
+        expr: max(max_over_time(kv_placement_under_replicated_groups{job="kv"}[2m])) > 0
+        for: 1h
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} groups still lack a replica after an hour"
+          description: "Another failure may stop these groups. kvctl placement status shows the repair, or why it waits."
       - alert: KVNothingWatched
         expr: absent(up{job="kv"})
         for: 5m
@@ -75,14 +84,14 @@ groups:
   - name: kv-alarms
     rules:
       - alert: KVAlarm
-        expr: kv_alarm{job="kv", alarm!~"group_stopped|tablet_failing|log_disk_full|commit_stalled|superseded|cluster_diverged"} == 1
+        expr: kv_alarm{job="kv", alarm!~"group_stopped|tablet_failing|log_disk_full|commit_stalled|superseded|cluster_diverged|no_majority"} == 1
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} raised {{ $labels.alarm }}"
           description: "See kvctl status or GET /readyz for details."
       - alert: KVAlarmCritical
-        expr: kv_alarm{job="kv", alarm=~"group_stopped|tablet_failing|log_disk_full|commit_stalled|superseded|cluster_diverged"} == 1
+        expr: kv_alarm{job="kv", alarm=~"group_stopped|tablet_failing|log_disk_full|commit_stalled|superseded|cluster_diverged|no_majority"} == 1
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} raised {{ $labels.alarm }}"

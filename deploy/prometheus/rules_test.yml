@@ -337,3 +337,32 @@ tests:
             exp_annotations:
               summary: "the disk of a (data) will be full within six hours"
               description: "Add space. A node with a full disk accepts no writes until space is freed."
+
+  - name: a repair is overdue, although the driver changed its node meanwhile
+    interval: 1m
+    input_series:
+      - {series: 'kv_placement_under_replicated_groups{job="kv", instance="a"}', values: "2x30 0x40"}
+      - {series: 'kv_placement_under_replicated_groups{job="kv", instance="b"}', values: "0x31 2x39"}
+    alert_rule_test:
+      - {eval_time: 50m, alertname: KVRepairOverdue}
+      - eval_time: 65m
+        alertname: KVRepairOverdue
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: "2 groups still lack a replica after an hour"
+              description: "Another failure may stop these groups. kvctl placement status shows the repair, or why it waits."
+
+  - name: all nodes of one group are down, so that no replica reports the missing leader
+    interval: 15s
+    input_series:
+      - {series: 'kv_alarm{job="kv", instance="a", alarm="no_majority"}', values: "1x20"}
+    alert_rule_test:
+      - {eval_time: 3m, alertname: KVAlarm}
+      - eval_time: 15s
+        alertname: KVAlarmCritical
+        exp_alerts:
+          - exp_labels: {severity: critical, job: kv, instance: a, alarm: no_majority}
+            exp_annotations:
+              summary: "a raised no_majority"
+              description: "See kvctl status or GET /readyz for details."

@@ -3,6 +3,8 @@
 node:
   id: 1
   data_dir: /var/lib/kv
+  # Hosts that can fail together get the same zone (docs/operations/placement.md).
+  # zone: rack-a
 cluster:
   nodes:
     - {id: 1, peer: "kv1.example.net:7400"}

@@ -52,6 +52,10 @@ spec:
             - name: KVNODE_NODE_ID
               valueFrom:
                 fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}
+            # If your Kubernetes copies the host's zone label to its pods, this spreads replicas over the zones:
+            # - name: KVNODE_NODE_ZONE
+            #   valueFrom:
+            #     fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
             - name: POD_NAME
               valueFrom:
                 fieldRef: {fieldPath: metadata.name}
