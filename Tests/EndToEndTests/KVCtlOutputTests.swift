@@ -11,7 +11,9 @@ extension EndToEnd {
         @Test func `is as the fixture has it, with its exit code`() throws {
             let folder = try TemporaryFolder()
             defer { folder.remove() }
-            let nodes = try [1, 2].map { try FakeNode(pages: Script.pages(node: $0), words: Script.words) }
+            let nodes = try [1, 2].map { node in
+                try FakeNode(pages: Script.pages(node: node).merging(PlacementScript.pages) { $1 }, words: Script.words)
+            }
             defer { for node in nodes { node.stop() } }
             let dead = try TakenPort.free(1)[0]
             var names: [(String, String)] = []
@@ -33,7 +35,7 @@ extension EndToEnd {
                 "KVCTL_CONFIG": folder.file("none.json").path, "HOME": folder.url.path, "COLUMNS": "130",
             ]
             var text = ""
-            for line in Script.commands {
+            for line in Script.commands + PlacementScript.commands {
                 let (command, input) = line
                 environment["KVCTL_CONFIG"] =
                     folder.file(command.hasPrefix("context") ? "contexts.json" : "none.json").path

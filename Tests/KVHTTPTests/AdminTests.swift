@@ -9,7 +9,7 @@ import Testing
 /// Notes what it is asked for and answers what it was told to.
 final class FakeAdmin: AdminService, ShardAdministration {
     private let asked = Mutex<[String]>([])
-    private let refusal: ServiceError?
+    let refusal: ServiceError?
 
     init(refusal: ServiceError? = nil) {
         self.refusal = refusal
@@ -17,7 +17,7 @@ final class FakeAdmin: AdminService, ShardAdministration {
 
     var calls: [String] { asked.withLock { $0 } }
 
-    private func note(_ text: String) { asked.withLock { $0.append(text) } }
+    func note(_ text: String) { asked.withLock { $0.append(text) } }
 
     func members(completion: @escaping @Sendable (Result<ClusterMembers, ServiceError>) -> Void) {
         let member = ClusterMembers.Member(

@@ -1,0 +1,122 @@
+import Testing
+
+@testable import KVClient
+@testable import kvctl
+
+struct PlacementTests {
+    /// Four nodes, of which node 1 is being drained, and one group.
+    private func cluster(groupOn holders: [String]) -> ClusterPlacement {
+        let nodes = ["1", "2", "3", "4"].map { id in
+            ClusterPlacement.Node(
+                id: id,
+                zone: "",
+                isReachable: true,
+                isDraining: id == "1",
+                bytes: 0,
+                usedBytes: 0,
+                capacityBytes: 0,
+                replicas: 0,
+                leaders: 0
+            )
+        }
+        let group = ClusterPlacement.Group(id: "1", nodes: holders, shards: [], bytes: 0, isPinned: false)
+        return ClusterPlacement(
+            isEnabled: true,
+            isPaused: false,
+            isAtRest: false,
+            replicas: 3,
+            driver: "2",
+            controllers: [],
+            nodes: nodes,
+            groups: [group],
+            goals: [],
+            steps: [],
+            waiting: []
+        )
+    }
+
+    /// A move of 99 MiB, which counts as 100 MiB of work.
+    private func move(_ group: String, from: String = "1", arrivedMiB: UInt64 = 0) -> ClusterPlacement.Step {
+        .init(
+            kind: "move",
+            group: group,
+            from: from,
+            to: "4",
+            bytes: 99 << 20,
+            arrivedBytes: arrivedMiB << 20,
+            text: "move \(group)"
+        )
+    }
+
+    @Test func `a move is done when the old replica is gone, and failed when the new replica is`() {
+        let target = PlacementTarget.moved(group: "1", from: "1", to: "4")
+        #expect(target.verdict(cluster(groupOn: ["1", "2", "3", "4"])) == .pending)
+        #expect(target.verdict(cluster(groupOn: ["2", "3", "4"])) == .reached)
+        #expect(![.pending, .reached].contains(target.verdict(cluster(groupOn: ["1", "2", "3"]))))
+    }
+
+    @Test func `a node that cannot reach the driver does not end a wait`() {
+        var placement = cluster(groupOn: ["2", "3", "4"])
+        #expect(PlacementTarget.emptied(node: "1").verdict(placement) == .reached)
+        placement.driver = nil
+        #expect(PlacementTarget.emptied(node: "1").verdict(placement) == .pending)
+    }
+
+    @Test func `a drain is blocked only by its own goal, and only at rest`() {
+        let target = PlacementTarget.emptied(node: "1")
+        var placement = cluster(groupOn: ["1", "2", "3"])
+        placement.waiting = [.init(goal: "drain", isBlocked: true, text: "node 4 is full")]
+        #expect(target.verdict(placement) == .pending)
+        placement.isAtRest = true
+        #expect(target.verdict(placement) == .blocked("node 4 is full"))
+        placement.waiting[0].goal = "zones"
+        #expect(target.verdict(placement) == .pending)
+    }
+
+    @Test func `a pause blocks a wait once the running steps have finished`() {
+        var placement = cluster(groupOn: ["1", "2", "3"])
+        (placement.isPaused, placement.steps) = (true, [move("1")])
+        #expect(PlacementTarget.rest.verdict(placement) == .pending)
+        placement.steps = []
+        #expect(
+            PlacementTarget.rest.verdict(placement) == .blocked("placement is paused; run 'kvctl placement resume'")
+        )
+    }
+
+    @Test func `progress counts each of its own steps once, and does not fall if the plan grows`() {
+        var progress = PlacementProgress(.emptied(node: "1"))
+        progress.update(running: [move("1")], planned: [move("1"), move("2"), move("9", from: "2")])
+        #expect(progress.text == "2 steps and 198 MiB left")
+        progress.update(running: [move("2", arrivedMiB: 50)], planned: [])
+        #expect(progress.share == 0.75)
+        progress.update(running: [move("3")], planned: [move("4")])
+        #expect(progress.share == 0.75)
+        progress.update(running: [move("4")], planned: [])
+        #expect(progress.share == 0.875)
+    }
+
+    @Test func `a step or a countdown is announced once`() {
+        var (progress, placement) = (PlacementProgress(.rest), cluster(groupOn: []))
+        placement.waiting = [.init(goal: "replicas", isBlocked: false, text: "repair in 9 s")]
+        #expect(progress.news(placement) == "waiting: repair in 9 s\n")
+        placement.waiting[0].text = "repair in 8 s"
+        #expect(progress.news(placement).isEmpty)
+        placement.steps = [move("1")]
+        #expect(progress.news(placement) == "move 1\n")
+        placement.steps = [move("1", arrivedMiB: 5), move("2")]
+        #expect(progress.news(placement) == "move 2\n")
+    }
+
+    @Test func `runs of three or more numbers are shortened`() {
+        #expect(PlacementText.ranges(["0", "1", "2", "4", "5", "9"]) == "0-2,4,5,9")
+        #expect(PlacementText.ranges([]) == "-")
+    }
+
+    @Test func `a cluster without data or known disks is shown`() {
+        #expect(
+            PlacementText.status(cluster(groupOn: [])).contains(
+                "   1  -     drained       0      0       0     ?   0 B\n"
+            )
+        )
+    }
+}
