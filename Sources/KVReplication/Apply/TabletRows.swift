@@ -88,6 +88,4 @@ extension TabletMark.Flags {
     package static let holdsExpiries = TabletMark.Flags(rawValue: 2)
     /// A session or a token was recorded at some time: without this flag there is none to sweep.
     package static let holdsRecords = TabletMark.Flags(rawValue: 4)
-    /// The shard left the group, and its data was let go: what stays is the epoch.
-    package static let released = TabletMark.Flags(rawValue: 8)
 }

@@ -27,6 +27,8 @@ package struct TabletMark: Equatable, Sendable {
         package init(rawValue: UInt64) { self.rawValue = rawValue }
         /// The shard serves nobody: it is being moved away.
         package static let frozen = Flags(rawValue: 1)
+        /// The shard left the group and its data was deleted; only the epoch remains.
+        package static let released = Flags(rawValue: 8)
     }
 
     /// A mark with these parts; all zero stands for a tablet that nothing was applied to.
