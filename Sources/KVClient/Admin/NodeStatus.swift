@@ -46,6 +46,27 @@ public struct NodeStatus: Sendable, Equatable, Codable {
         }
     }
 
+    /// Where a group runs, whether or not the node has a replica of it.
+    public struct GroupLocation: Sendable, Equatable, Codable {
+        /// The group.
+        public var id: String
+        /// The node that leads it, if known.
+        public var leader: String?
+        /// The leader's term; 0 if unknown.
+        public var term: UInt64
+        /// The nodes that hold its data.
+        public var nodes: [String]
+
+        /// Reads what is there; a missing member has its empty value.
+        public init(from decoder: any Decoder) throws {
+            let container = try decoder.container(keyedBy: MemberName.self)
+            id = container.text("id") ?? ""
+            leader = container.text("leader")
+            term = container.number("term")
+            nodes = try container.list("nodes", of: LooseText.self).map(\.text)
+        }
+    }
+
     /// Another node as this one sees it.
     public struct Peer: Sendable, Equatable, Codable {
         /// The node.
@@ -164,6 +185,8 @@ public struct NodeStatus: Sendable, Equatable, Codable {
     public var alarms: [String]
     /// Its groups.
     public var groups: [Group]
+    /// All groups of the cluster; empty if the node runs an older version.
+    public var locations: [GroupLocation]
     /// The other nodes.
     public var peers: [Peer]
     /// What storage did.
@@ -175,7 +198,7 @@ public struct NodeStatus: Sendable, Equatable, Codable {
 
     /// The names in JSON.
     private enum CodingKeys: String, CodingKey {
-        case node, cluster, incarnation, alarms, groups, peers, storage, disks, snapshots
+        case node, cluster, incarnation, alarms, groups, locations, peers, storage, disks, snapshots
         case softwareVersion = "version"
         case isReady = "ready"
         case isRemoved = "removed"
@@ -192,6 +215,7 @@ public struct NodeStatus: Sendable, Equatable, Codable {
         isRemoved = container.flag("removed")
         alarms = try container.list("alarms", of: LooseText.self).map(\.text)
         groups = try container.list("groups")
+        locations = try container.list("locations")
         peers = try container.list("peers")
         storage = try container.decodeIfPresent(Storage.self, forKey: MemberName("storage")) ?? Storage()
         disks = try container.list("disks")

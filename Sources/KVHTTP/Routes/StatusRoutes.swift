@@ -51,6 +51,10 @@ extension NodeStatus {
             $0.array(alarms) { $0.string($1) }
             $0.key("groups")
             $0.array(groups) { $1.write(to: &$0) }
+            if !locations.isEmpty {
+                $0.key("locations")
+                $0.array(locations) { $1.write(to: &$0) }
+            }
             $0.key("peers")
             $0.array(peers) { json, peer in
                 json.object {
@@ -121,6 +125,18 @@ extension NodeStatus.Group {
             }
             $0.key("shards")
             $0.array(shards) { $0.string($1.description) }
+        }
+    }
+}
+
+extension NodeStatus.GroupLocation {
+    fileprivate func write(to json: inout JSONText) {
+        json.object {
+            $0.field("id", id.description)
+            if let leader { $0.field("leader", leader.description) } else { $0.null("leader") }
+            $0.field("term", term)
+            $0.key("nodes")
+            $0.array(nodes) { $0.string($1.description) }
         }
     }
 }

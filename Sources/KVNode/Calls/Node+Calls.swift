@@ -1,6 +1,7 @@
 import KVBase
 import KVReplication
 import KVService
+import Synchronization
 
 // Questions and notices between nodes. They arrive in order and at most once, and nothing is retried here.
 
@@ -9,6 +10,7 @@ extension Node {
     static let callBytesMax = Limits.entryBytesMax
     /// Older programs close the connection if they receive a call.
     private static let levelOfCalls: UInt32 = 3
+    private static let pendingIntervalNanoseconds: UInt64 = 1_000_000_000
 
     /// Whether a node is this one, or is connected and understands calls.
     func canCall(_ node: NodeID) -> Bool {
@@ -36,12 +38,7 @@ extension Node {
             let text = "\(OpenCalls.perNodeMax) calls are already waiting for node \(node); reduce the load"
             return refuse(ServiceError(.overloaded, text))
         }
-        let patience = timeoutNanoseconds ?? settings.group.requestTimeoutNanoseconds
-        let timeout = home.schedule(afterNanoseconds: patience) { [weak self] in
-            let error = ServiceError(.timeout, "node \(node) did not answer in time; try again")
-            self?.endCall(id, to: node, .failure(error))
-        }
-        remote.calls.add(OpenCalls.Call(target: node, timeout: timeout, completion: completion), id: id)
+        expect(id, from: node, within: timeoutNanoseconds ?? settings.group.requestTimeoutNanoseconds, completion)
         send(PeerCall(.question, id: id, topic: topic.rawValue, payload: payload), to: node)
     }
 
@@ -58,9 +55,19 @@ extension Node {
         switch call.kind {
         case .notice: serve(call, from: node) { _ in }
         case .question:
+            let isAnswered = Atomic(false)
+            if PeerTopic(rawValue: topic)?.isLengthy == true {
+                let pending = PeerCall(.pending, id: id, topic: topic, payload: [])
+                sendRepeatedly(pending, to: node) { isAnswered.load(ordering: .relaxed) }
+            }
             serve(call, from: node) { [self] result in
+                isAnswered.store(true, ordering: .relaxed)
                 onHome { [self] in send(Self.answer(result, id: id, topic: topic), to: node) }
             }
+        case .pending:
+            guard let open = remote.calls.take(id, to: node) else { return }
+            open.timeout.cancel()
+            expect(id, from: node, within: open.timeoutNanoseconds, open.completion)
         case .answer: endCall(id, to: node, .success(call.payload))
         case .failure: endCall(id, to: node, .failure(Self.error(in: call.payload, from: node)))
         }
@@ -70,6 +77,23 @@ extension Node {
     func failCalls(to node: NodeID) {
         let error = ServiceError(.unavailable, "the connection to node \(node) was lost; try again")
         for id in remote.calls.ids(to: node) { endCall(id, to: node, .failure(error)) }
+    }
+
+    private func expect(_ id: UInt64, from node: NodeID, within nanoseconds: UInt64, _ then: @escaping CallCompletion) {
+        let timeout = home.schedule(afterNanoseconds: nanoseconds) { [weak self] in
+            let error = ServiceError(.timeout, "node \(node) did not answer in time; try again")
+            self?.endCall(id, to: node, .failure(error))
+        }
+        let call = OpenCalls.Call(target: node, timeoutNanoseconds: nanoseconds, timeout: timeout, completion: then)
+        remote.calls.add(call, id: id)
+    }
+
+    private func sendRepeatedly(_ call: PeerCall, to node: NodeID, until isDone: @escaping @Sendable () -> Bool) {
+        _ = home.schedule(afterNanoseconds: Self.pendingIntervalNanoseconds) { [weak self] in
+            guard let self, !isDone(), !isStopping else { return }
+            send(call, to: node)
+            sendRepeatedly(call, to: node, until: isDone)
+        }
     }
 
     private func send(_ call: PeerCall, to node: NodeID) {

@@ -5,6 +5,7 @@ import KVEnvironment
 struct OpenCalls {
     struct Call {
         let target: NodeID
+        let timeoutNanoseconds: UInt64
         let timeout: any ScheduledJob
         let completion: CallCompletion
     }

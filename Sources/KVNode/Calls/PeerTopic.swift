@@ -7,12 +7,19 @@ import KVService
 enum PeerTopic: UInt32 {
     /// The groups that the sender leads.
     case leaders = 1
+    /// A scan or a count over some shards.
+    case shardQuery = 2
     /// A proven fact for the leader of group 0 to propose.
     case fact = 10
     /// A request to hand over the leadership of a group.
     case leadership = 11
     /// The voters of group 0.
     case introduction = 12
+}
+
+extension PeerTopic {
+    /// Whether an answer takes time in proportion to the data; the timeout then limits only the receiver's silence.
+    var isLengthy: Bool { self == .shardQuery }
 }
 
 /// Takes the answer to a call.
@@ -25,6 +32,7 @@ extension Node {
     func handle(_ topic: PeerTopic, _ payload: [UInt8], from node: NodeID, reply: @escaping CallCompletion) throws {
         switch topic {
         case .leaders: noteClaims(try LeaderClaims(decoding: payload), of: node)
+        case .shardQuery: readAvailableShards(try ShardQuery(decoding: payload)) { reply($0.map(\.encoded)) }
         case .fact: try proposeFact(payload)
         case .leadership: handOverIfFit(try LeadershipRequest(decoding: payload))
         case .introduction: meet(try Introduction(decoding: payload))

@@ -48,8 +48,6 @@ extension Node {
         }
         pursueMembershipSoon()
         moving.isBusy = true
-        defer { placementsChanged() }
-        guard let map = controller.state.shardMap, map != shardMap else { return }
-        shardMap = map
+        placementsChanged()
     }
 }

@@ -14,12 +14,15 @@ extension Node {
     /// Home scheduler.
     package var isReady: Bool {
         isFormed && !isBehind && !isStopping && aloneAmongOthers.isEmpty
-            && sortedGroups.allSatisfy { $0.stopReason == nil && $0.quarantine == nil && !isLeaderless($0) }
+            && completeGroups.allSatisfy { $0.stopReason == nil && $0.quarantine == nil && !isLeaderless($0) }
     }
+
+    /// The replicas that count for readiness; other nodes serve the keys of a replica that is arriving or leaving.
+    private var completeGroups: [GroupReplica] { sortedGroups.filter(isComplete) }
 
     /// Whether this node lacks what its groups have committed, or cannot know yet.
     var isBehind: Bool {
-        !readiness.hasCaughtUp || hasStoodStill || sortedGroups.contains { $0.ownShortfall != nil }
+        !readiness.hasCaughtUp || hasStoodStill || !ownShortfalls.isEmpty
     }
 
     /// Whether the tick that is due is so late that others may have gone on without this node.
@@ -48,7 +51,7 @@ extension Node {
 
     /// Finds out whether what was written while the node was away is applied here; asks again where that takes longer than a request may.
     private func catchUp() {
-        let served = sortedGroups.filter { isServing($0.id) }
+        let served = completeGroups.filter { isServing($0.id) }
         guard !isStopping, served.allSatisfy({ $0.isLeader || $0.leaderNode != nil }) else { return }
         let question = readiness.ask()
         barrier(served) { [self] error in readiness.answer(question, isLevel: error == nil) }
@@ -56,7 +59,7 @@ extension Node {
 
     /// What this node lacks, as its groups' leaders say.
     private var ownShortfalls: [(group: GroupReplica, shortfall: ReplicaStandings.Shortfall)] {
-        sortedGroups.compactMap { group in group.ownShortfall.map { (group, $0) } }
+        sortedGroups.compactMap { group in group.ownShortfall.flatMap { isComplete(group) ? (group, $0) : nil } }
     }
 
     /// What this node lacks, for people.

@@ -52,11 +52,13 @@ extension Node {
 
     private var groupLocations: [NodeStatus.GroupLocation] {
         controller.state.groups.sorted { $0.key < $1.key }.map { id, placements in
-            NodeStatus.GroupLocation(
+            let voters = placements.values.filter(\.isVoter)
+            return NodeStatus.GroupLocation(
                 id: id,
                 leader: leader(of: id),
                 term: max(groups[id]?.term ?? 0, remote.leaders[id]?.term ?? 0),
-                nodes: Set(placements.values.map(\.node)).sorted()
+                nodes: Set(placements.values.filter { !$0.isArriving || id == .controller }.map(\.node)).sorted(),
+                voterCount: min(voters.count { !$0.isArriving }, voters.count { !$0.isLeaving })
             )
         }
     }

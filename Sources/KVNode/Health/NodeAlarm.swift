@@ -196,7 +196,7 @@ extension Node {
 
     /// Whether a group knows no leader here, and somebody could miss one: what was just added owns nothing yet.
     func isLeaderless(_ group: GroupReplica) -> Bool {
-        !group.isLeader && group.leaderNode == nil && isServing(group.id)
+        !group.isLeader && group.leaderNode == nil && isServing(group.id) && isComplete(group)
     }
 
     /// The group's nodes without a connection to this one, as the end of a sentence.

@@ -6,6 +6,8 @@ import KVService
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class IncomingProxy: ReplySink, @unchecked Sendable {
+    /// The group that owns the keys, according to the sender.
+    let group: GroupID
     private let id: UInt64
     private let from: NodeID
     private let outbox: Outbox
@@ -18,12 +20,14 @@ final class IncomingProxy: ReplySink, @unchecked Sendable {
     /// Collects the replies to batch `id` of node `from`; `enlist` is called when replies are ready; the caller calls `sendReplies` at the end of the turn.
     init(
         _ id: UInt64,
+        group: GroupID,
         from: NodeID,
         outbox: Outbox,
         turnEnd: TurnEnd,
         enlist: @escaping (IncomingProxy) -> Void
     ) {
         self.id = id
+        self.group = group
         self.from = from
         self.outbox = outbox
         self.turnEnd = turnEnd

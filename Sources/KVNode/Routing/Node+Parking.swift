@@ -12,15 +12,29 @@ extension Node {
         for cause: ParkedRequests.Cause,
         until: UInt64
     ) -> Bool {
-        parked.add(bytes, item: item, origin: origin, shard: shardMap.shard(of: item.slot), for: cause, until: until)
+        let shard = shardMap.shard(of: item.slot)
+        let group = shardMap.owner(of: shard).group
+        return parked.add(bytes, item: item, origin: origin, shard: shard, group: group, for: cause, until: until)
+    }
+
+    /// Empties a queue for a retry.
+    ///
+    /// A request that a leader returned may stand behind later ones. With placement, moves make that common, so the order of
+    /// arrival is restored.
+    private func takeInOrder(_ cause: ParkedRequests.Cause) -> [WaitingRequests.Request] {
+        let requests = parked.takeAll(cause)
+        return remote.isPlaced ? requests.sorted { $0.origin.arrival < $1.origin.arrival } : Array(requests)
     }
 
     /// Fails the requests that have waited too long for a leader or for earlier writes.
     func expireParked(at now: UInt64) {
-        guard let first = parked.takeExpired(at: now) else { return }
-        let error = noLeaderError
-        first.fail(error)
-        while let next = parked.takeExpired(at: now) { next.fail(error) }
+        var errors: [GroupID: ServiceError] = [:]
+        while let request = parked.takeExpired(at: now) {
+            let group = shardMap.owner(of: shardMap.shard(of: request.item.slot)).group
+            let error = errors[group] ?? noLeaderError(of: group)
+            errors[group] = error
+            request.origin.fail(error)
+        }
     }
 
     /// Parks a request until a leader is known.
@@ -63,30 +77,39 @@ extension Node {
     func retryWaiting() {
         guard parked.count(.leader) > 0 else { return }
         let now = clock.monotonicNanoseconds
-        for request in parked.takeAll(.leader) {
-            guard request.until > now else {
-                request.origin.fail(noLeaderError)
-                continue
-            }
-            request.bytes.withUnsafeBytes { bytes in
-                let group = groups[shardMap.owner(of: shardMap.shard(of: request.item.slot)).group]
-                if let group, group.isLeader || group.leaderNode.map(isConnected) == true {
-                    route(bytes, item: request.item, origin: request.origin, isRetry: true)
-                } else if !park(bytes, item: request.item, origin: request.origin, for: .leader, until: request.until) {
-                    request.origin.fail(noLeaderError)
+        for (bytes, item, origin, until) in takeInOrder(.leader) {
+            let shard = shardMap.shard(of: item.slot)
+            let group = shardMap.owner(of: shard).group
+            bytes.withUnsafeBytes { bytes in
+                if until <= now {
+                    origin.fail(noLeaderError(of: group))
+                } else if remote.isPlaced, parked.holds(shard) {
+                    hold(bytes, item: item, origin: origin)
+                } else if hasDestination(item, in: group) {
+                    route(bytes, item: item, origin: origin, isRetry: true)
+                } else if !park(bytes, item: item, origin: origin, for: .leader, until: until) {
+                    origin.fail(noLeaderError(of: group))
                 }
             }
         }
         turnEnd.ask()
     }
 
-    var noLeaderError: ServiceError {
-        let voters = voterNodes
-        let connected = voters.filter { $0 == settings.node || isConnected($0) }.count
+    /// Whether a request that waits for a leader can be routed now.
+    private func hasDestination(_ item: RequestBatch.Item, in group: GroupID) -> Bool {
+        if item.isForwarded || reachableLeader(of: group) != nil { return true }
+        return item.consistency == .stale && !item.isWrite && staleSource(of: group, isRetry: true) != nil
+    }
+
+    var noLeaderError: ServiceError { noLeaderError(of: .controller) }
+
+    func noLeaderError(of group: GroupID) -> ServiceError {
+        let placed = remote.isScattered ? controller.state.voterNodes(of: group) : []
+        let (voters, name) = placed.isEmpty ? (voterNodes, "members") : (placed, "voters of group \(group)")
         return ServiceError(
             .noLeader,
-            "no leader was found in time; this node reaches \(connected) of \(voters.count) members, a majority is"
-                + " \(voters.count / 2 + 1): see 'kvctl status'"
+            "no leader was found in time; this node reaches \(voters.count(where: isReachable)) of \(voters.count) \(name),"
+                + " a majority is \(voters.count / 2 + 1): see 'kvctl status'"
         )
     }
 
@@ -100,11 +123,19 @@ extension Node {
         ServiceError(.moving, "shard \(shard) is moving to another group; try again")
     }
 
-    /// Parks a request until its shard is served again, with the same time limit as for a leader.
+    /// How long a request waits for a moving shard while placement is on.
+    ///
+    /// The rest of the timeout lets the refusal reach a forwarding node, which would otherwise report an unknown outcome.
+    var shardWaitNanoseconds: UInt64 { settings.group.requestTimeoutNanoseconds / 5 * 4 }
+
+    /// Parks a request until its shard is served again.
     func hold(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin, until: UInt64? = nil) {
         let shard = shardMap.shard(of: item.slot)
-        let until = until ?? min(origin.deadline, clock.monotonicNanoseconds + settings.leaderWaitNanoseconds)
-        guard park(bytes, item: item, origin: origin, for: .shard, until: until) else {
+        let limit =
+            remote.isPlaced
+            ? origin.deadline - min(origin.deadline, settings.group.requestTimeoutNanoseconds - shardWaitNanoseconds)
+            : min(origin.deadline, clock.monotonicNanoseconds + settings.leaderWaitNanoseconds)
+        guard park(bytes, item: item, origin: origin, for: .shard, until: until ?? limit) else {
             return origin.fail(movingError(shard))
         }
     }
@@ -113,8 +144,7 @@ extension Node {
     func retryHeld() {
         guard parked.count(.shard) > 0 else { return }
         let now = clock.monotonicNanoseconds
-        let requests = parked.takeAll(.shard)
-        for request in requests {
+        for request in takeInOrder(.shard) {
             let shard = shardMap.shard(of: request.item.slot)
             guard request.until > now else {
                 request.origin.fail(movingError(shard))
@@ -123,7 +153,7 @@ extension Node {
             let owner = shardMap.owner(of: shard)
             request.bytes.withUnsafeBytes { bytes in
                 let isHere = groups[owner.group]?.isLeader == true
-                if parked.holds(shard) || groups[owner.group] == nil
+                if parked.holds(shard) || (groups[owner.group] == nil && !remote.isPlaced)
                     || (isHere && isHeld(shard, owner.epoch, owner.group))
                 {
                     hold(bytes, item: request.item, origin: request.origin, until: request.until)

@@ -7,8 +7,8 @@ import KVService
 extension Node {
     /// Serves requests that another node sent here.
     func serve(_ requests: ProxiedRequests, from node: NodeID) {
-        let proxy = IncomingProxy(requests.id, from: node, outbox: outbox, turnEnd: turnEnd) { [unowned self] proxy in
-            self.repliesReady.append(proxy)
+        let proxy = IncomingProxy(requests.id, group: requests.group, from: node, outbox: outbox, turnEnd: turnEnd) {
+            [unowned self] in repliesReady.append($0)
         }
         var batch = RequestBatch()
         do {
@@ -25,52 +25,78 @@ extension Node {
             turnEnd.ask()
             return
         }
-        guard let group = groups[requests.group] else {
-            let failure = ServiceError(.unavailable, "group \(requests.group) has no replica on node \(settings.node)")
-            for item in batch.items { proxy.complete(item.tag, .failed(failure)) }
-            return
-        }
         // The sender may not know yet that there are further groups.
         if let undivided = withoutDivided(batch, to: proxy) { batch = undivided }
         if batch.joins { countMultiSlotRequests(in: batch.items) }
+        serve(batch, for: proxy)
+        turnEnd.ask()
+    }
+
+    private func serve(_ batch: borrowing RequestBatch, for proxy: IncomingProxy) {
         let deadline = clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds
+        let (items, isPlaced) = (batch.items, remote.isPlaced)
+        let first = remote.takeArrivals(items.count)
+        let leading = groups[proxy.group].flatMap { $0.isLeader && !isStopping ? $0 : nil }
+        let isCalm = !moving.isBusy && parked.count(.leader) == 0 && parked.count(.shard) == 0
         batch.bytes.withUnsafeBytes { bytes in
-            for item in batch.items {
-                let origin = Origin(sink: proxy, tag: item.tag, deadline: deadline)
-                let shard = shardMap.shard(of: item.slot)
-                let owner = shardMap.owner(of: shard)
-                guard owner.group == group.id, group.isLeader, !isStopping else {
-                    origin.fail(
-                        ServiceError(.notLeader, "node \(settings.node) is not the leader", leader: group.leaderNode)
-                    )
-                    continue
-                }
+            for (arrival, var item) in zip(first..., items) {
+                item.isForwarded = isPlaced
+                let origin = Origin(sink: proxy, tag: item.tag, deadline: deadline, arrival: arrival)
                 let start = Int(item.offset)
                 let view = UnsafeRawBufferPointer(rebasing: bytes[start..<(start + Int(item.length))])
-                guard !isHeld(shard, owner.epoch, group.id) else {
-                    origin.fail(movingError(shard))
-                    continue
+                let shard = shardMap.shard(of: item.slot)
+                let owner = shardMap.owner(of: shard)
+                let group = owner.group == proxy.group ? leading : nil
+                if isPlaced, group == nil || !isCalm || item.consistency == .stale {
+                    route(view, item: item, origin: origin)
+                } else if let group, !isHeld(shard, owner.epoch, group.id) {
+                    let request = RoutedRequest(bytes: view, item: item, shard: shard, epoch: owner.epoch)
+                    group.submit(request, origin: origin)
+                } else {
+                    origin.fail(group == nil ? notLeaderError(of: proxy.group) : movingError(shard))
                 }
-                group.submit(RoutedRequest(bytes: view, item: item, shard: shard, epoch: owner.epoch), origin: origin)
             }
         }
-        turnEnd.ask()
+    }
+
+    func notLeaderError(of group: GroupID) -> ServiceError {
+        ServiceError(.notLeader, "node \(settings.node) is not the leader", leader: leader(of: group))
+    }
+
+    /// Puts the requests that were forwarded in this turn into the outbox.
+    func sendForwarded() {
+        for (node, requests) in proxies.takeFilled(leader(of:)) { outbox.add(.requests(requests), to: node) }
+    }
+
+    /// Makes each client's further writes wait until a group has answered or returned those that are on their way to it.
+    func expectRefusals(from group: GroupID) {
+        sendForwarded()
+        proxies.expectRefusals(from: group)
     }
 
     /// Hands the answers of a leader to those who wait for them.
     func receive(_ replies: ProxiedReplies) {
+        var refuser: (node: NodeID, group: GroupID)?
+        let parkedCount = parked.count(.leader) + parked.count(.shard)
         do {
             try replies.payload.withUnsafeBufferPointer { (bytes) throws(DecodingError) in
                 try ProxyFormat.decodeReplies(UnsafeRawBufferPointer(bytes)) { position, reply in
                     answered(replies.id, position, reply)
                 }
             }
+            if remote.isPlaced, parked.count(.leader) + parked.count(.shard) > parkedCount {
+                refuser = proxies.destination(of: replies.id)
+            }
             proxies.forgetIfDone(replies.id)
         } catch {
             log.warning("cannot decode the replies to forwarded requests", metadata: ["error": "\(error)"])
             failProxied(replies.id, because: "the leader's answer could not be read")
         }
+        guard let refuser else { return releaseFollowing() }
+        expectRefusals(from: refuser.group)
         releaseFollowing()
+        // If the new leader is already known, the returned requests need not wait for a tick.
+        if let leader = reachableLeader(of: refuser.group), leader != refuser.node { retryWaiting() }
     }
 
     private func answered(_ id: UInt64, _ position: UInt64, _ reply: borrowing Reply) {

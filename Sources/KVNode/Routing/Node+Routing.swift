@@ -35,11 +35,13 @@ extension Node {
         if batch.joins, controller.state.hasFurtherGroups {
             items.joinByGroup { shardMap.owner(of: shardMap.shard(of: $0)).group }
         }
+        let first = remote.takeArrivals(items.count)
         batch.bytes.withUnsafeBytes { bytes in
-            for item in items {
+            for (arrival, item) in zip(first..., items) {
                 let start = Int(item.offset)
                 let request = UnsafeRawBufferPointer(rebasing: bytes[start..<(start + Int(item.length))])
-                route(request, item: item, origin: Origin(sink: sink, tag: item.tag, deadline: deadline))
+                let origin = Origin(sink: sink, tag: item.tag, deadline: deadline, arrival: arrival)
+                route(request, item: item, origin: origin)
             }
         }
         turnEnd.ask()
@@ -86,6 +88,7 @@ extension Node {
             proxies.add(request, origin: origin, target: leader, group: owner.group, joinsPrevious: item.joinsPrevious)
         case .redirect(let leader):
             origin.fail(ServiceError(.notLeader, "node \(leader) leads this shard", leader: leader, slot: item.slot))
+        case .sendBack: origin.fail(notLeaderError(of: owner.group))
         case .awaitLeader, .awaitTurn, .awaitFormerLeader: wait(bytes, item: item, origin: origin)
         case .followEarlierWrites: follow(bytes, item: item, origin: origin)
         case .awaitGroup, .awaitShard: hold(bytes, item: item, origin: origin)
@@ -107,24 +110,46 @@ extension Node {
         _ group: GroupReplica?
     ) -> Route.Facts {
         let item = request.item
-        var facts = Route.Facts(isRetry: isRetry, wantsRedirect: item.redirects)
+        var facts = Route.Facts(isForwarded: item.isForwarded, isRetry: isRetry, wantsRedirect: item.redirects)
         if case .some = retirement { facts.isRetired = true }
-        guard let group else {
-            facts.replica = groups.isOpening(id) ? .opening : .absent
-            return facts
+        if group == nil {
+            facts.replica = remote.isPlaced ? .elsewhere : groups.isOpening(id) ? .opening : .absent
         }
         facts.isStaleRead = item.consistency == .stale && !item.isWrite
-        if facts.isStaleRead { return facts }
-        if group.isLeader {
+        if facts.isStaleRead, facts.replica == .open || facts.replica == .elsewhere {
+            if let group, canReadStale(request, from: group, isRetry: isRetry) { return facts }
+            facts.replica = .elsewhere
+            facts.staleSource = staleSource(of: id, isRetry: isRetry)
+            facts.wantsRedirect = false
+        }
+        if let group, group.isLeader {
             facts.leader = .here
             facts.isShardFrozen = moving.isBusy && isHeld(request.shard, request.epoch, id)
-        } else if let leader = group.leaderNode, leader != settings.node {
+        } else if item.isForwarded {
+            facts.isShardFrozen = isAheadOfMove(request.shard, origin)
+        } else if let leader = remoteLeader(of: id, group), leader != settings.node {
             facts.leader = isConnected(leader) ? .connected(leader) : .disconnected(leader)
         }
         facts.hasShardQueue = parked.count(.shard) > 0 && parked.holds(request.shard)
-        facts.hasLeaderQueue = parked.count(.leader) > 0
+        facts.hasLeaderQueue = parked.count(.leader) > 0 && (!remote.isPlaced || parked.awaitsLeader(of: id))
         facts.wouldOvertakeWrites = proxies.hasOutdatedWrites && item.isWrite && proxies.isBehind(origin.sink)
         return facts
+    }
+
+    @inline(__always)
+    private func canReadStale(_ request: RoutedRequest, from group: GroupReplica, isRetry: Bool) -> Bool {
+        guard remote.isPlaced else { return true }
+        guard mayRead(group) else { return false }
+        return !(moving.isBusy || isRetry)
+            || groups.shardMachine(of: group.id)?.serves(request.shard, request.epoch) == true
+    }
+
+    /// Whether a forwarded request is for a shard that is moving to a group led here, and its sender has seen the move end.
+    ///
+    /// Such a request must wait here. If it were returned, the sender's next write might be accepted before it.
+    private func isAheadOfMove(_ shard: ShardID, _ origin: Origin) -> Bool {
+        guard let target = controller.state.moves[shard]?.target, groups[target]?.isLeader == true else { return false }
+        return (origin.sink as? IncomingProxy)?.group == target
     }
 }
 

@@ -11,6 +11,8 @@ struct OutgoingProxies {
         var origins: [Origin?]
         var open: Int
         let deadline: UInt64
+        /// Whether its writes may come back although the target still leads the group.
+        var mayBeRefused = false
     }
 
     /// Being filled in this turn, one for each leader and group.
@@ -51,13 +53,22 @@ struct OutgoingProxies {
     /// Another node leads a group from now on, or nobody that is known.
     mutating func leaderChanged(of group: GroupID, to leader: NodeID?) {
         for (id, batch) in sent where batch.group == group {
-            if batch.target == leader {
+            if batch.target == leader, !batch.mayBeRefused {
                 if outdated.remove(id) != nil { noteOutdated(batch, by: -1) }
             } else if outdated.insert(id).inserted {
                 noteOutdated(batch, by: 1)
             }
         }
     }
+
+    /// Treats all unanswered batches for a group like those to a former leader.
+    mutating func expectRefusals(from group: GroupID) {
+        for (id, batch) in sent where batch.group == group { sent[id]?.mayBeRefused = true }
+        leaderChanged(of: group, to: nil)
+    }
+
+    /// The node and the group that an unanswered batch was sent to.
+    func destination(of id: UInt64) -> (node: NodeID, group: GroupID)? { sent[id].map { ($0.target, $0.group) } }
 
     /// Whether any client has writes under way to a former leader of a group.
     private(set) var hasOutdatedWrites = false

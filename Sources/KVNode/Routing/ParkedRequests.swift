@@ -19,6 +19,7 @@ struct ParkedRequests {
     private var forEarlierWrites: WaitingRequests
     private var forShard: WaitingRequests
     private var heldShards: Set<ShardID> = []
+    private var awaitedGroups: Set<GroupID> = []
 
     /// Each queue holds up to `countMax` requests.
     init(countMax: Int) {
@@ -39,28 +40,34 @@ struct ParkedRequests {
     /// Whether requests wait for this shard, so that later ones must not overtake them.
     func holds(_ shard: ShardID) -> Bool { heldShards.contains(shard) }
 
-    /// Parks a request for `shard`; returns false if the queue is full.
+    /// Whether requests wait for the leader of this group.
+    func awaitsLeader(of group: GroupID) -> Bool { awaitedGroups.contains(group) }
+
+    /// Parks a request for a shard of `group`; returns false if the queue is full.
     mutating func add(
         _ bytes: UnsafeRawBufferPointer,
         item: RequestBatch.Item,
         origin: Origin,
         shard: ShardID,
+        group: GroupID,
         for cause: Cause,
         until: UInt64
     ) -> Bool {
         guard withQueue(cause, { $0.add(bytes, item: item, origin: origin, until: until) }) else { return false }
         if cause == .shard { heldShards.insert(shard) }
+        if cause == .leader { awaitedGroups.insert(group) }
         return true
     }
 
     /// Empties a queue, and returns its requests oldest first.
     mutating func takeAll(_ cause: Cause) -> Deque<WaitingRequests.Request> {
         if cause == .shard { heldShards = [] }
+        if cause == .leader { awaitedGroups = [] }
         return withQueue(cause) { $0.takeAll() }
     }
 
     /// Removes the next request that has waited too long for a leader or for earlier writes.
-    mutating func takeExpired(at now: UInt64) -> Origin? {
+    mutating func takeExpired(at now: UInt64) -> WaitingRequests.Request? {
         forLeader.takeExpired(at: now) ?? forEarlierWrites.takeExpired(at: now)
     }
 

@@ -6,8 +6,19 @@ struct RemoteGroups {
     var leaders = LeaderTable()
     /// The claims that this node last sent to all peers.
     var announced = LeaderClaims()
-    /// Whether placement is on and some node lacks a complete replica of some group.
-    var isScattered = false
+    /// Whether placement is on, so that groups and shards may move at any time.
+    var isPlaced = false
+    var holders = GroupHolders()
+    /// The `Origin.arrival` of the next request.
+    var nextArrival: UInt64 = 0
     /// How many atomic requests over several slots each group has served while this process led it.
     var multiSlotRequests: [GroupID: UInt64] = [:]
+
+    var isScattered: Bool { holders.isScattered }
+
+    /// Reserves arrival numbers for a batch, and returns the first.
+    mutating func takeArrivals(_ count: Int) -> UInt64 {
+        defer { nextArrival += UInt64(count) }
+        return nextArrival
+    }
 }

@@ -6,10 +6,12 @@ enum Route: Equatable {
     case submit
     /// Read from the local replica, whatever its role.
     case readStale
-    /// Send it to the leader, and relay the answer.
+    /// Send it to the leader or, for a stale read, to any replica, and relay the answer.
     case forward(to: NodeID)
     /// Tell the client which node leads.
     case redirect(to: NodeID)
+    /// Return it to the node that forwarded it, so that requests never travel in circles.
+    case sendBack
     /// Wait until a leader is known and connected.
     case awaitLeader
     /// Queue behind the requests that already wait for a leader.
@@ -30,6 +32,8 @@ enum Route: Equatable {
     /// The state of the group's replica on this node.
     enum Replica {
         case open, opening, absent
+        /// Placement is on, and this node has no replica that could serve the request.
+        case elsewhere
     }
 
     /// The group's leader, as this node knows it.
@@ -46,6 +50,9 @@ enum Route: Equatable {
         var replica = Replica.open
         var leader = Leader.unknown
         var isStaleRead = false
+        /// A node that can answer a stale read if the replica is elsewhere.
+        var staleSource: NodeID?
+        var isForwarded = false
         /// Whether the request has already had its turn in a queue.
         var isRetry = false
         var wantsRedirect = false
@@ -53,7 +60,7 @@ enum Route: Equatable {
         var isShardFrozen = false
         /// Whether earlier requests wait for the same shard.
         var hasShardQueue = false
-        /// Whether earlier requests wait for a leader.
+        /// Whether earlier requests wait for a leader; with placement, for the leader of the same group.
         var hasLeaderQueue = false
         /// Whether this is a write, and a former leader has not answered all writes of the same client.
         var wouldOvertakeWrites = false
@@ -63,8 +70,15 @@ enum Route: Equatable {
     @inline(__always)
     static func decide(_ facts: Facts) -> Route {
         if facts.isRetired { return .refuseRetired }
-        if facts.replica != .open { return facts.replica == .opening ? .awaitGroup : .refuseNoReplica }
-        if facts.isStaleRead { return .readStale }
+        switch facts.replica {
+        case .opening: return .awaitGroup
+        case .absent: return .refuseNoReplica
+        case .open: if facts.isStaleRead { return .readStale }
+        case .elsewhere: if let source = facts.staleSource, !facts.isForwarded { return .forward(to: source) }
+        }
+        if facts.isForwarded, !facts.isShardFrozen {
+            guard case .here = facts.leader else { return .sendBack }
+        }
         if facts.isShardFrozen || (facts.hasShardQueue && !facts.isRetry) { return .awaitShard }
         if facts.wouldOvertakeWrites { return facts.isRetry ? .awaitFormerLeader : .followEarlierWrites }
         if facts.hasLeaderQueue, !facts.isRetry { return .awaitTurn }

@@ -33,8 +33,8 @@ struct WaitingRequests {
     }
 
     /// Removes the oldest request if its time is up.
-    mutating func takeExpired(at now: UInt64) -> Origin? {
+    mutating func takeExpired(at now: UInt64) -> Request? {
         guard let first = requests.first, first.until <= now else { return nil }
-        return requests.removeFirst().origin
+        return requests.removeFirst()
     }
 }

@@ -15,9 +15,7 @@ extension Node {
         if isFormed {
             for group in sortedGroups { group.endTurn() }
         }
-        for (node, requests) in proxies.takeFilled(leader(of:)) {
-            outbox.add(.requests(requests), to: node)
-        }
+        sendForwarded()
         dispatch()
         if isFormed {
             for group in sortedGroups { group.apply() }

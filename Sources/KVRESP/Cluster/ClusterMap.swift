@@ -4,7 +4,8 @@ import KVService
 /// The cluster as clients of Redis Cluster know one: masters, which have slots, and each master's replicas.
 ///
 /// A master is a node that leads a group. In Redis a node is either master or replica, and clients take what they were told last: so a
-/// node that leads anything is nobody's replica, and any other node is the replica of one master.
+/// node that leads anything is nobody's replica, and any other node is the replica of one master whose data it holds. A node that
+/// holds no master's data is a master without slots, like a new node in Redis.
 struct ClusterMap: Sendable {
     struct Node: Sendable {
         var id: NodeID
@@ -17,13 +18,16 @@ struct ClusterMap: Sendable {
         /// Its slots, ascending; neighbours are one range.
         var ranges: [ClosedRange<Int>] = []
         var replicas: [Node] = []
+        /// The groups that own its slots.
+        var groups: Set<GroupID> = []
     }
 
     let status: NodeStatus
     /// All nodes whose address is known, this one first.
     let nodes: [Node]
-    /// By their first slots.
-    let masters: [Master]
+    /// By their first slots; those without slots come last.
+    private(set) var masters: [Master] = []
+    private let locations: [GroupID: NodeStatus.GroupLocation]
 
     init(_ status: NodeStatus) {
         self.status = status
@@ -33,42 +37,63 @@ struct ClusterMap: Sendable {
             Self.address(addresses).map { Node(id: id, address: $0, isConnected: isConnected) }
         }
         self.nodes = nodes
-        var masters: [Master] = []
+        locations = Dictionary(status.locations.map { ($0.id, $0) }) { first, _ in first }
         for range in status.slotRanges {
-            guard let leader = status.groups.first(where: { $0.id == range.group })?.leader,
+            guard let leader = leader(of: range.group),
                 let node = nodes.first(where: { $0.id == leader })
             else { continue }
             let index = masters.firstIndex { $0.node.id == leader } ?? masters.endIndex
             if index == masters.endIndex { masters.append(Master(node: node)) }
+            masters[index].groups.insert(range.group)
             if let last = masters[index].ranges.last, last.upperBound + 1 == range.first {
                 masters[index].ranges[masters[index].ranges.count - 1] = last.lowerBound...range.last
             } else {
                 masters[index].ranges.append(range.first...range.last)
             }
         }
-        self.masters = Self.spread(nodes, over: masters)
+        if !masters.isEmpty { assignReplicas() }
     }
 
-    /// Gives each node that leads nothing to the master with the fewest replicas.
-    ///
-    /// It goes by the nodes' ids: every node that is asked says the same. Every node has a replica of every group.
-    private static func spread(_ nodes: [Node], over masters: [Master]) -> [Master] {
-        var masters = masters
-        for node in nodes.sorted(by: { $0.id < $1.id }) where !masters.contains(where: { $0.node.id == node.id }) {
-            let fewest = masters.indices.min { one, other in
-                (masters[one].replicas.count, one) < (masters[other].replicas.count, other)
-            }
-            if let fewest { masters[fewest].replicas.append(node) }
-        }
-        return masters
+    private func leader(of group: GroupID) -> NodeID? {
+        locations[group]?.leader ?? status.groups.first { $0.id == group }?.leader
     }
+
+    private func holds(_ node: NodeID, _ group: GroupID) -> Bool { locations[group]?.nodes.contains(node) ?? true }
+
+    /// Gives each node that leads nothing to a master whose data it holds.
+    ///
+    /// It prefers the master of which it lacks the fewest groups, and then the one with the fewest replicas. The nodes take
+    /// turns by id, so that every node computes the same result.
+    private mutating func assignReplicas() {
+        for node in nodes.sorted(by: { $0.id < $1.id }) where !masters.contains(where: { $0.node.id == node.id }) {
+            let choices = masters.enumerated().compactMap { index, master in
+                let lacking = master.groups.count { !holds(node.id, $0) }
+                return lacking < master.groups.count ? (lacking, master.replicas.count, index) : nil
+            }
+            if let (_, _, index) = choices.min(by: <) {
+                masters[index].replicas.append(node)
+            } else {
+                masters.append(Master(node: node))
+            }
+        }
+    }
+
+    /// The connected replicas of a master that hold all slots of a range.
+    func replicas(of master: Master, holding slots: ClosedRange<Int>) -> [Node] {
+        master.replicas.filter { node in
+            node.isConnected && status.slotRanges.allSatisfy { !slots.contains($0.first) || holds(node.id, $0.group) }
+        }
+    }
+
+    /// How many slots have a known leader.
+    var ledSlotCount: Int { masters.flatMap(\.ranges).reduce(0) { $0 + $1.count } }
 
     /// Where Cluster clients reach a node: its listener for them, or the other one.
     static func address(_ addresses: [String: String]) -> ClientAddress? {
         (addresses["resp_redirect"] ?? addresses["resp"]).flatMap { ClientAddress($0) }
     }
 
-    /// The node that was asked, as a master; nil where it leads nothing.
+    /// The node that was asked, as a master; nil if it is a replica.
     var own: Master? { masters.first { $0.node.id == status.node } }
 
     /// The slots that the node that was asked leads.
@@ -91,13 +116,14 @@ struct ClusterMap: Sendable {
 
     /// CLUSTER INFO.
     var information: String {
-        let assigned = masters.flatMap(\.ranges).reduce(0) { $0 + $1.count }
-        let epoch = status.groups.map(\.term).max() ?? 0
+        let assigned = ledSlotCount
+        let epoch = (status.groups.map(\.term) + status.locations.map(\.term)).max() ?? 0
         return [
             "cluster_enabled:1", "cluster_state:\(assigned == Slot.count ? "ok" : "fail")",
             "cluster_slots_assigned:\(Slot.count)", "cluster_slots_ok:\(assigned)",
             "cluster_slots_pfail:0", "cluster_slots_fail:\(Slot.count - assigned)",
-            "cluster_known_nodes:\(nodes.count)", "cluster_size:\(masters.count)", "cluster_current_epoch:\(epoch)",
+            "cluster_known_nodes:\(nodes.count)", "cluster_size:\(masters.count { !$0.ranges.isEmpty })",
+            "cluster_current_epoch:\(epoch)",
             "cluster_my_epoch:\(epoch)",
         ].map { $0 + "\r\n" }.joined()
     }

@@ -106,9 +106,7 @@ extension RESPConnection {
 
     private func answer(_ write: @escaping @Sendable (inout ByteBuffer, ClusterMap, Bool) -> Void) {
         let sequence = expectCustom()
-        let shared = shared
-        service.status { [self] status in
-            let map = shared.note(status)
+        shared.findMap(on: loop.eventLoop) { [self] map in
             finish(sequence) { output, isRESP3 in write(&output, map, isRESP3) }
         }
     }
@@ -135,7 +133,7 @@ extension ByteBuffer {
             .sorted { $0.0.lowerBound < $1.0.lowerBound }
         writeArrayHead(rows.count)
         for (range, master) in rows {
-            let nodes = [master.node] + master.replicas.filter(\.isConnected)
+            let nodes = [master.node] + map.replicas(of: master, holding: range)
             writeArrayHead(2 + nodes.count)
             writeNumber(Int64(range.lowerBound))
             writeNumber(Int64(range.upperBound))

@@ -412,7 +412,7 @@ extension RESPConnection {
         }
     }
 
-    /// WAIT replicas timeout: every acknowledged write is on a majority, this node's own storage not counted.
+    /// WAIT replicas timeout: every acknowledged write is on a majority of its group, the leader's storage not counted.
     fileprivate func wait(_ arguments: Arguments) throws(RESPError) {
         _ = try arguments.integer(1)
         guard let timeout = parseInteger(arguments[2]) else {
@@ -421,7 +421,10 @@ extension RESPConnection {
         guard timeout >= 0 else { throw .line("ERR timeout is negative") }
         let sequence = expectCustom()
         shared.service.status { [self] status in
-            let nodes = status.peers.count + 1
+            // The client may have written to any group, so the smallest one decides.
+            let owners = Set(status.slotRanges.map(\.group))
+            let voters = status.locations.filter { owners.contains($0.id) }.map(\.voterCount).min()
+            let nodes = voters ?? status.peers.count + 1
             finish(sequence) { output, _ in output.writeNumber(Int64(nodes / 2)) }
         }
     }

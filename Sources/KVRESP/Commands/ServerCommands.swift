@@ -214,7 +214,10 @@ extension RESPConnection {
             if sections.contains("keyspace") {
                 service.count(.stale, in: slots) { answer(try? $0.get()) }
             } else if InfoWriter.showsKeyspace(sections), service.mayCount {
-                let moment = KeyCounting.Moment(status.groups, slots)
+                var moment = KeyCounting.Moment(status.groups, slots)
+                if slots == nil, status.locations.contains(where: { !$0.nodes.contains(status.node) }) {
+                    moment.askedAt = NIODeadline.now().uptimeNanoseconds
+                }
                 shared.keyCount.ask(shared.service, at: moment, on: loop.eventLoop, answer)
             } else {
                 answer(nil)

@@ -11,6 +11,8 @@ struct KeyCounting {
         /// How far each group was applied here.
         var applied: [GroupID: LogIndex] = [:]
         var slots: SlotSet?
+        /// Set if other nodes hold some of the keys: their writes are not seen here, so no two moments are equal.
+        var askedAt: UInt64?
 
         /// As a node stands.
         init(_ groups: [NodeStatus.Group], _ slots: SlotSet? = nil) {

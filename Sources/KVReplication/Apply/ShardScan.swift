@@ -20,6 +20,11 @@ extension ScanRequest {
     }
 }
 
+extension ScanPage.Row {
+    /// How much the row counts towards `ScanRequest.pageBytesMax`.
+    package var pageBytes: Int { key.count + value.count + 32 }
+}
+
 extension [UInt8] {
     /// The least byte string that is greater than all that start with this one.
     ///
@@ -104,10 +109,11 @@ package enum ShardScan {
                 }
                 let key = [UInt8](walks[position].userKey)
                 let value = request.keysOnly ? [] : [UInt8](stored.bytes)
-                bytes += key.count + value.count + 32
                 let ahead = shards[position].millisecondsAhead
                 let expiresAt = stored.expiresAt == 0 ? 0 : max(stored.expiresAt, ahead + 1) - ahead
-                page.rows.append(ScanPage.Row(key: key, value: value, version: stored.version, expiresAt: expiresAt))
+                let row = ScanPage.Row(key: key, value: value, version: stored.version, expiresAt: expiresAt)
+                bytes += row.pageBytes
+                page.rows.append(row)
             }
             try walks[position].step()
         }

@@ -10,6 +10,8 @@ package struct PeerCall: Sendable, Equatable {
         case answer = 2
         /// An answer whose payload is an error.
         case failure = 3
+        /// The receiver is still working on a question, so the caller's timeout starts again.
+        case pending = 4
     }
 
     package var kind: Kind

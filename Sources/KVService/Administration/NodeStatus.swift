@@ -78,13 +78,16 @@ package struct NodeStatus: Sendable, Equatable {
         package var term: Term
         /// The nodes that hold its data, ascending; a replica that is still arriving is left out.
         package var nodes: [NodeID]
+        /// How many replicas vote; during a change, the smaller of the numbers before and after.
+        package var voterCount: Int
 
         /// A location with these parts.
-        package init(id: GroupID, leader: NodeID?, term: Term, nodes: [NodeID]) {
+        package init(id: GroupID, leader: NodeID?, term: Term, nodes: [NodeID], voterCount: Int) {
             self.id = id
             self.leader = leader
             self.term = term
             self.nodes = nodes
+            self.voterCount = voterCount
         }
     }
 

@@ -6,7 +6,7 @@ package enum Consistency: UInt8, Sendable {
     case linearizable = 0
     /// The same, by the leader's lease instead of a round where leases are on.
     case lease = 1
-    /// Whatever this very node has applied.
+    /// Whatever this node has applied, or the nearest node that has the key's group.
     case stale = 2
 }
 
@@ -34,6 +34,8 @@ package struct RequestBatch: Sendable {
         package var joinsPrevious: Bool
         /// Whether a node that does not lead the shard is to say who does instead of sending the request on.
         package var redirects = false
+        /// Whether another node sent it here, and takes it back if this node cannot serve it.
+        package var isForwarded = false
     }
 
     /// Whether any of them joins the one before.

@@ -9,12 +9,15 @@ package struct Origin: Sendable {
     package let tag: UInt64
     /// When the waiter stops waiting, in monotonic nanoseconds.
     package let deadline: UInt64
+    /// Numbers the requests as they reach this node, so that retries keep that order; 0 if they are not numbered.
+    package let arrival: UInt64
 
     /// An origin with these parts.
-    package init(sink: any ReplySink, tag: UInt64, deadline: UInt64) {
+    package init(sink: any ReplySink, tag: UInt64, deadline: UInt64, arrival: UInt64 = 0) {
         self.sink = sink
         self.tag = tag
         self.deadline = deadline
+        self.arrival = arrival
     }
 
     /// Answers.

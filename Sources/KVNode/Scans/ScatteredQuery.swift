@@ -1,0 +1,109 @@
+import KVBase
+import KVService
+
+/// Runs a scan or a count on the nodes that hold its shards, and combines their findings.
+///
+/// Each round asks all needed nodes in parallel. An answer names the shards that it covers, and the next round asks for
+/// the rest. So each shard is read exactly once, and the query finishes even if some shard is moving at every moment.
+///
+/// SENDABLE: touched on the home scheduler only.
+final class ScatteredQuery: @unchecked Sendable {
+    private static let retryNanoseconds: UInt64 = 10_000_000
+    /// A node that is still reading says so every second; after this much silence, the shards are asked for again.
+    private static let silenceNanosecondsMax: UInt64 = 2_500_000_000
+
+    private let node: Node
+    private let query: ShardQuery
+    private let completion: Node.FindingsCompletion
+    private let isShortened: Bool
+    private var missing: Set<ShardID>
+    private var parts: [ShardFindings] = []
+    private var openAnswers = 0
+    private var failure: ServiceError?
+    /// When retries end; set after the first round, which may take as long as the data requires.
+    private var deadline: UInt64?
+
+    init(_ query: ShardQuery, at node: Node, isShortened: Bool = true, _ completion: @escaping Node.FindingsCompletion)
+    {
+        self.node = node
+        self.query = query
+        self.isShortened = isShortened
+        self.completion = completion
+        missing = Set(query.shards)
+    }
+
+    /// Asks for the shards that have not been read yet.
+    func beginRound() {
+        if let retirement = node.retirement { return completion(.failure(retirement)) }
+        var assigned: [NodeID: [ShardID]] = [:]
+        for shard in missing.sorted() {
+            if let source = source(of: shard) { assigned[source, default: []].append(shard) }
+        }
+        guard !assigned.isEmpty else { return endRound() }
+        openAnswers = assigned.count
+        for (source, shards) in assigned.sorted(by: { $0.key < $1.key }) {
+            ask(source, query.part(shards, isShortened: isShortened)) { [self] result in
+                node.onHome { [self] in note(result) }
+            }
+        }
+    }
+
+    /// The node to ask: this one if it can answer, and after a failure the leader, which is the most likely to succeed.
+    private func source(of shard: ShardID) -> NodeID? {
+        let group = node.shardMap.owner(of: shard).group
+        let (leader, isRetry) = (node.reachableLeader(of: group), deadline != nil)
+        if let leader, isRetry { return leader }
+        guard leader != nil || query.consistency == .stale else { return nil }
+        if node.groups[group].map(node.mayRead) == true { return node.settings.node }
+        return query.consistency == .stale ? node.staleSource(of: group, isRetry: isRetry) ?? leader : leader
+    }
+
+    private func ask(_ source: NodeID, _ part: ShardQuery, _ answered: @escaping Node.FindingsCompletion) {
+        guard source != node.settings.node else { return node.readAvailableShards(part, answered) }
+        node.call(source, .shardQuery, part.encoded, timeoutNanoseconds: Self.silenceNanosecondsMax) { [node] result in
+            node.environment.scanners.submit {
+                let findings: Result<ShardFindings, ServiceError> = result.flatMap { payload in
+                    guard let findings = try? ShardFindings(decoding: payload),
+                        Set(part.shards).isSuperset(of: findings.shards)
+                    else { return .failure(ServiceError(.internalError, "node \(source) sent an invalid scan result")) }
+                    return .success(findings)
+                }
+                answered(findings)
+            }
+        }
+    }
+
+    private func note(_ result: Result<ShardFindings, ServiceError>) {
+        switch result {
+        case .success(let findings):
+            missing.subtract(findings.shards)
+            if !findings.shards.isEmpty { parts.append(findings) }
+        case .failure(let error): failure = error
+        }
+        openAnswers -= 1
+        if openAnswers == 0 { endRound() }
+    }
+
+    private func endRound() {
+        guard let shard = missing.min() else { return finish() }
+        let now = node.clock.monotonicNanoseconds
+        let deadline = deadline ?? now + node.shardWaitNanoseconds
+        self.deadline = deadline
+        guard now < deadline, failure?.code != .overloaded else {
+            let group = node.shardMap.owner(of: shard).group
+            let hasLeader = node.reachableLeader(of: group) != nil
+            return completion(.failure(hasLeader ? failure ?? node.movingError(shard) : node.noLeaderError(of: group)))
+        }
+        _ = node.home.schedule(afterNanoseconds: Self.retryNanoseconds) { [self] in beginRound() }
+    }
+
+    private func finish() {
+        if parts.count == 1 { return completion(.success(parts[0])) }
+        node.environment.scanners.submit { [self, parts] in
+            let (findings, isCutShort) = query.merge(parts)
+            guard isCutShort, isShortened else { return completion(.success(findings)) }
+            // The keys are not spread evenly, for example because they share a tag.
+            node.onHome { [self] in ScatteredQuery(query, at: node, isShortened: false, completion).beginRound() }
+        }
+    }
+}

@@ -1,0 +1,92 @@
+package import KVBase
+import KVReplication
+package import KVService
+import KVStorage
+
+/// A read over many keys that one node is asked to run on some shards.
+package struct ShardQuery: Sendable, Equatable {
+    /// The page to read; nil to count the keys.
+    var scan: ScanRequest?
+    var consistency: Consistency
+    /// Ascending, without repeats.
+    var shards: [ShardID]
+
+    /// A query with these parts.
+    package init(scan: ScanRequest?, consistency: Consistency, shards: [ShardID]) {
+        self.scan = scan
+        self.consistency = consistency
+        self.shards = shards
+    }
+
+    /// How long ago a key must have expired, without its group logging that, for the query to run again.
+    ///
+    /// A count nearly always meets a key that has just expired, so it repeats only for an idle group.
+    var overdueMilliseconds: UInt64 { scan == nil ? 100 : 0 }
+
+    /// The query for some of the shards.
+    ///
+    /// Keys are spread by hash, so if `isShortened`, a page asks for little more than these shards' share of the rows.
+    func part(_ some: [ShardID], isShortened: Bool) -> ShardQuery {
+        var part = ShardQuery(scan: scan, consistency: consistency, shards: some)
+        if isShortened { part.scan?.limit = min(limit, limit * some.count / shards.count * 5 / 4 + 32) }
+        return part
+    }
+
+    /// How many rows a page may have.
+    var limit: Int { min(max(scan?.limit ?? 1, 1), ScanRequest.limitMax) }
+
+    /// Reads the shards; for a worker.
+    func run(over pinned: [PinnedShard<Tablet>], clock: inout ScanClock) throws -> ShardFindings {
+        let shards = pinned.map(\.shard).sorted()
+        guard let scan else { return ShardFindings(shards, count: try ShardScan.count(over: pinned, clock: &clock)) }
+        return ShardFindings(shards, page: try ShardScan.page(scan, over: pinned, clock: &clock))
+    }
+
+    /// Combines the findings from disjoint sets of shards.
+    ///
+    /// The page ends with the first part that has more rows than it sent, because that part's next key is unknown.
+    /// - Returns: the findings, and whether such a part ended the page before it was full.
+    func merge(_ parts: [ShardFindings]) -> (findings: ShardFindings, isCutShort: Bool) {
+        var merged = ShardFindings(shards, count: parts.reduce(0) { $0 &+ $1.count })
+        var rests = parts.map { $0.page.rows[...] }
+        var bytes = 0
+        while true {
+            let isFull = merged.page.rows.count >= limit || bytes >= ScanRequest.pageBytesMax
+            let isBlocked = zip(parts, rests).contains { $0.page.hasMore && $1.isEmpty }
+            let next = nearest(rests)
+            guard !isFull, !isBlocked, let next else {
+                merged.page.hasMore = isBlocked || next != nil
+                return (merged, isBlocked && !isFull)
+            }
+            let row = rests[next].removeFirst()
+            bytes += row.pageBytes
+            merged.page.rows.append(row)
+        }
+    }
+
+    /// The part whose first row comes next; nil if all are empty.
+    private func nearest(_ rests: [ArraySlice<ScanPage.Row>]) -> Int? {
+        var best: (part: Int, key: [UInt8])?
+        for (part, rest) in rests.enumerated() {
+            guard let key = rest.first?.key else { continue }
+            if let best, key.lexicographicallyPrecedes(best.key) == scan?.isReversed { continue }
+            best = (part, key)
+        }
+        return best?.part
+    }
+}
+
+/// The result of a `ShardQuery`.
+package struct ShardFindings: Sendable, Equatable {
+    /// The shards that were read, ascending; the caller asks again for the others.
+    var shards: [ShardID]
+    var count: UInt64
+    var page: ScanPage
+
+    /// Findings with these parts.
+    package init(_ shards: [ShardID], count: UInt64 = 0, page: ScanPage = ScanPage(rows: [], hasMore: false)) {
+        self.shards = shards
+        self.count = count
+        self.page = page
+    }
+}

@@ -1,0 +1,128 @@
+package import KVBase
+import KVReplication
+import KVService
+
+// The question and the answer of the topic `shardQuery`. docs/formats/peer-call.md
+
+extension ShardQuery {
+    private struct Flags: OptionSet {
+        let rawValue: UInt8
+
+        static let scan = Flags(rawValue: 1)
+        static let reversed = Flags(rawValue: 2)
+        static let keysOnly = Flags(rawValue: 4)
+        static let hasEnd = Flags(rawValue: 8)
+        static let known: Flags = [.scan, .reversed, .keysOnly, .hasEnd]
+    }
+
+    /// The bytes that are sent.
+    package var encoded: [UInt8] {
+        var bytes = [consistency.rawValue]
+        bytes.append(shards: shards)
+        guard let scan else { return bytes + [0] }
+        var flags = Flags.scan
+        if scan.isReversed { flags.insert(.reversed) }
+        if scan.keysOnly { flags.insert(.keysOnly) }
+        if scan.end != nil { flags.insert(.hasEnd) }
+        bytes.append(flags.rawValue)
+        bytes.append(lengthPrefixed: scan.start)
+        if let end = scan.end { bytes.append(lengthPrefixed: end) }
+        bytes.append(lengthPrefixed: scan.prefix)
+        bytes.append(varint: UInt64(limit))
+        return bytes
+    }
+
+    /// The query in the payload of a question.
+    package init(decoding payload: [UInt8]) throws(DecodingError) { self = try ByteReader.decode(payload, Self.read) }
+
+    private static func read(_ reader: inout ByteReader) throws(DecodingError) -> ShardQuery {
+        guard let consistency = Consistency(rawValue: try reader.readByte()) else {
+            throw .invalid(offset: 0, what: "an unknown consistency")
+        }
+        var query = ShardQuery(scan: nil, consistency: consistency, shards: try reader.readShards())
+        let flags = Flags(rawValue: try reader.readByte())
+        if flags.isEmpty { return query }
+        guard flags.contains(.scan), flags.isSubset(of: .known) else {
+            throw .invalid(offset: reader.offset - 1, what: "query flags \(flags.rawValue)")
+        }
+        query.scan = ScanRequest(
+            start: Array(try reader.readLengthPrefixed()),
+            end: flags.contains(.hasEnd) ? Array(try reader.readLengthPrefixed()) : nil,
+            prefix: Array(try reader.readLengthPrefixed()),
+            limit: try reader.readVarint(as: Int.self),
+            isReversed: flags.contains(.reversed),
+            keysOnly: flags.contains(.keysOnly),
+            consistency: consistency
+        )
+        guard query.scan?.limit == query.limit else {
+            throw .invalid(offset: reader.offset, what: "a limit out of range")
+        }
+        return query
+    }
+}
+
+extension ShardFindings {
+    /// The bytes that are sent; a last row that would not fit in a call is left for the next page.
+    package var encoded: [UInt8] {
+        var bytes: [UInt8] = []
+        bytes.append(shards: shards)
+        bytes.append(varint: count)
+        let hasMoreOffset = bytes.count
+        bytes.append(page.hasMore ? 1 : 0)
+        for row in page.rows {
+            guard bytes.count + row.pageBytes <= Node.callBytesMax else {
+                bytes[hasMoreOffset] = 1
+                break
+            }
+            bytes.append(lengthPrefixed: row.key)
+            bytes.append(lengthPrefixed: row.value)
+            bytes.append(varint: row.version)
+            bytes.append(varint: row.expiresAt)
+        }
+        return bytes
+    }
+
+    /// The findings in the payload of an answer.
+    package init(decoding payload: [UInt8]) throws(DecodingError) { self = try ByteReader.decode(payload, Self.read) }
+
+    private static func read(_ reader: inout ByteReader) throws(DecodingError) -> ShardFindings {
+        var findings = ShardFindings(try reader.readShards(), count: try reader.readVarint())
+        let hasMore = try reader.readByte()
+        guard hasMore == 0 || (hasMore == 1 && !reader.isAtEnd) else {
+            throw .invalid(offset: reader.offset - 1, what: "the mark \(hasMore) for further rows")
+        }
+        findings.page.hasMore = hasMore == 1
+        while !reader.isAtEnd {
+            guard findings.page.rows.count < ScanRequest.limitMax else {
+                throw .invalid(offset: reader.offset, what: "more than \(ScanRequest.limitMax) rows")
+            }
+            let row = ScanPage.Row(
+                key: Array(try reader.readLengthPrefixed()),
+                value: Array(try reader.readLengthPrefixed()),
+                version: try reader.readVarint(),
+                expiresAt: try reader.readVarint()
+            )
+            findings.page.rows.append(row)
+        }
+        return findings
+    }
+}
+
+extension [UInt8] {
+    fileprivate mutating func append(shards: [ShardID]) {
+        append(varint: UInt64(shards.count))
+        for shard in shards { append(varint: UInt64(shard.rawValue)) }
+    }
+}
+
+extension ByteReader {
+    fileprivate mutating func readShards() throws(DecodingError) -> [ShardID] {
+        var shards: [ShardID] = []
+        for _ in 0..<(try readVarint(as: UInt16.self)) {
+            let shard = ShardID(try readVarint(as: UInt32.self))
+            if let last = shards.last, last >= shard { throw .invalid(offset: offset, what: "shards out of order") }
+            shards.append(shard)
+        }
+        return shards
+    }
+}
