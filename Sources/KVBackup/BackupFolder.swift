@@ -68,12 +68,21 @@ package struct BackupFolder: Sendable {
 
     /// The newest whole backup in the repository here that was taken from the same life of the same node.
     package func newest(cluster: String, node: String, incarnation: String) -> (name: String, BackupManifest)? {
+        newest { $0.cluster == cluster && $0.node == node && $0.incarnation == incarnation }
+    }
+
+    /// The newest whole backup of a cluster with placement on, from whichever nodes.
+    ///
+    /// The tablet directories in such a backup name their replica, so tables of different nodes never match.
+    package func newestPlaced(cluster: String) -> (name: String, BackupManifest)? {
+        newest { $0.cluster == cluster && $0.replicas != nil }
+    }
+
+    private func newest(where fits: (BackupManifest) -> Bool) -> (name: String, BackupManifest)? {
         // A repository that cannot be listed has nothing to use again.
         let all = (try? list()) ?? []
         let fitting = all.compactMap { name, result -> (String, BackupManifest)? in
-            guard case .success(let manifest) = result, manifest.cluster == cluster, manifest.node == node,
-                manifest.incarnation == incarnation
-            else { return nil }
+            guard case .success(let manifest) = result, fits(manifest) else { return nil }
             return (name, manifest)
         }
         return fitting.max { $0.1.createdAtMs < $1.1.createdAtMs }

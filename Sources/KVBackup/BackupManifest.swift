@@ -73,6 +73,8 @@ package struct BackupManifest: Codable, Equatable, Sendable {
         package var term: UInt64
         /// The shards.
         package var tablets: [Tablet]
+        /// The node that supplied the group; nil if one node supplied the whole backup.
+        package var node: String?
 
         /// A group with these parts.
         package init(group: UInt32, index: UInt64, term: UInt64, tablets: [Tablet]) {
@@ -92,9 +94,9 @@ package struct BackupManifest: Codable, Equatable, Sendable {
     package var format = BackupManifest.formatNumber
     /// The cluster, 32 hexadecimal digits.
     package var cluster: String
-    /// The node that it was taken from.
+    /// The node that it was taken from, or the first of several.
     package var node: String
-    /// The life of that node's data directory.
+    /// The incarnation of that node; empty if several nodes supplied the backup.
     package var incarnation: String
     /// How many shards the cluster has.
     package var shardCount: Int
@@ -106,6 +108,8 @@ package struct BackupManifest: Codable, Equatable, Sendable {
     package var base: String?
     /// The groups.
     package var groups: [Group]
+    /// The number of replicas of each group; nil if placement was off.
+    package var replicas: Int?
 
     /// A manifest with these parts.
     package init(
@@ -126,6 +130,12 @@ package struct BackupManifest: Codable, Equatable, Sendable {
         self.createdAtMs = createdAtMs
         self.base = base
         self.groups = groups
+    }
+
+    /// Names the sources for messages, such as "nodes 1, 4".
+    package var sourceText: String {
+        let nodes = Set(groups.map { $0.node ?? node }).sorted { ($0.count, $0) < ($1.count, $1) }
+        return (nodes.count == 1 ? "node " : "nodes ") + nodes.joined(separator: ", ")
     }
 
     /// Bytes of all files.
@@ -161,6 +171,8 @@ package struct BackupManifest: Codable, Equatable, Sendable {
     package var fault: String? {
         guard ClusterID(cluster) != nil else { return "'\(cluster)' is not a cluster id" }
         guard (1...16_384).contains(shardCount) else { return "invalid shard count \(shardCount)" }
+        if let replicas, replicas != 3, replicas != 5 { return "invalid number of replicas \(replicas)" }
+        guard Set(groups.map(\.group)).count == groups.count else { return "a group is listed twice" }
         var shards: Set<UInt32> = []
         for group in groups {
             guard group.group != 0, group.index > 0, group.term > 0 else { return "group \(group.group) has no index" }

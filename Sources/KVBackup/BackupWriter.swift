@@ -5,7 +5,7 @@ package import KVEnvironment
 ///
 /// A table of the backup before, of the same life of the same node, is linked instead of fetched: tables never change, and it is held
 /// against its checksum first. So each backup stands by itself, and any may be removed.
-package struct BackupWriter {
+package struct BackupWriter: Sendable {
     private let repository: BackupFolder
     private let folder: BackupFolder
     private let name: String

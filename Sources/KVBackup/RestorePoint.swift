@@ -89,7 +89,10 @@ struct RestorePoint {
             case .time(let time): guard entry.time <= time else { return false }
             case .committed: break
             }
-            if entry.kind == .commands, let order = ShardOrderEntry(entry.payload) {
+            // An order about another group's shard does not change the shards that are restored from this log.
+            if entry.kind == .commands, let order = ShardOrderEntry(entry.payload),
+                group.tablets.contains(where: { $0.shard == order.shard.rawValue })
+            {
                 let point =
                     groups.count == 1
                     ? "\(target.index)', \(backupTimeText(targetTime))" : "\(backupTimeText(targetTime))'"

@@ -1,4 +1,4 @@
-/// Whether all nodes hold the same.
+/// Whether the replicas of every shard hold the same data.
 public struct DigestComparison: Sendable, Equatable {
     /// What differs; empty where all nodes answered and hold the same at the same applied index.
     public let differences: [String]
@@ -7,8 +7,8 @@ public struct DigestComparison: Sendable, Equatable {
 
     /// Whether nothing differs.
     public var areEqual: Bool { differences.isEmpty }
-    /// How many keys the first node that answered holds.
-    public var keys: UInt64 { keysByNode.lazy.compactMap { $0 }.first ?? 0 }
+    /// How many keys the cluster holds, counting one replica of each shard.
+    public let keys: UInt64
 
     private struct ShardKey: Hashable {
         let group: String
@@ -38,11 +38,14 @@ public struct DigestComparison: Sendable, Equatable {
         }
         if answered > 0, byShard.isEmpty { differences.append("no node holds a shard") }
         let order = byShard.keys.sorted { (UInt64($0.shard) ?? .max, $0.group) < (UInt64($1.shard) ?? .max, $1.group) }
+        var keysByShard: [String: UInt64] = [:]
         for key in order {
             let digests = byShard[key] ?? []
             guard let (first, expected) = digests.first else { continue }
-            if digests.count < answered {
-                differences.append("shard \(key.shard): only \(digests.count) of \(answered) nodes hold it")
+            keysByShard[key.shard] = expected.keys
+            let holders = expected.replicas ?? answered
+            if digests.count < holders {
+                differences.append("shard \(key.shard): only \(digests.count) of \(holders) nodes hold it")
             }
             for (endpoint, digest) in digests.dropFirst() {
                 if digest.appliedIndex != expected.appliedIndex {
@@ -57,6 +60,10 @@ public struct DigestComparison: Sendable, Equatable {
                 }
             }
         }
+        if let count = byShard.values.joined().compactMap(\.1.shardCount).max(), keysByShard.count < count {
+            differences.append("the nodes that answered hold only \(keysByShard.count) of \(count) shards")
+        }
+        keys = keysByShard.values.reduce(0, &+)
         self.differences = differences
         self.keysByNode = keysByNode
     }

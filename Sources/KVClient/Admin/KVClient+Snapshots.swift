@@ -56,6 +56,8 @@ public struct HeldSnapshot: Codable, Equatable, Sendable {
     public let fenced: Bool
     /// The groups that own shards.
     public let groups: [Group]
+    /// The number of replicas of each group; nil if placement is off.
+    public let replicas: Int?
 }
 
 /// Applied entries of a group's log.
@@ -81,6 +83,20 @@ extension KVClient {
         within limit: Duration
     ) async throws(ClientError) -> HeldSnapshot {
         let path = "/admin/v1/snapshots" + (fence ? "?fence=true" : stale ? "?stale=true" : "")
+        return try Self.decode(try await http.send("POST", path, [], to: endpoint, within: limit), endpoint)
+    }
+
+    /// Takes a snapshot of some of a node's groups, for a cluster in which no node has all shards.
+    ///
+    /// Shards may move between two calls, so the caller must check that its snapshots cover every shard.
+    /// - Throws: `ClientError`; `.httpStatus(503, …)` if the node lacks one of the groups, or a shard is moving.
+    public func beginSnapshot(
+        of groups: [UInt32],
+        on endpoint: Endpoint,
+        stale: Bool = false,
+        within limit: Duration
+    ) async throws(ClientError) -> HeldSnapshot {
+        let path = "/admin/v1/snapshots?stale=\(stale)&groups=" + groups.map { "\($0)" }.joined(separator: ",")
         return try Self.decode(try await http.send("POST", path, [], to: endpoint, within: limit), endpoint)
     }
 

@@ -235,6 +235,10 @@ public struct ShardDigest: Sendable, Equatable, Codable {
     public var keys: UInt64
     /// A hash over keys, versions, expiries and values, 16 hexadecimal digits.
     public var hash: String
+    /// How many nodes must hold the shard; nil if every node holds every shard.
+    public var replicas: Int?
+    /// How many shards the cluster has; set together with `replicas`.
+    public var shardCount: Int?
 
     /// Reads what is there; a missing member has its empty value.
     public init(from decoder: any Decoder) throws {
@@ -244,5 +248,7 @@ public struct ShardDigest: Sendable, Equatable, Codable {
         appliedIndex = container.number("appliedIndex")
         keys = container.number("keys")
         hash = container.text("hash") ?? ""
+        replicas = container.text("replicas").flatMap { Int($0) }
+        shardCount = container.text("shardCount").flatMap { Int($0) }
     }
 }

@@ -110,7 +110,9 @@ let openAPIOperatorPaths = #"""
                           "shard": {"type": "string"},
                           "appliedIndex": {"type": "integer"},
                           "keys": {"type": "integer"},
-                          "hash": {"type": "string"}
+                          "hash": {"type": "string"},
+                          "replicas": {"type": "integer"},
+                          "shardCount": {"type": "integer"}
                         }
                       }
                     }
@@ -249,10 +251,11 @@ let openAPIOperatorPaths = #"""
       "post": {
         "operationId": "beginSnapshot",
         "tags": ["administration"],
-        "summary": "Takes a snapshot of all shards for a backup; used by kvctl snapshot save",
+        "summary": "Takes a snapshot of all shards, or of some groups, for a backup; used by kvctl snapshot save",
         "parameters": [
           {"name": "fence", "in": "query", "schema": {"type": "boolean"}},
-          {"name": "stale", "in": "query", "schema": {"type": "boolean"}}
+          {"name": "stale", "in": "query", "schema": {"type": "boolean"}},
+          {"name": "groups", "in": "query", "schema": {"type": "string", "pattern": "^[0-9]+(,[0-9]+)*$"}}
         ],
         "responses": {
           "200": {

@@ -6,7 +6,7 @@ import NIOCore
 
 // Backups: what `kvctl snapshot` uses. docs/operations/backup.md
 //
-//     POST   /admin/v1/snapshots?fence=&stale=             cuts every group that owns shards and says what there is to read
+//     POST   /admin/v1/snapshots?fence=&stale=&groups=     captures these groups, or all shards, and lists the files
 //     GET    /admin/v1/snapshots/{id}?path=&offset=&count= a piece of a file: u32 CRC32C of the rest (little-endian) · bytes
 //     DELETE /admin/v1/snapshots/{id}                      ends it
 //     GET    /admin/v1/log?group=&from=&count=             applied entries: u32 CRC32C of the rest · u64 last · u64 applied · entries
@@ -32,7 +32,7 @@ extension HTTPEdge {
         guard let backup else { throw HTTPFailure(.notFound, "not_found", "this server does not support backups") }
         switch (endpoint, method) {
         case (.snapshots, .post):
-            try target.check(["fence", "stale"])
+            try target.check(["fence", "stale", "groups"])
             let cut: BackupCut
             switch (try target.flag("fence"), try target.flag("stale")) {
             case (false, false): cut = .current
@@ -40,7 +40,12 @@ extension HTTPEdge {
             case (false, true): cut = .stale
             case (true, true): throw .badRequest("'fence' and 'stale' cannot be used together")
             }
-            let made = try await value { backup.beginBackup(cut, completion: $0) }
+            let names = target.text("groups")?.split(separator: ",", omittingEmptySubsequences: false)
+            let groups = try names?.map { name throws(HTTPFailure) in try groupID(String(name)) }
+            guard groups == nil || cut != .fenced else {
+                throw .badRequest("'fence' and 'groups' cannot be used together")
+            }
+            let made = try await value { backup.beginBackup(cut, of: groups, completion: $0) }
             return json(.ok, made.json)
         case (.snapshot, .get):
             try target.check(["path", "offset", "count"])
@@ -117,6 +122,7 @@ extension BackupDescription {
             $0.field("incarnation", incarnation.description)
             $0.field("shardCount", shardCount)
             $0.field("fenced", isFenced)
+            if let replicas { $0.field("replicas", replicas) }
             $0.key("groups")
             $0.array(groups) { json, group in
                 json.object {

@@ -15,6 +15,8 @@ extension HTTPEdge {
                     $0.field("appliedIndex", digest.appliedIndex)
                     $0.field("keys", digest.keys)
                     $0.field("hash", hexadecimal(digest.hash))
+                    if let replicas = digest.replicas { $0.field("replicas", replicas) }
+                    if let shardCount = digest.shardCount { $0.field("shardCount", shardCount) }
                 }
             }
         }

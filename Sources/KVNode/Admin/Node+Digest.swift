@@ -1,4 +1,5 @@
 import KVBase
+import KVController
 import KVReplication
 package import KVService
 import KVStorage
@@ -6,16 +7,27 @@ import KVStorage
 extension Node {
     package func digest(completion: @escaping @Sendable (Result<[ShardDigest], ServiceError>) -> Void) {
         onHome { [self] in
-            // What was let go is nobody's data.
-            let pinned = groups.data.compactMap { group in
-                groups.shardMachine(of: group.id).map {
-                    (group.id, $0.pin().filter { !$0.mark.flags.contains(.released) })
-                }
+            let state = controller.state
+            let isSpread =
+                state.placement != nil && state.dataGroups.contains { state.nodes(of: $0).count < state.nodes.count }
+            let shardCount = isSpread ? shardMap.shardCount : nil
+            let pinned = groups.data.map { group in
+                let shards = groups.shardMachine(of: group.id)?.pin() ?? []
+                return (
+                    group: group.id,
+                    // A released tablet is empty, because its shard has moved to another group.
+                    shards: shards.filter { !$0.mark.flags.contains(.released) },
+                    replicas: isSpread ? state.nodes(of: group.id).count : nil
+                )
             }
             environment.scanners.submit {
                 do {
-                    let digests = try pinned.flatMap { id, shards in
-                        try shards.map { try ShardScan.digest(of: $0, group: id) }
+                    let digests = try pinned.flatMap { group, shards, replicas in
+                        try shards.map { shard in
+                            var digest = try ShardScan.digest(of: shard, group: group)
+                            (digest.replicas, digest.shardCount) = (replicas, shardCount)
+                            return digest
+                        }
                     }
                     completion(.success(digests))
                 } catch {

@@ -1,4 +1,5 @@
 import KVBase
+import KVEnvironment
 
 /// The snapshots that a node holds for backups.
 struct OpenBackups {
@@ -15,6 +16,15 @@ struct OpenBackups {
     static let idleNanoseconds: UInt64 = 600_000_000_000
     /// The most bytes that one read returns.
     static let pieceBytesMax = 8 << 20
+
+    /// With placement on, snapshots are kept in this folder of the data directory, so that they outlive their replica.
+    static let folderName = "open-snapshots"
+
+    /// Removes the snapshots that an earlier process left open.
+    static func removeLeftovers(in dataDirectory: String, _ fileSystem: any FileSystem) throws(FileError) {
+        let folder = dataDirectory + "/" + folderName
+        if fileSystem.exists(folder) { try fileSystem.removeTree(folder) }
+    }
 
     private(set) var open: [String: Backup] = [:]
     /// How many snapshots are being created.

@@ -4,9 +4,12 @@ package import KVBase
 ///
 /// A snapshot is made once, read in pieces and ended; one that nobody reads is removed after a while. Any thread.
 package protocol BackupService: AnyObject, Sendable {
-    /// Cuts every group that owns shards, each at its applied index, all in one turn of the loop; the files stay until `endBackup`.
+    /// Captures groups at their applied indexes, all in one turn of the loop; the files stay until `endBackup`.
+    ///
+    /// If `groups` is nil, the node must hold every shard.
     func beginBackup(
         _ cut: BackupCut,
+        of groups: [GroupID]?,
         completion: @escaping @Sendable (Result<BackupDescription, ServiceError>) -> Void
     )
     /// Reads part of a file of a snapshot; shorter than `count` at its end.
@@ -131,6 +134,8 @@ package struct BackupDescription: Sendable, Equatable {
     package var isFenced: Bool
     /// The groups that own shards.
     package var groups: [Group]
+    /// The number of replicas of each group; nil if placement is off.
+    package var replicas: Int?
 
     /// A snapshot with these parts.
     package init(
@@ -140,7 +145,8 @@ package struct BackupDescription: Sendable, Equatable {
         incarnation: Incarnation,
         shardCount: Int,
         isFenced: Bool,
-        groups: [Group]
+        groups: [Group],
+        replicas: Int?
     ) {
         self.id = id
         self.cluster = cluster
@@ -149,6 +155,7 @@ package struct BackupDescription: Sendable, Equatable {
         self.shardCount = shardCount
         self.isFenced = isFenced
         self.groups = groups
+        self.replicas = replicas
     }
 }
 

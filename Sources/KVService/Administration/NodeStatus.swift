@@ -265,6 +265,10 @@ package struct ShardDigest: Sendable, Equatable {
     package var keys: UInt64
     /// A hash over keys, versions, expiries and values in key order.
     package var hash: UInt64
+    /// How many nodes must hold the shard; nil if every node holds every shard.
+    package var replicas: Int?
+    /// How many shards the cluster has; set together with `replicas`.
+    package var shardCount: Int?
 
     /// A digest with these parts.
     package init(group: GroupID, shard: ShardID, appliedIndex: LogIndex, keys: UInt64, hash: UInt64) {

@@ -73,7 +73,7 @@ struct SnapshotListCommand: ParsableCommand {
                     let index = manifest.groups.map { "\($0.index)" }.joined(separator: ",")
                     write(
                         "\(row.name)  \(backupTimeText(manifest.createdAtMs))  index \(index)  \(manifest.totalBytes) bytes  "
-                            + "node \(manifest.node)  cluster \(manifest.cluster)\n"
+                            + "\(manifest.sourceText)  cluster \(manifest.cluster)\n"
                     )
                 }
             }
@@ -115,19 +115,23 @@ struct SnapshotInspectCommand: ParsableCommand {
                 try writeJSON(Payload(manifest: manifest, log: logs, oneMoment: oneMoment))
                 return .ok
             }
-            write("cluster \(manifest.cluster), node \(manifest.node), made \(backupTimeText(manifest.createdAtMs))\n")
+            write("cluster \(manifest.cluster), \(manifest.sourceText), made \(backupTimeText(manifest.createdAtMs))\n")
             let reused = manifest.files.filter(\.file.reused)
             write(
                 "\(manifest.files.count) files, \(manifest.totalBytes) bytes"
                     + (manifest.base.map { ", \(reused.count) of them shared with \($0)" } ?? "") + "\n"
             )
+            let remedy =
+                manifest.groups.contains { $0.node != nil }
+                ? "'snapshot restore --until TIME' brings them to one" : "'snapshot save --fence' saves them together"
             write(
                 oneMoment
                     ? "all shards were saved at the same moment\n"
-                    : "the groups may have been saved at different moments; 'snapshot save --fence' saves them together\n"
+                    : "the groups may have been saved at different moments; \(remedy)\n"
             )
             for (group, log) in zip(manifest.groups, logs) {
-                write("group \(group.group): index \(group.index), term \(group.term)\n")
+                let source = group.node.map { ", from node \($0)" } ?? ""
+                write("group \(group.group): index \(group.index), term \(group.term)\(source)\n")
                 write(
                     log.last > group.index
                         ? "  log through index \(log.last), \(backupTimeText(log.timeMs))\n"

@@ -8,7 +8,7 @@ struct DigestCommand: AsyncParsableCommand {
         abstract:
             "Compare each shard's key count and content hash across nodes. Exit with 7 if they differ.",
         discussion: """
-            Every node reads all its data. A shard can be compared only if all nodes read it at the same applied \
+            Every node reads all its data. A shard can be compared only if all its nodes read it at the same applied \
             index. While clients are writing, the indexes may differ; the command then reports them and also exits \
             with 7.
             """

@@ -1,0 +1,105 @@
+import KVBase
+
+/// Chooses the node from which a backup reads each group.
+///
+/// If one node has all groups, the backup reads only from that node. Otherwise the reads are spread over the nodes.
+package struct BackupSources {
+    /// A replica that holds shards, as its node's status describes it.
+    package struct Replica {
+        let node: String
+        let group: UInt32
+        let isLeader: Bool
+        let term: UInt64
+        let appliedIndex: UInt64
+
+        /// A replica with these parts.
+        package init(node: String, group: UInt32, isLeader: Bool, term: UInt64, appliedIndex: UInt64) {
+            self.node = node
+            self.group = group
+            self.isLeader = isLeader
+            self.term = term
+            self.appliedIndex = appliedIndex
+        }
+    }
+
+    /// The kind of replica that suits a backup best.
+    package enum Preference {
+        /// Reading from followers spares the leaders.
+        case followers
+        /// A fenced backup needs the node that leads all groups.
+        case leaders
+        /// A stale backup cannot catch up with a leader.
+        case newest
+    }
+
+    private let preference: Preference
+    /// The operator's choice, which supplies every group that it has.
+    private let wanted: String?
+    private var failures: [String: Int] = [:]
+
+    /// A choice for which no node has failed yet.
+    package init(preferring preference: Preference, node wanted: String? = nil) {
+        self.preference = preference
+        self.wanted = wanted
+    }
+
+    /// Makes later choices prefer other nodes.
+    package mutating func noteFailure(of node: String) { failures[node, default: 0] += 1 }
+
+    /// The groups to read from each node.
+    ///
+    /// `earlier` names each group's source in the previous backup. Tables can be reused only from the same source.
+    package func choose(among replicas: [Replica], earlier: [UInt32: String] = [:]) -> [String: [UInt32]] {
+        let byGroup = Dictionary(grouping: replicas, by: \.group).mapValues(eligible)
+        let groups = byGroup.keys.sorted()
+        let complete = Dictionary(grouping: byGroup.values.joined(), by: \.node).filter { $1.count == groups.count }
+        if let node = complete.map({ (unsuitableCount($1), $0) }).min(by: <)?.1 { return [node: groups] }
+        var chosen: [String: [UInt32]] = [:]
+        for group in groups {
+            let ranks = byGroup[group, default: []].map {
+                ($0.node == earlier[group] ? 0 : 1, unsuitableCount([$0]), chosen[$0.node]?.count ?? 0, $0.node)
+            }
+            if let node = ranks.min(by: <)?.3 { chosen[node, default: []].append(group) }
+        }
+        return chosen
+    }
+
+    private func unsuitableCount(_ replicas: [Replica]) -> Int {
+        guard preference != .newest else { return replicas.reduce(0) { $0 &- Int(clamping: $1.appliedIndex) } }
+        return replicas.count { $0.isLeader != (preference == .leaders) }
+    }
+
+    private func eligible(_ replicas: [Replica]) -> [Replica] {
+        // Replicas that a recovery left behind hold a history that the cluster has abandoned.
+        let recoveries = replicas.map { RecoveryTerms.recoveries(before: $0.term) }.max()
+        let current = replicas.filter { RecoveryTerms.recoveries(before: $0.term) == recoveries }
+        if let replica = current.first(where: { $0.node == wanted }) { return [replica] }
+        guard preference != .leaders else { return current }
+        let fewest = current.map { failures[$0.node, default: 0] }.min()
+        return current.filter { failures[$0.node, default: 0] == fewest }
+    }
+}
+
+/// Decides which group supplies each shard, if the groups of a backup were captured at different moments.
+///
+/// A shard that moved in between may appear twice or not at all. Each copy was in service when it was captured, so it
+/// has all writes that were acknowledged before the backup began.
+package struct ShardCoverage: Sendable {
+    private var newest: [UInt32: (group: UInt32, epoch: UInt64)] = [:]
+
+    /// A coverage of no shard.
+    package init() {}
+
+    /// Records a captured copy of a shard; the highest epoch wins.
+    package mutating func add(shard: UInt32, epoch: UInt64, group: UInt32) {
+        if epoch >= newest[shard]?.epoch ?? 0 { newest[shard] = (group, epoch) }
+    }
+
+    /// The group whose copy of a shard belongs in the backup.
+    package func group(of shard: UInt32) -> UInt32? { newest[shard]?.group }
+
+    /// The shards that no group supplied.
+    package func missing(of shardCount: Int) -> [UInt32] {
+        (0..<UInt32(clamping: min(shardCount, Slot.count))).filter { newest[$0] == nil }
+    }
+}

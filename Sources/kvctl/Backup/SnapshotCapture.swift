@@ -1,0 +1,142 @@
+import KVBackup
+import KVClient
+
+/// The snapshot that one node holds for a backup.
+struct SnapshotPart: Sendable {
+    let held: HeldSnapshot
+    let endpoint: Endpoint
+}
+
+extension ShardCoverage {
+    init(_ parts: [SnapshotPart]) {
+        self.init()
+        for group in parts.flatMap(\.held.groups) {
+            for tablet in group.tablets { add(shard: tablet.shard, epoch: tablet.epoch, group: group.group) }
+        }
+    }
+}
+
+/// Asks nodes for snapshots that together cover every shard.
+struct SnapshotCapture: Sendable {
+    let client: KVClient
+    /// Holds the earlier backups; nil if no table is to be reused.
+    let repository: BackupFolder?
+    let from: String?
+    let fence: Bool
+    let stale: Bool
+    let limit: Duration
+
+    private typealias Nodes = [String: (status: NodeStatus, endpoint: Endpoint)]
+
+    /// The pauses between this many attempts add up to about half a minute, which outlasts the division of a group.
+    private static let attemptsMax = 25
+
+    /// Returns at least one part; tries again if a shard is moving, and tries other nodes if a node fails.
+    func begin() async throws -> [SnapshotPart] {
+        var sources = BackupSources(preferring: fence ? .leaders : stale ? .newest : .followers, node: from)
+        var failure: any Error = ClientError.closed
+        var refusedAttempts = 0
+        for attempt in 0..<Self.attemptsMax {
+            try await Task.sleep(for: .milliseconds(100 * attempt))
+            let nodes = try await answeringNodes()
+            let (parts, errors) = await ask(try choose(sources, nodes), nodes)
+            let missing = ShardCoverage(parts).missing(of: parts.first?.held.shardCount ?? 1)
+            if missing.isEmpty { return parts }
+            await end(parts)
+            failure = errors.values.first ?? Self.failure(missing: missing)
+            for node in errors.keys { sources.noteFailure(of: node) }
+            if let refusal = errors.values.first(where: { !$0.isAboutMovingShard }) {
+                refusedAttempts += 1
+                guard refusedAttempts < nodes.count else { throw refusal }
+            }
+        }
+        throw failure
+    }
+
+    /// Releases the snapshots; a node that cannot be reached releases its own after ten minutes.
+    func end(_ parts: [SnapshotPart]) async {
+        for part in parts { try? await client.endSnapshot(part.held.id, on: part.endpoint, within: .seconds(5)) }
+    }
+
+    private static func failure(missing: [UInt32]) -> any Error {
+        let names = missing.prefix(20).map { "\($0)" }.joined(separator: ", ") + (missing.count > 20 ? ", …" : "")
+        return ClientError.unavailable(
+            "the backup would be incomplete, because no node supplied shards \(names). Start their nodes, or wait until"
+                + " the shards have moved; see 'kvctl placement status'"
+        )
+    }
+
+    private func answeringNodes() async throws -> Nodes {
+        let answers = await client.status().compactMap { answer in
+            (try? answer.result.get()).map { (status: $0, endpoint: answer.endpoint) }
+        }
+        guard let first = answers.first(where: { from == nil ? !$0.status.isRemoved : $0.status.node == from }) else {
+            let text = from.map { "node \($0) does not answer" } ?? "no node answers"
+            throw CtlFailure(.cannotConnect, "cannot_connect", text)
+        }
+        // A backup must never mix two clusters, such as those on both sides of a recovery.
+        let others = answers.filter { $0.status.cluster == first.status.cluster && !$0.status.isRemoved }
+        return Dictionary(([first] + others).map { ($0.status.node, $0) }) { one, _ in one }
+    }
+
+    private func choose(_ sources: BackupSources, _ nodes: Nodes) throws -> [String: [UInt32]] {
+        let replicas = nodes.flatMap { node, answer in
+            answer.status.groups.compactMap { group -> BackupSources.Replica? in
+                guard let id = UInt32(group.id), !group.shards.isEmpty else { return nil }
+                let isLeader = group.role == "leader"
+                return .init(node: node, group: id, isLeader: isLeader, term: group.term, appliedIndex: group.appliedIndex)
+            }
+        }
+        var earlier: [UInt32: String] = [:]
+        if !stale, let cluster = nodes.values.first?.status.cluster, let base = repository?.newestPlaced(cluster: cluster) {
+            for group in base.1.groups { earlier[group.group] = group.node ?? base.1.node }
+        }
+        let chosen = sources.choose(among: replicas, earlier: earlier)
+        guard !chosen.isEmpty else {
+            throw ClientError.unavailable("none of the nodes that answer holds a shard; see 'kvctl status'")
+        }
+        guard !fence || chosen.count == 1 else {
+            let text =
+                "--fence needs one node that leads every group, but the groups are on different nodes. Save without --fence,"
+                + " run 'kvctl snapshot log', and restore with '--until TIME' to get one point in time"
+            throw CtlFailure(.error, "bad_request", text)
+        }
+        return chosen
+    }
+
+    private func ask(_ chosen: [String: [UInt32]], _ nodes: Nodes) async -> ([SnapshotPart], [String: ClientError]) {
+        await withTaskGroup(of: (String, Result<SnapshotPart, ClientError>).self) { tasks in
+            for (node, groups) in chosen {
+                guard let endpoint = nodes[node]?.endpoint else { continue }
+                tasks.addTask { (node, await ask(endpoint, for: chosen.count == 1 ? nil : groups)) }
+            }
+            var (parts, errors): ([SnapshotPart], [String: ClientError]) = ([], [:])
+            for await (node, result) in tasks {
+                switch result {
+                case .success(let part): parts.append(part)
+                case .failure(let error): errors[node] = error
+                }
+            }
+            return (parts.sorted { $0.held.node < $1.held.node }, errors)
+        }
+    }
+
+    /// Asks for all shards if `groups` is nil, which nodes of earlier releases understand too.
+    private func ask(_ endpoint: Endpoint, for groups: [UInt32]?) async -> Result<SnapshotPart, ClientError> {
+        do {
+            let held =
+                if let groups {
+                    try await client.beginSnapshot(of: groups, on: endpoint, stale: stale, within: limit)
+                } else {
+                    try await client.beginSnapshot(on: endpoint, fence: fence, stale: stale, within: limit)
+                }
+            return .success(SnapshotPart(held: held, endpoint: endpoint))
+        } catch { return .failure(error) }
+    }
+}
+
+extension ClientError {
+    fileprivate var isAboutMovingShard: Bool {
+        if case .httpStatus(_, let message) = self { message.hasPrefix("moving:") } else { false }
+    }
+}

@@ -1,0 +1,113 @@
+import KVBackup
+import KVClient
+import Synchronization
+
+/// Downloads the parts of a backup, from all their nodes in parallel.
+final class SnapshotDownload: Sendable {
+    private struct Progress {
+        var line: ProgressLine
+        var doneBytes: UInt64 = 0
+        /// Reused tables do not count toward the rate limit.
+        var fetchedBytes: UInt64 = 0
+    }
+
+    private let parts: [SnapshotPart]
+    private let coverage: ShardCoverage
+    private let client: KVClient
+    private let writer: BackupWriter
+    private let bytesPerSecond: Double?
+    private let limit: Duration
+    private let start = ContinuousClock.now
+    private let progress: Mutex<Progress>
+
+    init(_ parts: [SnapshotPart], client: KVClient, writer: BackupWriter, bytesPerSecond: Double?, limit: Duration) {
+        self.parts = parts
+        self.client = client
+        self.writer = writer
+        self.bytesPerSecond = bytesPerSecond
+        self.limit = limit
+        coverage = ShardCoverage(parts)
+        let total = parts.flatMap(\.held.groups).flatMap(\.tablets).flatMap(\.files).reduce(0) { $0 + $1.size }
+        progress = Mutex(Progress(line: ProgressLine(unit: "bytes", total: total)))
+    }
+
+    /// Returns the groups for the manifest; the first failure cancels the other downloads.
+    func run() async throws -> [BackupManifest.Group] {
+        defer { progress.withLock { $0.line.end() } }
+        return try await withThrowingTaskGroup(of: [BackupManifest.Group].self) { tasks in
+            for part in parts { tasks.addTask { try await self.fetch(part) } }
+            var groups: [BackupManifest.Group] = []
+            for try await fetched in tasks { groups += fetched }
+            return groups.sorted { $0.group < $1.group }
+        }
+    }
+
+    private func fetch(_ part: SnapshotPart) async throws -> [BackupManifest.Group] {
+        var groups: [BackupManifest.Group] = []
+        for held in part.held.groups {
+            var group = BackupManifest.Group(group: held.group, index: held.index, term: held.term, tablets: [])
+            if parts.count > 1 { group.node = part.held.node }
+            for tablet in held.tablets where coverage.group(of: tablet.shard) == held.group {
+                try writer.begin(group: held.group, shard: tablet.shard)
+                var files: [BackupManifest.File] = []
+                for file in tablet.files { files.append(try await fetch(file, of: tablet, in: held.group, part)) }
+                group.tablets.append(
+                    BackupManifest.Tablet(
+                        shard: tablet.shard,
+                        epoch: tablet.epoch,
+                        directory: tablet.directory,
+                        appliedIndex: tablet.appliedIndex,
+                        revision: tablet.revision,
+                        loggedTimeMs: tablet.loggedTimeMs,
+                        chainedHash: tablet.chainedHash,
+                        files: files
+                    )
+                )
+            }
+            if !group.tablets.isEmpty { groups.append(group) }
+        }
+        return groups
+    }
+
+    private func fetch(
+        _ file: HeldSnapshot.File,
+        of tablet: HeldSnapshot.Tablet,
+        in group: UInt32,
+        _ part: SnapshotPart
+    ) async throws -> BackupManifest.File {
+        let (shard, name) = (tablet.shard, file.name)
+        if let known = writer.reuse(group: group, shard: shard, directory: tablet.directory, name: name, size: file.size) {
+            progress.withLock { $0.doneBytes += file.size }
+            return known
+        }
+        let incoming = try writer.incoming(group: group, shard: shard, name: name)
+        while incoming.size < file.size {
+            try Task.checkCancellation()
+            let piece = try await client.readSnapshot(
+                part.held.id,
+                on: part.endpoint,
+                path: "\(group)/\(shard)/\(name)",
+                offset: incoming.size,
+                within: limit
+            )
+            guard !piece.isEmpty else {
+                throw BackupError(.damage, "\(name) ends at \(incoming.size) of \(file.size) bytes")
+            }
+            try incoming.add(piece)
+            try await pace(UInt64(piece.count))
+        }
+        return try incoming.end(name)
+    }
+
+    /// Shows the progress, and waits if the downloads together are faster than allowed.
+    private func pace(_ count: UInt64) async throws {
+        let fetched = progress.withLock {
+            $0.doneBytes += count
+            $0.fetchedBytes += count
+            $0.line.show(count: $0.doneBytes, position: $0.doneBytes)
+            return $0.fetchedBytes
+        }
+        guard let bytesPerSecond else { return }
+        try await Task.sleep(until: start + .seconds(Double(fetched) / bytesPerSecond), clock: .continuous)
+    }
+}

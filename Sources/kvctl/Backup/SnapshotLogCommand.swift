@@ -1,0 +1,158 @@
+import ArgumentParser
+import FoundationEssentials
+import KVBackup
+import KVBase
+import KVClient
+import KVPosix
+
+struct SnapshotLogCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "log",
+        abstract: "Add newer log entries to a backup, for point-in-time restore.",
+        discussion:
+            "Run this command regularly. Each run resumes after the last saved entry, as long as a node still has that part of the log."
+    )
+
+    @OptionGroup var global: GlobalOptions
+    @Argument(help: "Extend the backup in this directory.") var backup: String
+
+    private struct Row: Encodable {
+        let group: UInt32
+        let from: UInt64
+        let last: UInt64
+    }
+
+    func run() async throws {
+        try await global.perform { session in
+            let folder = BackupFolder(PosixFileSystem(), backup)
+            let manifest = try folder.manifest()
+            let nodes = try await answeringNodes(of: manifest.cluster, session.client)
+            var rows: [Row] = []
+            var failure: (any Error)?
+            for group in manifest.groups {
+                let log = RetainedLog(folder, group.group)
+                let before = try log.extent(after: group.index).last
+                // One unavailable group must not cause gaps in the saved logs of the other groups.
+                do {
+                    let last = try await extend(log, group, before, session.client, try sources(of: group, nodes))
+                    rows.append(Row(group: group.group, from: before, last: last))
+                } catch { failure = failure ?? error }
+            }
+            if let failure { throw failure }
+            switch global.output {
+            case .json: try writeJSON(rows)
+            case .table:
+                for row in rows {
+                    write(
+                        row.last > row.from
+                            ? "group \(row.group): log from index \(row.from + 1) through \(row.last)\n"
+                            : "group \(row.group): nothing was written since index \(row.from)\n"
+                    )
+                }
+            }
+            return .ok
+        }
+    }
+
+    private typealias Nodes = [(status: NodeStatus, endpoint: Endpoint)]
+
+    private func answeringNodes(of cluster: String, _ client: KVClient) async throws -> Nodes {
+        var nodes: Nodes = []
+        for answer in await client.status() {
+            guard case .success(let status) = answer.result, !status.isRemoved else { continue }
+            guard status.cluster == cluster else {
+                throw CtlFailure(
+                    .error,
+                    "bad_request",
+                    "the backup is of cluster \(cluster), but \(answer.endpoint) belongs to cluster \(status.cluster);"
+                        + " after 'kvctl recover' or a restore, make a new backup with 'kvctl snapshot save'"
+                )
+            }
+            nodes.append((status, answer.endpoint))
+        }
+        guard !nodes.isEmpty else { throw CtlFailure(.cannotConnect, "cannot_connect", "no node answers") }
+        return nodes
+    }
+
+    /// The nodes that have a group, the most advanced first; warns if a shard has left the group since the backup.
+    private func sources(of group: BackupManifest.Group, _ nodes: Nodes) throws -> [Endpoint] {
+        let remedy = "make a new backup with 'kvctl snapshot save'"
+        let replicas = nodes.compactMap { node in
+            node.status.groups.first { $0.id == "\(group.group)" }.map { (state: $0, endpoint: node.endpoint) }
+        }.sorted { $0.state.appliedIndex > $1.state.appliedIndex }
+        guard let newest = replicas.first?.state else {
+            throw ClientError.unavailable(
+                "none of the nodes that answer has group \(group.group); if the group was removed, \(remedy)"
+            )
+        }
+        let recoveries = RecoveryTerms.recoveries(before: group.term)
+        guard replicas.allSatisfy({ RecoveryTerms.recoveries(before: $0.state.term) <= recoveries }) else {
+            let text = "group \(group.group) was recovered, so its log no longer continues this backup; \(remedy)"
+            throw CtlFailure(.error, "bad_request", text)
+        }
+        if let moved = group.tablets.first(where: { !newest.shards.contains("\($0.shard)") }) {
+            write(
+                "warning: shard \(moved.shard) has left group \(group.group), and this backup cannot be restored past that"
+                    + " move; \(remedy)\n",
+                to: .standardError
+            )
+        }
+        return replicas.map(\.endpoint)
+    }
+
+    private func extend(
+        _ log: RetainedLog,
+        _ group: BackupManifest.Group,
+        _ before: UInt64,
+        _ client: KVClient,
+        _ endpoints: [Endpoint]
+    ) async throws -> UInt64 {
+        var failure: ClientError?
+        for endpoint in endpoints {
+            do {
+                // One that failed may have given part of it.
+                let start = failure == nil ? before : try log.extent(after: group.index).last
+                return try await extend(log, group, start, client, endpoint)
+            } catch let error as ClientError {
+                failure = error
+            }
+        }
+        throw failure ?? .closed
+    }
+
+    private func extend(
+        _ log: RetainedLog,
+        _ group: BackupManifest.Group,
+        _ before: UInt64,
+        _ client: KVClient,
+        _ endpoint: Endpoint
+    ) async throws -> UInt64 {
+        let limit = max(global.timeout.duration, .seconds(60))
+        var last = before
+        var goal: UInt64?
+        // What the node hands out has every write that was answered before it was asked.
+        let asked = UInt64(Date().timeIntervalSince1970 * 1_000)
+        var isWhole = true
+        while goal.map({ last < $0 }) ?? true {
+            // A file of the log holds a bounded part, so that memory is bounded too.
+            let first = last + 1
+            var pages: [[UInt8]] = []
+            var bytes = 0
+            while goal.map({ last < $0 }) ?? true, bytes < 64 << 20 {
+                let piece = try await client.readLog(group: group.group, from: last + 1, on: endpoint, within: limit)
+                if goal == nil { goal = piece.applied }
+                guard !piece.bytes.isEmpty else {
+                    isWhole = last >= piece.applied
+                    goal = last
+                    break
+                }
+                last = try RetainedLog.check(piece.bytes, group: group.group, after: last)
+                pages.append(piece.bytes)
+                bytes += piece.bytes.count
+            }
+            try log.append(from: first, behind: group.index, pages)
+        }
+        if isWhole { try log.reaches(asked) }
+        return last
+    }
+}
