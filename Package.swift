@@ -193,7 +193,7 @@ let modules: [Module] = [
     Module(
         "KVBackup",
         .library,
-        ["KVBase", "KVEnvironment", "KVInspection", "KVLog", "KVRaft", "KVReplication", "KVStorage"]
+        ["KVBase", "KVController", "KVEnvironment", "KVInspection", "KVLog", "KVRaft", "KVReplication", "KVStorage"]
     ),
     Module("KVOfflineTool", .library, ["KVInspection", "KVPosix", "ArgumentParser"]),
     Module(

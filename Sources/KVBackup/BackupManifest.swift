@@ -1,4 +1,5 @@
 import KVBase
+import KVController
 
 /// What a backup consists of: `manifest.json` in its folder, written last. docs/formats/backup.md
 package struct BackupManifest: Codable, Equatable, Sendable {
@@ -171,7 +172,9 @@ package struct BackupManifest: Codable, Equatable, Sendable {
     package var fault: String? {
         guard ClusterID(cluster) != nil else { return "'\(cluster)' is not a cluster id" }
         guard (1...16_384).contains(shardCount) else { return "invalid shard count \(shardCount)" }
-        if let replicas, replicas != 3, replicas != 5 { return "invalid number of replicas \(replicas)" }
+        if let replicas, !PlacementPolicy.replicasRange.contains(replicas) {
+            return "invalid number of replicas \(replicas)"
+        }
         guard Set(groups.map(\.group)).count == groups.count else { return "a group is listed twice" }
         var shards: Set<UInt32> = []
         for group in groups {

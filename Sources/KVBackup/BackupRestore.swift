@@ -1,4 +1,5 @@
 package import KVBase
+import KVController
 import KVEnvironment
 package import KVInspection
 import KVLog
@@ -12,8 +13,8 @@ import KVStorage
 /// 2. Every file is copied, held against its checksum and synced.
 /// 3. For another point in time (`RestorePoint`) each tablet takes the entries behind the backup of its group's log, by the node's own state
 ///    machine. Then its revision counter jumps, so that no version is given out again that the old cluster gave out after the backup. Where
-///    shards were in several groups, or had moved, each tablet is then given its place in the one new log.
-/// 4. The groups' manifests: all shards in group 1 with the new members, its log cut at the index that the tablets hold.
+///    shards were in several groups, or had moved, each tablet is then given its place in its new group's log.
+/// 4. The groups' manifests: the shards and members of `RestoreLayout`, each log cut at the index that the tablets hold.
 /// 5. `node.yaml`, which makes it a data directory: the new cluster and a random incarnation. Then `RESTORING` goes.
 ///
 /// A crash leaves either a directory that no node starts from and the next attempt clears, or a whole one.
@@ -33,8 +34,7 @@ package struct BackupRestore {
     private static let marker = IdentityStore.restoringName
     /// The lock of a node's data directory.
     private static let lockName = "LOCK"
-    /// The epoch under which a new cluster's shards start.
-    private static let firstEpoch = Epoch(1)
+    private static let firstEpoch = RestoreLayout.firstEpoch
 
     private let environment: ToolEnvironment
     private let backup: BackupFolder
@@ -66,13 +66,15 @@ package struct BackupRestore {
                 "the plan has the id of the cluster that was backed up: create a new plan with 'kvctl snapshot plan'"
             )
         }
-        let shards = try Self.shards(of: manifest, RestorePoint(backup, manifest).cuts(end))
+        let layout = RestoreLayout(manifest, members: plan.members.keys.sorted())
+        let all = try Self.shards(of: manifest, RestorePoint(backup, manifest).cuts(end), layout)
+        let shards = all.filter { layout.holds(node, shard: $0.tablet.shard) }
         // All shards as if they had been in one group, at the highest index of all.
         let target = LogCut(
-            index: shards.map(\.cut.index).max() ?? 1,
-            term: shards.map(\.cut.term).max() ?? 1
+            index: all.map(\.cut.index).max() ?? 1,
+            term: all.map(\.cut.term).max() ?? 1
         )
-        let hasMoved = manifest.groups.count > 1 || shards.contains { $0.tablet.epoch != Self.firstEpoch.rawValue }
+        let hasMoved = manifest.groups.count > 1 || all.contains { $0.tablet.epoch != Self.firstEpoch.rawValue }
         let lock = try lock(directory)
         defer { lock.release() }
         do throws(FileError) {
@@ -85,7 +87,8 @@ package struct BackupRestore {
             let copied = try copy(shards, into: directory, progress)
             for shard in shards { try replay(shard, in: directory, plan) }
             if hasMoved { try renumber(shards, to: target, in: directory) }
-            try writeGroups(shards, target, plan, directory)
+            try writeController(layout, plan, directory)
+            try writeGroups(shards, target, layout, directory)
             try complete(directory, node, plan)
             return Outcome(index: target.index, entries: Self.entries(shards), bytes: copied)
         } catch let error as BackupError {
@@ -95,16 +98,36 @@ package struct BackupRestore {
         }
     }
 
+    /// The folders of the backup that a member's restore reads, and their sizes.
+    /// - Throws: if the manifest cannot be read, or the plan has no such member.
+    package func folders(for node: NodeID, of plan: RestorePlan) throws(BackupError) -> [(path: String, bytes: UInt64)]
+    {
+        guard plan.members[node] != nil else { throw BackupError(.usage, "the plan has no member \(node)") }
+        let manifest = try backup.manifest()
+        let layout = RestoreLayout(manifest, members: plan.members.keys.sorted())
+        return manifest.groups.flatMap { group in
+            group.tablets.filter { layout.holds(node, shard: $0.shard) }.map { tablet in
+                (BackupManifest.path(group.group, tablet.shard, ""), tablet.files.reduce(0) { $0 + $1.size })
+            }
+        }
+    }
+
     /// A shard of the backup, and where in its group's log it is brought to.
     private struct Shard {
         let tablet: BackupManifest.Tablet
         let group: BackupManifest.Group
         let cut: LogCut
+        /// Its group in the new cluster.
+        let owner: GroupID
         /// Its directory in the new group.
         let name: GroupManifestState.TabletName
     }
 
-    private static func shards(of manifest: BackupManifest, _ cuts: [UInt32: LogCut]) throws(BackupError) -> [Shard] {
+    private static func shards(
+        of manifest: BackupManifest,
+        _ cuts: [UInt32: LogCut],
+        _ layout: RestoreLayout
+    ) throws(BackupError) -> [Shard] {
         guard !manifest.groups.isEmpty else { throw BackupError(.damage, "the backup has no groups") }
         let found = manifest.groups.flatMap { group in group.tablets.map { (tablet: $0, group: group) } }
             .sorted { $0.tablet.shard < $1.tablet.shard }
@@ -116,6 +139,7 @@ package struct BackupRestore {
                 tablet: shard.tablet,
                 group: shard.group,
                 cut: cuts[shard.group.group] ?? LogCut(index: shard.group.index, term: shard.group.term),
+                owner: layout.owners[Int(shard.tablet.shard)],
                 name: GroupManifestState.TabletName(
                     shard: ShardID(shard.tablet.shard),
                     epoch: firstEpoch,
@@ -222,10 +246,9 @@ package struct BackupRestore {
     private func copy(_ shards: [Shard], into directory: String, _ progress: (UInt64) -> Void) throws -> UInt64 {
         var copied: UInt64 = 0
         try fileSystem.createDirectory(directory + "/groups")
-        try fileSystem.createDirectory(directory + "/groups/1")
-        try fileSystem.synchronizeDirectory(directory + "/groups")
         for shard in shards {
             let target = Self.path(shard, in: directory)
+            try fileSystem.createDirectory(parentDirectory(of: target))
             try fileSystem.createDirectory(target)
             for file in shard.tablet.files {
                 try backup.copy(
@@ -241,15 +264,14 @@ package struct BackupRestore {
                 throw BackupError(.damage, "\(finding)")
             }
         }
-        try fileSystem.synchronizeDirectory(directory + "/groups/1")
         return copied
     }
 
     private static func path(_ shard: Shard, in directory: String) -> String {
-        directory + "/groups/1/" + shard.name.directory
+        directory + "/groups/\(shard.owner)/" + shard.name.directory
     }
 
-    /// Gives every tablet the epoch and the place in the log that the new cluster's first group has.
+    /// Gives every tablet the epoch and the place in the log that the new cluster's groups have.
     private func renumber(_ shards: [Shard], to target: LogCut, in directory: String) throws {
         for shard in shards {
             let path = Self.path(shard, in: directory)
@@ -272,7 +294,6 @@ package struct BackupRestore {
             try fileSystem.removeTree(path)
             try fileSystem.rename(path + ".new", to: path)
         }
-        try fileSystem.synchronizeDirectory(directory + "/groups/1")
     }
 
     /// SENDABLE: one thread uses it.
@@ -308,29 +329,50 @@ package struct BackupRestore {
         }
     }
 
-    private func writeGroups(
-        _ shards: [Shard],
-        _ target: LogCut,
-        _ plan: RestorePlan,
+    // MARK: The groups
+
+    private func writeController(_ layout: RestoreLayout, _ plan: RestorePlan, _ directory: String) throws {
+        let name = GroupManifestState.TabletName(shard: ShardID(0), epoch: Self.firstEpoch, number: 1)
+        guard let state = try layout.controllerState(plan) else {
+            return try writeGroup(.controller, [name], LogCut(index: 0, term: 0), layout, directory)
+        }
+        var mark = TabletMark()
+        (mark.epoch, mark.appliedIndex, mark.appliedTerm) = (name.epoch, 1, 1)
+        try fileSystem.createDirectory(directory + "/groups/0")
+        let path = directory + "/groups/0/" + name.directory
+        let offline = try OfflineTablet(environment, directory: path, mark: mark, creates: true)
+        var batch = WriteBatch()
+        for (row, bytes) in state.rows { batch.put(TabletRows.internalKey(row.rawValue), bytes) }
+        try offline.write(batch, mark: mark)
+        try offline.finish()
+        try writeGroup(.controller, [name], LogCut(index: 1, term: 1), layout, directory)
+    }
+
+    private func writeGroups(_ shards: [Shard], _ cut: LogCut, _ layout: RestoreLayout, _ directory: String) throws {
+        for (group, owned) in Dictionary(grouping: shards, by: \.owner).sorted(by: { $0.key < $1.key }) {
+            try writeGroup(group, owned.map(\.name), cut, layout, directory)
+        }
+    }
+
+    /// Writes a group's manifest, which also syncs the names of the group and its tablets.
+    private func writeGroup(
+        _ group: GroupID,
+        _ tablets: [GroupManifestState.TabletName],
+        _ cut: LogCut,
+        _ layout: RestoreLayout,
         _ directory: String
     ) throws {
-        let nodes = Dictionary(uniqueKeysWithValues: plan.members.keys.map { (ReplicaID($0.rawValue), $0) })
+        let nodes = layout.founders(of: group)
         var state = GroupManifestState()
         state.membership =
             GroupMembership(configuration: Configuration(voters: nodes.keys.sorted()), nodes: nodes).encoded
-        // Group 0 begins anew: its leader writes down the new cluster.
-        var controller = state
-        controller.tablets = [.init(shard: ShardID(0), epoch: Self.firstEpoch, number: 1)]
-        controller.nextNumber = 2
-        controller.highestEpoch[ShardID(0)] = Self.firstEpoch
-        try GroupStore.write(controller, into: directory + "/groups/0", fileSystem)
-        state.tablets = shards.map(\.name)
-        state.nextNumber = UInt64(state.tablets.count) + 1
-        for tablet in state.tablets { state.highestEpoch[tablet.shard] = tablet.epoch }
-        state.cutIndex = target.index
-        state.cutTerm = target.term
-        state.installedIndex = target.index
-        state.membershipIndex = target.index
-        try GroupStore.write(state, into: directory + "/groups/1", fileSystem)
+        state.tablets = tablets
+        state.nextNumber = (tablets.map(\.number).max() ?? 0) + 1
+        for tablet in tablets { state.highestEpoch[tablet.shard] = tablet.epoch }
+        state.cutIndex = cut.index
+        state.cutTerm = cut.term
+        state.installedIndex = cut.index
+        state.membershipIndex = cut.index
+        try GroupStore.write(state, into: directory + "/groups/\(group)", fileSystem)
     }
 }

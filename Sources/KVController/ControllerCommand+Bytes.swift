@@ -132,6 +132,10 @@ extension ControllerCommand {
             bytes.append(ControllerFormat.multiSlotUsed)
             bytes.append(varint: UInt64(group.rawValue))
             bytes.append(varint: milliseconds)
+        case .groupRecovered(let group, let survivor):
+            bytes.append(ControllerFormat.groupRecovered)
+            bytes.append(varint: UInt64(group.rawValue))
+            bytes.append(varint: survivor.rawValue)
         }
         return bytes
     }
@@ -222,6 +226,8 @@ extension ControllerCommand {
         case ControllerFormat.shardSettled: self = .shardSettled(try reader.readShard(), Epoch(try reader.readVarint()))
         case ControllerFormat.multiSlotUsed:
             self = .multiSlotUsed(try reader.readGroup(), atMilliseconds: try reader.readVarint())
+        case ControllerFormat.groupRecovered:
+            self = .groupRecovered(try reader.readGroup(), survivor: ReplicaID(try reader.readVarint()))
         default: throw .invalid(offset: 0, what: "controller command \(number)")
         }
         try reader.expectEnd()

@@ -119,6 +119,8 @@ package enum ControllerCommand: Sendable, Equatable {
     case shardSettled(ShardID, Epoch)
     /// A group served a request over several slots at this time, in milliseconds since 1970.
     case multiSlotUsed(GroupID, atMilliseconds: UInt64)
+    /// A group that lost its majority continues from this replica alone.
+    case groupRecovered(GroupID, survivor: ReplicaID)
 
     /// The feature level that this command sets, if earlier releases may not support that level.
     package var raisedLevel: UInt32? {

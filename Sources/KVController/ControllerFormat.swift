@@ -59,6 +59,7 @@ package enum ControllerFormat {
     static let groupPinned: UInt8 = 27
     static let shardSettled: UInt8 = 28
     static let multiSlotUsed: UInt8 = 29
+    static let groupRecovered: UInt8 = 30
 
     enum Flag {
         static let hasIncarnation: UInt8 = 1

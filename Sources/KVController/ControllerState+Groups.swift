@@ -61,6 +61,7 @@ extension ControllerState {
         groups[group] = nil
         founders[group] = nil
         lastMultiSlotUse[group] = nil
+        recoveries[group] = nil
         pinnedGroups.remove(group)
         manualGroups.remove(group)
         if !plantedBugs.contains(.reusesGroupNumber) { highestRemovedGroup = max(highestRemovedGroup, group) }

@@ -18,6 +18,7 @@ extension ControllerState {
         for (group, replicas) in groups.sorted(by: { $0.key < $1.key }) {
             bytes.append(flags: pinnedGroups.contains(group), manualGroups.contains(group))
             bytes.append(varint: lastMultiSlotUse[group] ?? 0)
+            bytes.append(varint: recoveries[group] ?? 0)
             for (_, replica) in replicas.sorted(by: { $0.key < $1.key }) {
                 bytes.append(flags: replica.isVoter, replica.isArriving)
             }
@@ -46,6 +47,8 @@ extension ControllerState {
             if isManual { read.manualGroups.insert(group) }
             let time = try reader.readVarint()
             if time > 0 { read.lastMultiSlotUse[group] = time }
+            let recovery = try reader.readVarint()
+            if recovery > 0 { read.recoveries[group] = recovery }
             for (id, var replica) in replicas.sorted(by: { $0.key < $1.key }) {
                 (replica.isVoter, replica.isArriving) = try reader.readTwoFlags()
                 read.groups[group]?[id] = replica

@@ -104,6 +104,8 @@ package struct ControllerState: Sendable, Equatable {
     /// Either can make a report about that replica false while the report travels. So a report carries the count from
     /// its sender's view, and is ignored if the count has changed.
     package internal(set) var reversals: UInt64 = 0
+    /// For each recovered group, the lowest number of a replica that was added after its latest recovery.
+    package internal(set) var recoveries: [GroupID: UInt64] = [:]
     /// The shards whose planned move has started.
     var startedShards: Set<ShardID> = []
     /// Group 0 if no group was ever removed.
@@ -193,6 +195,7 @@ package struct ControllerState: Sendable, Equatable {
         case .groupPinned(let group, let isPinned): setPinned(group, isPinned)
         case .shardSettled(let shard, let epoch): settle(shard, epoch)
         case .multiSlotUsed(let group, let milliseconds): noteMultiSlotUse(of: group, at: milliseconds)
+        case .groupRecovered(let group, let survivor): recover(group, from: survivor)
         }
     }
 

@@ -144,7 +144,8 @@ struct HTTPEdge: HTTPResponder {
             let format = ExpositionFormat(accept: request.headers[.accept] ?? "")
             return text(.ok, scrapes.text(format), contentType: format.contentType)
         case .key, .increment, .batch, .session, .openapi, .query, .members, .member, .leadership, .stop, .users, .user,
-            .shards, .shardMoves, .groups, .authentication, .unknown, .logLevel, .slowRequests, .snapshots, .snapshot,
+            .shards, .shardMoves, .groups, .groupRecovery, .authentication, .unknown, .logLevel, .slowRequests,
+            .snapshots, .snapshot,
             .log, .config, .compact, .placement, .placementPlan:
             throw HTTPFailure(.notFound, "not_found", "unknown path '\(target.path)'")
         }

@@ -19,6 +19,7 @@ enum Endpoint: String, CaseIterable {
     case shards = "/admin/v1/shards"
     case shardMoves = "/admin/v1/shards/moves"
     case groups = "/admin/v1/groups"
+    case groupRecovery = "/admin/v1/groups/recovery"
     case leadership = "/admin/v1/leadership"
     case placement = "/admin/v1/placement"
     case placementPlan = "/admin/v1/placement/plan"

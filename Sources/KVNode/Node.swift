@@ -45,6 +45,7 @@ package final class Node: KeyValueService, @unchecked Sendable {
     var shutdown = Shutdown()
     var duties = ControllerDuties()
     var health = HealthReports()
+    var takeovers: [GroupID: PendingTakeover] = [:]
 
     /// The users and their permissions, for the protocol servers.
     package let access: AccessControl
@@ -129,6 +130,7 @@ package final class Node: KeyValueService, @unchecked Sendable {
         )
         for group in sortedGroups { group.resumeQuarantine() }
         resumeSuperseded()
+        noteRecoveries()
         placementsChanged()
         syncPeers()
         syncGroups()

@@ -86,6 +86,22 @@ struct KVNodeCommand: AsyncParsableCommand {
     @Flag(name: .long, help: "Make this node a new single-node cluster with the data that it has. Requires --recover.")
     var acceptDataLoss = false
 
+    @Option(
+        help: ArgumentHelp(
+            "Move this node to a cluster that another node recovered. Requires --recover.",
+            valueName: "ticket"
+        ),
+        transform: { text in
+            if let ticket = RecoveryTicket(text) { return ticket }
+            throw ValidationError("expected CLUSTER:INDEX, as printed by 'kvctl recover --accept-data-loss'")
+        }
+    )
+    var follow: RecoveryTicket?
+
+    func validate() throws {
+        guard recover || follow == nil else { throw ValidationError("--follow requires --recover") }
+    }
+
     /// The exit codes beside 0.
     private enum Exit {
         static let failed: Int32 = 1
@@ -133,7 +149,12 @@ struct KVNodeCommand: AsyncParsableCommand {
                 )
             }
             if recover {
-                return try await Recovery(configuration: loaded.configuration, acceptsDataLoss: acceptDataLoss).run()
+                let recovery = Recovery(
+                    configuration: loaded.configuration,
+                    acceptsDataLoss: acceptDataLoss,
+                    followed: follow
+                )
+                return try await recovery.run()
             }
             try await runNode(loaded, join: join)
         } catch {

@@ -10,6 +10,8 @@ import NIOPosix
 struct Recovery {
     let configuration: NodeConfiguration
     let acceptsDataLoss: Bool
+    /// The value of `--follow`.
+    let followed: RecoveryTicket?
 
     /// Shows what the data directory holds, and where data loss is accepted makes the node a cluster of its own.
     /// - Throws: what keeps it from that, in a line for a person.
@@ -28,19 +30,37 @@ struct Recovery {
                 "\(settings.dataDirectory) is not the data directory of a cluster member: there is nothing to recover"
             )
         }
-        guard acceptsDataLoss else {
+        guard acceptsDataLoss || followed != nil else {
             let report = try Node.inspectForRecovery(settings, environment: machine.environment, log: log)
             return show(report)
         }
-        let cluster: ClusterID = try await withCheckedThrowingContinuation { done in
+        let ticket: RecoveryTicket = try await withCheckedThrowingContinuation { done in
             do {
-                try Node.recover(settings, environment: machine.environment, log: log) { done.resume(with: $0) }
+                try Node.recover(settings, following: followed, environment: machine.environment, log: log) {
+                    done.resume(with: $0)
+                }
             } catch {
                 done.resume(throwing: error)
             }
         }
+        guard followed == nil else {
+            return print(
+                "node \(settings.node) now belongs to cluster \(ticket.cluster). Start it as usual, without --recover."
+            )
+        }
+        guard ticket.controllerIndex == nil else {
+            return print(
+                """
+                node \(settings.node) is now the only voter of group 0 in the new cluster \(ticket.cluster). Other nodes hold some of its shards.
+                1. Stop every other surviving node, and run this on its host: kvctl recover --config FILE --follow \(ticket)
+                2. Start all surviving nodes as usual.
+                3. Run 'kvctl group recover' for each group that has no leader, and 'kvctl member remove' for each lost node.
+                4. Make a new backup with 'kvctl snapshot save'.
+                """
+            )
+        }
         print(
-            "node \(settings.node) is now the only voter of the new cluster \(cluster). Start it as usual, without --recover."
+            "node \(settings.node) is now the only voter of the new cluster \(ticket.cluster). Start it as usual, without --recover."
         )
         print(
             "Then remove the other nodes with 'kvctl member remove', and add hosts with empty data directories and --join."
@@ -61,6 +81,13 @@ struct Recovery {
             if let fault = group.fault {
                 print("group \(group.id): the data cannot be trusted (\(fault)); recover from another node")
             }
+        }
+        if !report.absentGroups.isEmpty {
+            let names = report.absentGroups.map(\.description).joined(separator: ", ")
+            print(
+                "This node lacks groups \(names), so it can recover only group 0: compare the logs of group 0. The other"
+                    + " survivors then keep their data with --follow. If group 0 has a leader, use 'kvctl group recover' instead."
+            )
         }
         print(
             """

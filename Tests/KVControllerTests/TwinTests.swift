@@ -74,7 +74,7 @@ struct TwinTests {
         var state = try ControllerState.founded(nodes: 1)
         try state.accept(.placementPaused(true), .zoneSet(NodeID(1), "a"), .groupPinned(GroupID(1), true))
         try state.accept(.multiSlotUsed(GroupID(1), atMilliseconds: 9), .groupAdded(GroupID(2)), .move(shard: 0, to: 2))
-        let bytes: [UInt8] = [1, 3, 1, 0, 0, 0, 1, 97, 0, 0, 1, 1, 9, 1, 2, 0, 1, 1]
+        let bytes: [UInt8] = [1, 3, 1, 0, 0, 0, 1, 97, 0, 0, 0, 1, 1, 9, 0, 1, 2, 0, 0, 1, 1]
         #expect(state.encodedPlacement == bytes)
         for count in bytes.indices {
             #expect(throws: (any Error).self) { try bytes[..<count].withUnsafeBytes { try state.takePlacement($0) } }

@@ -247,6 +247,53 @@ let openAPIOperatorPaths = #"""
         }
       }
     },
+    "/admin/v1/groups/recovery": {
+      "post": {
+        "operationId": "recoverGroup",
+        "tags": ["administration"],
+        "summary": "Continues a group that lost its majority from its best surviving replica",
+        "requestBody": {
+          "required": true,
+          "content": {
+            "application/json": {
+              "schema": {
+                "type": "object",
+                "additionalProperties": false,
+                "required": ["group"],
+                "properties": {
+                  "group": {"$ref": "#/components/schemas/Number"},
+                  "acceptDataLoss": {
+                    "enum": [true, false, "true", "false"],
+                    "description": "Unless this is true, the request only shows what would be lost"
+                  }
+                }
+              }
+            }
+          }
+        },
+        "responses": {
+          "202": {
+            "description": "The surviving replica, and the nodes whose replicas are discarded",
+            "content": {
+              "application/json": {
+                "schema": {
+                  "type": "object",
+                  "required": ["accepted", "survivor", "lastIndex", "lastTimeMs", "discarded", "shards"]
+                }
+              }
+            }
+          },
+          "400": {"$ref": "#/components/responses/Error"},
+          "404": {"$ref": "#/components/responses/Error"},
+          "409": {"$ref": "#/components/responses/Error"},
+          "413": {"$ref": "#/components/responses/Error"},
+          "429": {"$ref": "#/components/responses/Error"},
+          "500": {"$ref": "#/components/responses/Error"},
+          "503": {"$ref": "#/components/responses/Error"},
+          "504": {"$ref": "#/components/responses/Error"}
+        }
+      }
+    },
     "/admin/v1/snapshots": {
       "post": {
         "operationId": "beginSnapshot",

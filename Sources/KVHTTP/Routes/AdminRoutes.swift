@@ -29,6 +29,7 @@ extension HTTPEdge {
         case "/admin/v1/shards": return .shards
         case "/admin/v1/shards/moves": return .shardMoves
         case "/admin/v1/groups": return .groups
+        case "/admin/v1/groups/recovery": return .groupRecovery
         case "/admin/v1/leadership": return .leadership
         case "/admin/v1/placement": return .placement
         case "/admin/v1/placement/plan": return .placementPlan
@@ -67,6 +68,7 @@ extension HTTPEdge {
             return try await administer(member: target.path, method, request, context, admin)
         case (.shards, .get), (.shards, .head), (.shardMoves, .post), (.groups, .post):
             return try await administer(shards: endpoint, request, context, admin)
+        case (.groupRecovery, .post): return try await recoverGroup(request, context, admin)
         case (.leadership, .post):
             let body = try await adminBody(request, context, [.group, .to])
             let group = try body.group.map { name throws(HTTPFailure) in try groupID(name.text) }
@@ -127,13 +129,14 @@ extension HTTPEdge {
         var change: String?
         var shard: Name?
         var dryRun: Flag?
+        var acceptDataLoss: Flag?
         var from: Name?
         var like: Name?
         var node: Name?
         var replicas: Name?
 
         enum CodingKeys: String, CodingKey {
-            case id, by, to, group, peer, role, force, change, shard, dryRun, from, like, node, replicas
+            case id, by, to, group, peer, role, force, change, shard, dryRun, acceptDataLoss, from, like, node, replicas
         }
     }
 

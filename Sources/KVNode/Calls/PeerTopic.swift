@@ -15,6 +15,8 @@ enum PeerTopic: UInt32 {
     case leadership = 11
     /// The voters of group 0.
     case introduction = 12
+    /// The state of a replica, for the recovery of its group.
+    case survivingReplica = 30
 }
 
 extension PeerTopic {
@@ -36,6 +38,7 @@ extension Node {
         case .fact: try proposeFact(payload)
         case .leadership: handOverIfFit(try LeadershipRequest(decoding: payload))
         case .introduction: meet(try Introduction(decoding: payload))
+        case .survivingReplica: reply(.success(try describeSurvivor(payload)))
         }
     }
 }

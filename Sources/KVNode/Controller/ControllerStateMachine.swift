@@ -8,9 +8,9 @@ import KVStorage
 /// Group 0's state: rows of one tablet, the controller's, that of groups and moves, and the users', written whole with each command that
 /// changes them, so that flush, replay, cut and snapshot are those of every other group.
 final class ControllerStateMachine: GroupStateMachine {
-    private static let row = TabletRows.internalKey("controller")
-    private static let shardsRow = TabletRows.internalKey("shards")
-    private static let placementRow = TabletRows.internalKey("placement")
+    private static let row = TabletRows.internalKey(ControllerState.Row.controller.rawValue)
+    private static let shardsRow = TabletRows.internalKey(ControllerState.Row.shards.rawValue)
+    private static let placementRow = TabletRows.internalKey(ControllerState.Row.placement.rawValue)
     private static let accessRow = TabletRows.internalKey("access")
 
     private var hosted: HostedTablet
@@ -91,12 +91,7 @@ final class ControllerStateMachine: GroupStateMachine {
         let level = command.raisedLevel
         if let level { try check(level) }
         let outcome = state.apply(command, plantedBugs: plantedBugs)
-        var rows: [(key: [UInt8], bytes: [UInt8])] = []
-        if outcome == .applied {
-            rows.append((Self.row, state.encoded))
-            if let shards = state.encodedShards { rows.append((Self.shardsRow, shards)) }
-            if let placement = state.encodedPlacement { rows.append((Self.placementRow, placement)) }
-        }
+        let rows = outcome == .applied ? state.rows.map { (TabletRows.internalKey($0.rawValue), $1) } : []
         try write(rows, entry)
         // In the tables soon, so that an older program refuses the directory when it is started, not when it comes to this entry.
         if level != nil, outcome == .applied { hosted.tablet.flush() }

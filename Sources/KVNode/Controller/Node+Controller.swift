@@ -47,6 +47,7 @@ extension Node {
             self?.syncGroups()
         }
         pursueMembershipSoon()
+        noteRecoveries()
         moving.isBusy = true
         placementsChanged()
     }

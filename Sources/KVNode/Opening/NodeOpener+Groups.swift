@@ -37,22 +37,16 @@ extension NodeOpener {
         _ nodeLog: NodeLog,
         _ found: RecoveredLog.Group?
     ) throws -> OpenedGroup {
-        var membership = try GroupMembership(decoding: store.state.membership)
+        let membership = try GroupMembership(decoding: store.state.membership)
         let stored = store.state.replica
         // A founder's replica has the node's number. A removed replica runs until a member tells it to stop, because its vote may
         // be needed until all others know of the removal.
         let replica =
             stored > 0
             ? ReplicaID(stored) : membership.replica(on: settings.node) ?? ReplicaID(settings.node.rawValue)
-        if settings.standsAlone {
-            membership = GroupMembership(
-                configuration: Configuration(voters: [replica]),
-                nodes: [replica: settings.node]
-            )
-        }
         let cut = LogCut(index: store.state.cutIndex, term: store.state.cutTerm)
         var hard = found?.hardState ?? HardState()
-        hard.term = max(hard.term, cut.term)
+        hard.term = max(hard.term, cut.term, store.state.recoveryTerm)
         // The commit may be recorded past entries that a torn tail took: it is learned again from the leader.
         hard.commit = max(cut.index, min(hard.commit, found?.lastIndex ?? cut.index))
         for hosted in machine.tablets where hosted.tablet.mark.appliedIndex > max(found?.lastIndex ?? 0, cut.index) {

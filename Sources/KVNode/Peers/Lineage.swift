@@ -41,6 +41,9 @@ extension ClusterID {
         ClusterID(high: random | 1, low: digest << 32 | low >> 32)
     }
 
+    /// Whether this cluster was recovered directly from `other`.
+    func isChild(of other: ClusterID) -> Bool { low >> 32 == other.digest }
+
     fileprivate func descends(from other: ClusterID) -> Bool { ancestors.contains(other.digest) }
 
     fileprivate func sharesAncestor(with other: ClusterID) -> Bool {

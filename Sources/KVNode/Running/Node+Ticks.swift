@@ -49,6 +49,7 @@ extension Node {
                 for group in sortedGroups { group.joinHeartbeat(with: count) }
             }
             for group in sortedGroups { group.tick(count) }
+            tickRecoveries(now: now)
             followReadiness(now)
         }
         expireParked(at: now)

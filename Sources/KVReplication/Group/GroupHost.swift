@@ -37,6 +37,9 @@ package final class GroupHost: @unchecked Sendable {
     /// Whether groups live on only some of the nodes, so that replicas come and go.
     package var isPlacementOn = false
 
+    /// Whether this node's view of group 0 is recent enough for its replicas to serve.
+    package var viewLease = ViewLease()
+
     private var work: [NodeLogWork] = []
 
     /// Queues a write of the log for the end of the turn: one hand-over for all groups.

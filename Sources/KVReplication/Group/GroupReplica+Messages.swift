@@ -16,7 +16,7 @@ extension GroupReplica {
 
     /// A message from another replica arrived.
     package func receive(_ message: Message, from node: NodeID) {
-        guard message.to == replica else { return }
+        guard message.to == replica, message.from.rawValue >= peerReplicaMin else { return }
         guard stopReason == nil else {
             let isFromLeader = message.payload.kind == .heartbeat || message.payload.kind == .append
             if isFromLeader { leadership.heardWhileStopped(fromLeader: node, term: message.term, ownTerm: core.term) }

@@ -33,6 +33,8 @@ package final class GroupReplica: @unchecked Sendable {
     var membership: GroupMembership
     /// The nodes of replicas that sent a message but are not in the applied configuration yet.
     var strangers: [ReplicaID: NodeID] = [:]
+    /// Replicas with lower numbers were lost before a recovery, so their messages are dropped.
+    var peerReplicaMin: UInt64
     var leadership = Leadership()
     var standings: ReplicaStandings
     var quickElection: (any ScheduledJob)?
@@ -86,6 +88,7 @@ package final class GroupReplica: @unchecked Sendable {
         self.core = core
         self.membership = membership
         self.store = store
+        peerReplicaMin = store.state.peerReplicaMin
         self.openTablet = openTablet
         self.observer = observer
         retention = LogRetention(
@@ -108,7 +111,10 @@ package final class GroupReplica: @unchecked Sendable {
         judgeOwnState()
         tickQuarantine()
         leaveLeadershipToFitterNode(now)
-        proposals.expire(at: now, unproposed: pressure.isFull ? diskFullError : nil)
+        proposals.expire(
+            at: now,
+            unproposed: pressure.isFull ? diskFullError : mayBeReplaced ? mayBeReplacedError : nil
+        )
         reads.expire(at: now)
         failLateExpiryReads(at: now)
         barriers.expire(at: now, ServiceError(.timeout, "group \(id) did not confirm the read in time; try again"))
@@ -141,7 +147,7 @@ package final class GroupReplica: @unchecked Sendable {
     /// messages are on their way.
     package func endTurn() {
         guard stopReason == nil else { return }
-        if core.role == .leader {
+        if core.role == .leader, !mayBeReplaced {
             proposeWrites()
             if reads.isFillingLeased { serveByLease() }
             if reads.isFilling { beginReadRound() }

@@ -16,6 +16,7 @@ package import KVBase
 ///     16  own replica, where not 0              varint replica
 ///     17  the file is padded                    nothing
 ///     19  versions continue, once recovered      varint index · varint microseconds since 1970
+///     30  recovered with placement on           varint lowest new replica · varint term
 package struct GroupManifestState: Equatable, Sendable {
     /// A tablet's directory.
     package struct TabletName: Hashable, Sendable {
@@ -61,6 +62,10 @@ package struct GroupManifestState: Equatable, Sendable {
     package var versionsIndex: LogIndex = 0
     /// The moment of the recovery, in microseconds since 1970.
     package var versionsFrom: UInt64 = 0
+    /// After a recovery with placement on: replicas with lower numbers were lost, and their messages are dropped.
+    package var peerReplicaMin: UInt64 = 0
+    /// After a recovery with placement on: the term from which this replica resumed.
+    package var recoveryTerm: Term = 0
     /// Whether the size of the file tells that it was cut short (`LogFormat.isPadded`): what the file says of itself, not of the group.
     package var isFilePadded = false
     /// The live tablets; other directories are left-overs.
@@ -86,6 +91,7 @@ package struct GroupManifestState: Equatable, Sendable {
         static let replica: UInt64 = 16
         static let filePadded: UInt64 = 17
         static let versions: UInt64 = 19
+        static let recovery: UInt64 = 30
     }
 
     /// The record's bytes.
@@ -113,6 +119,7 @@ package struct GroupManifestState: Equatable, Sendable {
         if replica != 0 { field(Tag.replica, [replica]) }
         if isFilePadded { field(Tag.filePadded, []) }
         if versionsIndex != 0 { field(Tag.versions, [versionsIndex, versionsFrom]) }
+        if recoveryTerm != 0 { field(Tag.recovery, [peerReplicaMin, recoveryTerm]) }
         return bytes
     }
 
@@ -151,6 +158,9 @@ package struct GroupManifestState: Equatable, Sendable {
             case Tag.versions:
                 versionsIndex = try field.readVarint()
                 versionsFrom = try field.readVarint()
+            case Tag.recovery:
+                peerReplicaMin = try field.readVarint()
+                recoveryTerm = try field.readVarint()
             case Tag.highestEpoch: highestEpoch[try Self.shard(&field)] = Epoch(try field.readVarint())
             default:
                 guard tag % 2 == 1 else {

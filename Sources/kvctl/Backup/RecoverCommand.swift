@@ -17,6 +17,9 @@ struct RecoverCommand: ParsableCommand {
             missing from its log are lost. Unacknowledged writes in its log take effect. Make a new backup afterwards, \
             because the new cluster's log cannot be added to older backups.
 
+            If the node holds only some of the groups, it recovers only group 0 and prints a ticket. Pass that ticket \
+            to --follow on every other surviving host. If group 0 still has a leader, use 'kvctl group recover' instead.
+
             The node must be stopped. This command runs 'kvnode --recover' with the node's configuration.
             """
     )
@@ -26,6 +29,10 @@ struct RecoverCommand: ParsableCommand {
     @Flag(name: .long, help: "Make the node the only member of a new cluster. Writes that it lacks are lost.")
     var acceptDataLoss = false
     @Option(
+        help: ArgumentHelp("Move the node and its data to a cluster that another node recovered.", valueName: "ticket")
+    )
+    var follow: String?
+    @Option(
         name: .long,
         help: ArgumentHelp("Override a setting, as 'kvnode --set' does.", valueName: "path=value")
     )
@@ -34,9 +41,10 @@ struct RecoverCommand: ParsableCommand {
 
     func run() throws {
         let program = kvnode ?? Self.beside
-        let words =
+        var words =
             [program, "--config", config, "--recover"] + (dataDir.map { ["--data-dir", $0] } ?? [])
             + set.flatMap { ["--set", $0] } + (acceptDataLoss ? ["--accept-data-loss"] : [])
+        if let follow { words += ["--follow", follow] }
         // It takes this process's place: what it says and how it ends are the command's.
         var arguments = words.map { strdup($0) } + [nil]
         execv(program, &arguments)

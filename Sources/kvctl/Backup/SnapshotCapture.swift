@@ -84,11 +84,19 @@ struct SnapshotCapture: Sendable {
             answer.status.groups.compactMap { group -> BackupSources.Replica? in
                 guard let id = UInt32(group.id), !group.shards.isEmpty else { return nil }
                 let isLeader = group.role == "leader"
-                return .init(node: node, group: id, isLeader: isLeader, term: group.term, appliedIndex: group.appliedIndex)
+                return .init(
+                    node: node,
+                    group: id,
+                    isLeader: isLeader,
+                    term: group.term,
+                    appliedIndex: group.appliedIndex
+                )
             }
         }
         var earlier: [UInt32: String] = [:]
-        if !stale, let cluster = nodes.values.first?.status.cluster, let base = repository?.newestPlaced(cluster: cluster) {
+        if !stale, let cluster = nodes.values.first?.status.cluster,
+            let base = repository?.newestPlaced(cluster: cluster)
+        {
             for group in base.1.groups { earlier[group.group] = group.node ?? base.1.node }
         }
         let chosen = sources.choose(among: replicas, earlier: earlier)

@@ -238,6 +238,8 @@ struct SnapshotRestoreCommand: ParsableCommand {
             By default, the directories of all members are created on this host. To restore onto several hosts, run \
             the command on each with --member and the same plan and backup. If a restore is interrupted, run the same \
             command again. Start all nodes after the directories are restored.
+
+            If the backup's cluster had placement on, each member gets only its share of the shards.
             """
     )
 
@@ -247,6 +249,13 @@ struct SnapshotRestoreCommand: ParsableCommand {
     @Option(help: "Restore only the member with this id.") var member: UInt64?
     @Option(help: "Replay the saved log up to this point: an index, time:MILLISECONDS, 2026-03-01T12:00:00Z, or end.")
     var until: String?
+    @Flag(help: "List the folders of the backup that each member needs, without restoring anything.") var dryRun = false
+
+    private struct Share: Encodable {
+        let member: String
+        let bytes: UInt64
+        let folders: [String]
+    }
 
     private struct Row: Encodable {
         let member: String
@@ -270,13 +279,22 @@ struct SnapshotRestoreCommand: ParsableCommand {
         try local.perform {
             let plan = try RestorePlan(parsing: readText(plan))
             let chosen = member.map { [NodeID($0)] } ?? plan.members.keys.sorted()
-            try plan.checkDirectories(of: chosen)
             let environment = ToolEnvironment(
                 fileSystem: PosixFileSystem(),
                 clock: PosixClock(),
                 randomness: SystemRandomness()
             )
-            let total = try BackupFolder(PosixFileSystem(), backup).manifest().totalBytes * UInt64(chosen.count)
+            let shares = try chosen.map { node in
+                let folders = try BackupRestore(environment, from: backup).folders(for: node, of: plan)
+                return Share(
+                    member: "\(node)",
+                    bytes: folders.reduce(0) { $0 + $1.bytes },
+                    folders: folders.map(\.path)
+                )
+            }
+            guard !dryRun else { return try show(shares) }
+            try plan.checkDirectories(of: chosen)
+            let total = shares.reduce(0) { $0 + $1.bytes }
             var line = ProgressLine(unit: "bytes", total: total)
             var done: UInt64 = 0
             var rows: [Row] = []
@@ -312,5 +330,19 @@ struct SnapshotRestoreCommand: ParsableCommand {
             }
             return .ok
         }
+    }
+
+    private func show(_ shares: [Share]) throws -> CtlExit {
+        switch local.output {
+        case .json: try writeJSON(shares)
+        case .table:
+            for share in shares {
+                write(
+                    "member \(share.member) needs \(share.bytes) bytes\n" + share.folders.map { "  \($0)\n" }.joined()
+                )
+            }
+            write("dry run: nothing was changed\n")
+        }
+        return .ok
     }
 }

@@ -76,7 +76,13 @@ final class SnapshotDownload: Sendable {
         _ part: SnapshotPart
     ) async throws -> BackupManifest.File {
         let (shard, name) = (tablet.shard, file.name)
-        if let known = writer.reuse(group: group, shard: shard, directory: tablet.directory, name: name, size: file.size) {
+        if let known = writer.reuse(
+            group: group,
+            shard: shard,
+            directory: tablet.directory,
+            name: name,
+            size: file.size
+        ) {
             progress.withLock { $0.doneBytes += file.size }
             return known
         }

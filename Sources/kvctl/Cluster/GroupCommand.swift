@@ -9,7 +9,7 @@ struct GroupCommand: AsyncParsableCommand {
         abstract: "Show, add, move or remove Raft groups.",
         subcommands: [
             GroupList.self, GroupShow.self, GroupAdd.self, GroupMoveCommand.self, GroupPinCommand.self,
-            GroupUnpinCommand.self, GroupRemoveCommand.self,
+            GroupUnpinCommand.self, GroupRemoveCommand.self, GroupRecoverCommand.self,
         ],
         defaultSubcommand: GroupList.self
     )

@@ -59,6 +59,7 @@ extension GroupReplica {
     /// Whether this replica leads, has committed in its term, and has no transfer or joint change in progress.
     package var mayChangeConfiguration: Bool {
         isLeader && core.hasCommittedInTerm && core.transferTarget == nil && !core.configuration.isJoint
+            && !mayBeReplaced
     }
 
     /// Proposes a change of the configuration; returns false if it is refused, as when an earlier change is pending.
@@ -73,31 +74,5 @@ extension GroupReplica {
     /// Proposes an empty change that confirms the configuration, unless an earlier change is pending.
     package func seal(viewIndex: LogIndex) {
         change([.init(.update, replica)], .init(newcomers: [:], stamp: .init(viewIndex: viewIndex, isSeal: true)))
-    }
-
-    /// Records that this replica is the group's only member, overriding all membership changes in its log.
-    ///
-    /// Versions jump ahead, because the other replicas may have issued some that this replica never saw.
-    ///
-    /// The group must have been opened for recovery and not run yet. `completion` is called on the home scheduler once
-    /// the record is durable.
-    package func standAlone(completion: @escaping @Sendable ((any Error)?) -> Void) {
-        let (bytes, index, own) = (membership.encoded, core.log.lastIndex, replica.rawValue)
-        let now = host.clock.wallMilliseconds * 1_000
-        store.change { state in
-            state.membership = bytes
-            state.membershipIndex = index
-            state.replica = own
-            // The first entry of the next term. Only this replica applies it; new members get a later snapshot.
-            state.versionsIndex = index + 1
-            state.versionsFrom = now
-        } completion: { [host, lostLogPath] error in
-            // Accept the loss only now: the replica must not vote before the new membership is durable.
-            guard error == nil, host.fileSystem.exists(lostLogPath) else { return completion(error) }
-            do {
-                try host.fileSystem.remove(lostLogPath)
-                completion(nil)
-            } catch { completion(error) }
-        }
     }
 }

@@ -66,6 +66,7 @@ extension GroupReplica {
             return
         }
         if let quarantineError { return completion(quarantineError) }
+        if mayBeReplaced { return completion(mayBeReplacedError) }
         guard barriers.count < settings.barriersMax else {
             completion(
                 ServiceError(.overloaded, "\(barriers.count) scans are already waiting; try again, or reduce the load")

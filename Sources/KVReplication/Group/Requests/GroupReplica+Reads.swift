@@ -49,6 +49,7 @@ extension GroupReplica {
             return
         }
         if let quarantineError { return origin.fail(quarantineError) }
+        if mayBeReplaced { return origin.fail(mayBeReplacedError) }
         serve(request, origin: origin, now: nil)
     }
 

@@ -1,0 +1,67 @@
+import KVBase
+import KVController
+
+/// Assigns the shards of a backup to the groups of a restored cluster, and those groups to its members.
+///
+/// The layout depends only on the backup and the plan, so every host computes the same one.
+struct RestoreLayout {
+    /// The epoch under which a new cluster's shards start.
+    static let firstEpoch = Epoch(1)
+
+    /// The members of each group, including group 0.
+    private(set) var nodes: [GroupID: [NodeID]]
+    /// The group of each shard, by the shard's number.
+    private(set) var owners: [GroupID]
+    /// Nil if every member gets every shard.
+    private let replicas: Int?
+
+    init(_ manifest: BackupManifest, members: [NodeID]) {
+        nodes = [.controller: members, GroupID(1): members]
+        owners = Array(repeating: GroupID(1), count: manifest.shardCount)
+        replicas = manifest.replicas.flatMap { $0 < members.count ? $0 : nil }
+        guard let replicas else { return }
+        // The fewest groups that give each member equally many replicas.
+        let even = (1...members.count).first { ($0 * replicas).isMultiple(of: members.count) } ?? 1
+        // A single group stays whole, because clients may rely on transactions over several slots.
+        let count = manifest.groups.count == 1 ? 1 : min(even, manifest.shardCount)
+        for group in 0..<count {
+            nodes[GroupID(UInt32(group + 1))] = (0..<replicas).map { members[(group * replicas + $0) % members.count] }
+        }
+        let sizes = manifest.groups.flatMap(\.tablets).map { ($0.files.reduce(UInt64(1)) { $0 &+ $1.size }, $0.shard) }
+        var loads = Array(repeating: UInt64(0), count: count)
+        for (bytes, shard) in sizes.sorted(by: >) {
+            let lightest = loads.indices.min { loads[$0] < loads[$1] } ?? 0
+            loads[lightest] &+= bytes
+            owners[Int(shard)] = GroupID(UInt32(lightest + 1))
+        }
+    }
+
+    func holds(_ node: NodeID, shard: UInt32) -> Bool { nodes[owners[Int(shard)]]?.contains(node) == true }
+
+    /// As in any new cluster, a founder's replica has the number of its node.
+    func founders(of group: GroupID) -> [ReplicaID: NodeID] {
+        Dictionary(uniqueKeysWithValues: nodes[group, default: []].map { (ReplicaID($0.rawValue), $0) })
+    }
+
+    /// The first state of group 0; nil if every member gets every shard, so that the nodes found the cluster as usual.
+    func controllerState(_ plan: RestorePlan) throws -> ControllerState? {
+        guard let replicas else { return nil }
+        var founding = ControllerCommand.Plan(
+            cluster: plan.cluster,
+            featureLevel: PlacementPolicy.featureLevel,
+            nodes: plan.members.mapValues { ["peer": $0.peer] },
+            groups: Dictionary(uniqueKeysWithValues: nodes.keys.map { ($0, founders(of: $0)) }),
+            shardMap: try ShardMap(owners: owners.map { .init(group: $0, epoch: Self.firstEpoch) })
+        )
+        founding.placedReplicas = replicas
+        var state = ControllerState()
+        if case .refused(let reason) = state.apply(.initialize(founding)) {
+            throw BackupError(.usage, "the plan cannot found a cluster: \(reason)")
+        }
+        // The backup does not say whether clients use several slots together, so the driver must ask before it divides.
+        if !state.hasFurtherGroups {
+            _ = state.apply(.multiSlotUsed(GroupID(1), atMilliseconds: plan.versionsFrom / 1_000))
+        }
+        return state
+    }
+}

@@ -1,0 +1,12 @@
+extension ControllerState {
+    /// The rows of group 0's tablet that store the state. docs/formats/controller.md
+    package enum Row: String {
+        case controller, shards, placement
+    }
+
+    /// The rows that this state needs, with their bytes.
+    package var rows: [(row: Row, bytes: [UInt8])] {
+        let all: [(Row, [UInt8]?)] = [(.controller, encoded), (.shards, encodedShards), (.placement, encodedPlacement)]
+        return all.compactMap { row, bytes in bytes.map { (row, $0) } }
+    }
+}

@@ -1,0 +1,119 @@
+package import KVBase
+import KVController
+import KVRaft
+import KVReplication
+package import KVService
+
+// `kvctl group recover`: the leader of group 0 asks the group's nodes for their replicas, and logs its choice.
+
+extension Node: GroupRecoveryService {
+    package func recoverGroup(
+        _ group: GroupID,
+        isDryRun: Bool,
+        completion: @escaping @Sendable (Result<GroupRecovery, ServiceError>) -> Void
+    ) {
+        onHome { [self] in
+            whenControllerIsIdle { [self] in
+                do throws(ServiceError) {
+                    let nodes = Set(try placementsToRecover(group).values.map(\.node)).sorted().filter(isReachable)
+                    askSurvivors(of: group, on: nodes[...], found: []) { [self] survivors in
+                        whenControllerIsIdle { [self] in orderRecovery(group, survivors, isDryRun, completion) }
+                    }
+                } catch { completion(.failure(error)) }
+            }
+        }
+    }
+
+    private func placementsToRecover(_ group: GroupID) throws(ServiceError) -> [ReplicaID: ControllerState.Placement] {
+        guard group != .controller, controller.state.placement != nil else {
+            let reason = group == .controller ? "it holds the cluster's metadata" : "placement is off"
+            throw ServiceError(
+                .conflict,
+                "group \(group) cannot be recovered while the nodes run, because \(reason): use 'kvctl recover'"
+            )
+        }
+        _ = try controllerForOrders()
+        guard let placements = controller.state.groups[group] else {
+            throw ServiceError(.notFound, "there is no group \(group); see 'kvctl group list'")
+        }
+        return placements
+    }
+
+    private func askSurvivors(
+        of group: GroupID,
+        on nodes: ArraySlice<NodeID>,
+        found: [SurvivingReplica],
+        _ completion: @escaping @Sendable (Result<[SurvivingReplica], ServiceError>) -> Void
+    ) {
+        guard let node = nodes.first else { return completion(.success(found)) }
+        var question: [UInt8] = []
+        question.append(varint: UInt64(group.rawValue))
+        call(node, .survivingReplica, question) { [self] answer in
+            do {
+                let payload = try answer.get()
+                let more = payload.isEmpty ? [] : [try SurvivingReplica(decoding: payload)]
+                askSurvivors(of: group, on: nodes.dropFirst(), found: found + more, completion)
+            } catch {
+                // A node that is merely slow must not count as lost.
+                let text =
+                    "node \(node) is connected but did not describe its replica (\(error)); try again, or stop it"
+                completion(.failure(ServiceError(.unavailable, text)))
+            }
+        }
+    }
+
+    private func orderRecovery(
+        _ group: GroupID,
+        _ survivors: Result<[SurvivingReplica], ServiceError>,
+        _ isDryRun: Bool,
+        _ completion: @escaping @Sendable (Result<GroupRecovery, ServiceError>) -> Void
+    ) {
+        do throws(ServiceError) {
+            var others = try placementsToRecover(group)
+            let best = try SurvivingReplica.best(of: survivors.get().filter { others[$0.replica] != nil }, in: group)
+            let command = ControllerCommand.groupRecovered(group, survivor: best.replica)
+            if let reason = controller.state.refusal(of: command) { throw ServiceError(.conflict, reason) }
+            let recovery = GroupRecovery(
+                survivor: others.removeValue(forKey: best.replica)?.node ?? settings.node,
+                lastIndex: best.lastIndex,
+                lastMilliseconds: best.lastMilliseconds,
+                discarded: others.values.map(\.node).sorted(),
+                shards: shardMap.shards(of: group)
+            )
+            guard !isDryRun else { return completion(.success(recovery)) }
+            order(command, try controllerForOrders()) { completion($0.map { .failure($0) } ?? .success(recovery)) }
+        } catch { completion(.failure(error)) }
+    }
+
+    /// Answers the question of `askSurvivors`; the answer is empty if this node has no replica of the group.
+    func describeSurvivor(_ question: [UInt8]) throws(DecodingError) -> [UInt8] {
+        let id = try ByteReader.decode(question) { (reader) throws(DecodingError) in
+            GroupID(try reader.readVarint(as: UInt32.self))
+        }
+        guard let group = groups[id] else { return [] }
+        return SurvivingReplica(
+            replica: group.replica,
+            condition: condition(of: group),
+            lastTerm: group.lastTerm,
+            lastIndex: group.lastIndex,
+            lastMilliseconds: max(group.lastEntryTime, groups.shardMachine(of: id)?.loggedTime ?? 0),
+            configuration: group.configuration
+        ).encoded
+    }
+
+    private func condition(of group: GroupReplica) -> SurvivingReplica.Condition {
+        if group.stopReason != nil { return .stopped }
+        if group.isLeader { return .leading }
+        let hasAllShards = shardMap.shards(of: group.id).allSatisfy { shard in
+            let tablet = group.tablet(of: shard)
+            guard let arrival = controller.state.arrivals[shard], arrival.epoch > tablet?.presentEpoch ?? Epoch(0)
+            else {
+                return tablet?.isReleased == false
+            }
+            // The replica has yet to adopt the shard, which it can do only from this node's frozen copy.
+            if case .ready = source(of: shard, arrival.epoch, in: arrival.source) { return true }
+            return false
+        }
+        return hasAllShards && group.quarantine == nil ? .usable : .incomplete
+    }
+}

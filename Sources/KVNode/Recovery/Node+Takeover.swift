@@ -1,0 +1,61 @@
+import KVBase
+import KVController
+import KVReplication
+
+// The survivor of a recovered group takes over once the view leases of the lost nodes have expired.
+
+/// A recovery that a replica on this node has yet to carry out.
+struct PendingTakeover {
+    let firstNewReplica: UInt64
+    let due: UInt64
+}
+
+extension Node {
+    /// The extra second covers clocks that run at different rates.
+    private static let takeoverNanoseconds = ViewLease.nanoseconds + 1_000_000_000
+
+    /// Reads the recoveries from the state of group 0; called at the start and after each change of that state.
+    func noteRecoveries() {
+        let state = controller.state
+        host.viewLease.isRequired = state.mayRecoverGroups
+        for (id, firstNew) in state.recoveries where takeovers[id]?.firstNewReplica != firstNew {
+            guard let group = survivor(of: id, firstNew) else { continue }
+            group.ignoreReplicas(below: firstNew)
+            let due = clock.monotonicNanoseconds + Self.takeoverNanoseconds
+            takeovers[id] = PendingTakeover(firstNewReplica: firstNew, due: due)
+        }
+    }
+
+    /// Renews the view lease, and carries out the takeovers that are due.
+    func tickRecoveries(now: UInt64) {
+        if let control = groups[.controller], host.viewLease.tick(now: now) {
+            control.barrier { [self] in host.viewLease.barrierEnded(askedAt: now, hasPassed: $0 == nil) }
+        }
+        guard !takeovers.isEmpty, !isStopping else { return }
+        for (id, takeover) in takeovers.sorted(by: { $0.key < $1.key }) where takeover.due <= now {
+            let group = survivor(of: id, takeover.firstNewReplica)
+            guard group?.mayStandAlone != false else { continue }
+            takeovers[id] = nil
+            if let group { takeOver(group) }
+        }
+    }
+
+    /// This node's replica of a group, if a recovery chose it and it has not taken over yet.
+    private func survivor(of id: GroupID, _ firstNewReplica: UInt64) -> GroupReplica? {
+        guard let group = groups[id], controller.state.groups[id]?[group.replica] != nil,
+            group.replica.rawValue < firstNewReplica, !group.hasRecovered(firstNewReplica: firstNewReplica)
+        else { return nil }
+        return group
+    }
+
+    private func takeOver(_ group: GroupReplica) {
+        log.warning(
+            "recovering a group from this replica; writes after the end of its log are lost",
+            metadata: ["group": "\(group.id)", "index": "\(group.lastIndex)"]
+        )
+        group.standAlone(on: settings.node, viewIndex: controller.appliedIndex, skipsTerms: true) { [self] error in
+            if let error { group.stop("its manifest cannot be written: \(error)") }
+            turnEnd.ask()
+        }
+    }
+}

@@ -1,0 +1,94 @@
+package import KVBase
+import KVRaft
+import KVService
+
+// Continues a group from one replica after its majority was lost, and keeps the lost replicas from serving.
+
+extension GroupReplica {
+    // MARK: Lost replicas
+
+    /// Whether the group may have been recovered without this replica, which therefore must not serve.
+    package var mayBeReplaced: Bool {
+        guard host.viewLease.isRequired, id != .controller else { return false }
+        return !host.viewLease.permits(
+            now: host.clock.monotonicNanoseconds,
+            isGroupComplete: core.hearsLeader && shortfalls?.contains(where: \.isSilent) == false
+        )
+    }
+
+    var mayBeReplacedError: ServiceError {
+        ServiceError(
+            .unavailable,
+            "this node cannot confirm that it still belongs to group \(id), because it reaches neither the leader of group 0"
+                + " nor all replicas of the group; try another node"
+        )
+    }
+
+    // MARK: The survivor
+
+    /// The time of the newest entry in the log, in milliseconds since 1970.
+    package var lastEntryTime: UInt64 { core.lastTime }
+
+    /// Whether this replica has taken over after the recovery whose new replicas start at this number.
+    package func hasRecovered(firstNewReplica: UInt64) -> Bool { store.state.peerReplicaMin >= firstNewReplica }
+
+    /// Drops all further messages from replicas with lower numbers.
+    package func ignoreReplicas(below number: UInt64) { peerReplicaMin = max(peerReplicaMin, number) }
+
+    /// Whether the log and the tablets are settled, so that a running replica can call `standAlone`.
+    package var mayStandAlone: Bool {
+        stopReason == nil && !isQuarantined && !pipeline.isInstalling && core.durableIndex == core.log.lastIndex
+    }
+
+    /// Makes this replica the group's only member, overriding all membership changes in its log.
+    ///
+    /// Versions jump ahead, because the other replicas may have issued some that this replica never saw.
+    ///
+    /// - Parameters:
+    ///   - node: This replica's node.
+    ///   - viewIndex: The index of group 0 that a leader must know to change the new membership; nil for any.
+    ///   - skipsTerms: Whether to resume from `RecoveryTerms.first`, which requires placement.
+    ///   - completion: Called on the home scheduler once the change is durable.
+    package func standAlone(
+        on node: NodeID,
+        viewIndex: LogIndex? = nil,
+        skipsTerms: Bool,
+        completion: @escaping @Sendable ((any Error)?) -> Void
+    ) {
+        let alone = GroupMembership(configuration: Configuration(), nodes: [:]).changed(
+            to: Configuration(voters: [replica]),
+            .init(newcomers: [replica: node], stamp: viewIndex.map { .init(viewIndex: $0) })
+        )
+        let term = skipsTerms ? RecoveryTerms.first(after: core.term) : core.term
+        store.change { state in
+            overwrite(&state, with: alone)
+            // The first entry of the next term. Only this replica applies it; new members get a later snapshot.
+            state.versionsIndex = core.log.lastIndex + 1
+            state.versionsFrom = host.clock.wallMilliseconds * 1_000
+            if skipsTerms { (state.peerReplicaMin, state.recoveryTerm) = (peerReplicaMin, term) }
+        } completion: { [self] error in
+            if let error { return completion(error) }
+            membership = alone
+            core.becomeOnlyVoter(from: term)
+            // Accept the loss only now: the replica must not vote before the new membership is durable.
+            do {
+                if host.fileSystem.exists(lostLogPath) { try host.fileSystem.remove(lostLogPath) }
+                completion(nil)
+            } catch { completion(error) }
+        }
+    }
+
+    /// Empties the membership of a replica that has not run yet; after a restart, it waits for a leader's snapshot.
+    ///
+    /// `completion` is called on the home scheduler once the change is durable.
+    package func forgetMembership(completion: @escaping @Sendable ((any Error)?) -> Void) {
+        let nobody = GroupMembership(configuration: Configuration(), nodes: [:])
+        store.change({ overwrite(&$0, with: nobody) }, completion: completion)
+    }
+
+    private func overwrite(_ state: inout GroupManifestState, with membership: GroupMembership) {
+        state.membership = membership.encoded
+        state.membershipIndex = core.log.lastIndex
+        state.replica = replica.rawValue
+    }
+}
