@@ -116,7 +116,7 @@ let modules: [Module] = [
     Module("KVRaft", .library, ["KVBase", "DequeModule"]),
     Module("KVController", .library, ["KVBase"]),
     Module("KVService", .library, ["KVBase"]),
-    Module("KVPlacement", .library, ["KVBase"]),
+    Module("KVPlacement", .library, ["KVBase", "KVController", "KVService"]),
     Module(
         "KVReplication",
         .library,

@@ -30,6 +30,7 @@ package final class Node: KeyValueService, @unchecked Sendable {
     let controller: ControllerStateMachine
     var groups = HostedGroups()
     var moving: MovingShards
+    var placing: PlacementWork
     var peers: Peers
     var parked: ParkedRequests
     var proxies: OutgoingProxies
@@ -96,6 +97,7 @@ package final class Node: KeyValueService, @unchecked Sendable {
         proxies = OutgoingProxies(countMax: settings.proxiedRequestsMax, firstID: firstID)
         remote = RemoteGroups(calls: OpenCalls(firstID: firstID))
         moving = MovingShards(frozenNanosecondsMax: settings.moveFreezeNanosecondsMax)
+        placing = PlacementWork(settings: settings.placement)
         parked = ParkedRequests(countMax: settings.leaderWaitersMax)
         peers = Peers(idleNanoseconds: settings.peerIdleNanoseconds)
         access = AccessControl(isDemanded: settings.demandsAuthentication)

@@ -15,6 +15,10 @@ enum PeerTopic: UInt32 {
     case leadership = 11
     /// The voters of group 0.
     case introduction = 12
+    /// A question for a node's report about its disk and the groups that it leads.
+    case report = 20
+    /// A question to the leader of group 0 for the status of placement.
+    case placement = 21
     /// The state of a replica, for the recovery of its group.
     case survivingReplica = 30
 }
@@ -38,6 +42,8 @@ extension Node {
         case .fact: try proposeFact(payload)
         case .leadership: handOverIfFit(try LeadershipRequest(decoding: payload))
         case .introduction: meet(try Introduction(decoding: payload))
+        case .report: reply(.success(makeReport().encoded))
+        case .placement: describePlacement(reply: reply)
         case .survivingReplica: reply(.success(try describeSurvivor(payload)))
         }
     }

@@ -32,6 +32,8 @@ extension Node {
         found.snapshotBytes = (snapshots.sentBytes, snapshots.receivedBytes, snapshots.reusedBytes, snapshots.keptBytes)
         found.featureLevel = clusterFeatureLevel
         found.moves = (controller.state.moves.count, moving.finishedCount, moving.givenUpCount)
+        found.placement = placing.numbers
+        found.multiSlotRequests = remote.multiSlotRequests.values.reduce(0, +)
         found.queues.leader = parked.count(.leader)
         found.queues.proxied = proxies.count
         found.queues.logBytes = host.log.queuedBytes

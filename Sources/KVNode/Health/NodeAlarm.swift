@@ -46,6 +46,16 @@ package enum NodeAlarm: String, Sendable, CaseIterable {
     case clusterDiverged = "cluster_diverged"
     /// A host's clock is wrong, behind or ahead: the name is older than what it covers.
     case clockBehind = "clock_behind"
+    /// A group has fewer working replicas than it should.
+    case underReplicated = "under_replicated"
+    /// No node leads a group, as the placement driver sees it.
+    case noMajority = "no_majority"
+    /// Data has to move, and no node has room for it.
+    case clusterFull = "cluster_full"
+    /// One zone holds the majority of a group.
+    case oneZone = "one_zone"
+    /// A goal of the placement driver is unmet and has had no new step for an hour.
+    case placementStuck = "placement_stuck"
 }
 
 /// Raises at one value and clears at another, so that what stands at the brink does not flap.
@@ -186,7 +196,7 @@ extension Node {
                 + " the first process. Stop the second, or give it an empty data directory and its own node.id"
             found.append((.nodeDuplicated, text))
         }
-        return found + health.hostAlarms
+        return found + placing.alarms + health.hostAlarms
     }
 
     /// Nodes of another cluster that take this one for a member, where it has no others of its own.

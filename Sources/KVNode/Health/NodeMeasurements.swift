@@ -96,12 +96,30 @@ package struct NodeMeasurements: Sendable {
         package var logBytes = 0
     }
 
+    /// The work of the placement driver while this node led group 0.
+    package struct Placement: Sendable {
+        /// The steps that it began.
+        package var steps: [PlacementGoal: UInt64] = [:]
+        /// The size of the groups whose transfer it began.
+        package var movedBytes: UInt64 = 0
+        /// The steps that have not finished.
+        package var stepsUnderWay = 0
+        /// The groups that lack working replicas.
+        package var underReplicatedGroups = 0
+        /// For how long each unmet goal has had no new step.
+        package var unmetNanoseconds: [PlacementGoal: UInt64] = [:]
+    }
+
     /// What every edge can ask for.
     package var status: NodeStatus
     /// The feature level that the cluster uses; 0 before the node knows a cluster.
     package var featureLevel: UInt32 = 0
     /// Shards that are to go to another group, and moves that this node finished and gave up as leader of group 0.
     package var moves: (underWay: Int, finished: UInt64, givenUp: UInt64) = (0, 0, 0)
+    /// The placement driver.
+    package var placement = Placement()
+    /// The atomic requests over several slots that this node served as a leader.
+    package var multiSlotRequests: UInt64 = 0
     /// The alarms that stand.
     package var alarms: Set<NodeAlarm>
     /// The groups, by id.

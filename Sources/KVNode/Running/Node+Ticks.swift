@@ -72,6 +72,7 @@ extension Node {
         // An idle node checks less often; a change in progress keeps the groups from idling.
         if span.isDue(every: count > 1 ? 20 : 5) { pursueMembership() }
         if span.isDue(every: 100) { announceLeaders(isRepeat: true) }
+        if span.isDue(every: 5) { drivePlacement(now: now) }
         retryWaiting()
         retryHeld()
         turnEnd.ask()

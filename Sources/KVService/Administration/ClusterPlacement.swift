@@ -14,9 +14,9 @@ package struct ClusterPlacement: Sendable, Equatable {
         package var isDraining = false
         /// The size of the groups that it holds.
         package var bytes: UInt64 = 0
-        /// How much of its capacity is in use, including other files on its disk.
+        /// The size of its tablets, as it reports them.
         package var usedBytes: UInt64 = 0
-        /// Its `placement.capacity` or the size of its disk; 0 if unknown.
+        /// Its data plus the free space of its disk, at most `placement.capacity`; 0 if unknown.
         package var capacityBytes: UInt64 = 0
         /// How many groups it holds.
         package var replicas = 0

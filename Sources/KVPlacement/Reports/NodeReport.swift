@@ -6,9 +6,9 @@ package import KVBase
 package struct NodeReport: Sendable, Equatable {
     /// The node's `node.zone`.
     package var zone = ""
-    /// How many bytes the node can hold; 0 if unknown.
+    /// How many bytes of data the node can hold, including the data that it has; 0 if unknown.
     package var capacityBytes: UInt64 = 0
-    /// How much of the capacity is in use.
+    /// The size of the node's tablets.
     package var usedBytes: UInt64 = 0
     /// Whether the node is shutting down, so that it must not be given leaders or replicas.
     package var isStopping = false
@@ -16,8 +16,10 @@ package struct NodeReport: Sendable, Equatable {
     package var isLogFull = false
     /// The groups whose replica on this node has stopped.
     package var stoppedGroups: [GroupID] = []
-    /// How many seconds ago the node last saw a request over several slots, by group.
-    package var multiSlotAges: [GroupID: UInt64] = [:]
+    /// How many seconds ago the node last saw a request over several slots; nil if it saw none.
+    package var multiSlotAgeSeconds: UInt64?
+    /// The groups whose leadership this node recently handed over at an operator's request.
+    package var handedGroups: [GroupID] = []
     /// The groups that the node leads, ascending.
     package var groups: [GroupReport] = []
 
@@ -83,4 +85,11 @@ package struct GroupReport: Sendable, Equatable {
         self.leader = leader
         self.term = term
     }
+}
+
+extension GroupReport {
+    func replica(_ id: ReplicaID) -> Replica? { replicas.first { $0.id == id } }
+
+    /// Whether a replica votes and has caught up.
+    func isFit(_ id: ReplicaID) -> Bool { replica(id).map { $0.role == .voter && $0.isCaughtUp } ?? false }
 }

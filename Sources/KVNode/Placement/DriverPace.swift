@@ -1,0 +1,42 @@
+import KVBase
+
+/// Decides when the placement driver runs: often while the cluster changes, and rarely while it is at rest.
+struct DriverPace {
+    /// The facts whose change makes the driver run soon.
+    struct Trigger: Equatable {
+        var appliedIndex: LogIndex = 0
+        var connectedCount = 0
+    }
+
+    private static let busyNanoseconds: UInt64 = 100_000_000
+    private static let waitingNanoseconds: UInt64 = 1_000_000_000
+    private static let restingNanoseconds: UInt64 = 5_000_000_000
+    /// For how long after a change the driver stays at its fastest pace.
+    private static let alertNanoseconds: UInt64 = 2_000_000_000
+    /// The driver takes at most one part in this many of the home scheduler's time.
+    private static let dutyDivisor: UInt64 = 20
+
+    private var isRunning = false
+    private var seen = Trigger()
+    private var changedAt: UInt64 = 0
+    private var earliest: UInt64 = 0
+    private var latest: UInt64 = 0
+
+    /// Whether a run begins now; if so, `finish` must follow.
+    mutating func begin(_ trigger: Trigger, now: UInt64) -> Bool {
+        guard !isRunning, now >= earliest, now >= latest || trigger != seen else { return false }
+        if trigger != seen { (seen, changedAt) = (trigger, now) }
+        isRunning = true
+        return true
+    }
+
+    mutating func finish(isAtRest: Bool, tookNanoseconds took: UInt64, now: UInt64) {
+        isRunning = false
+        earliest = now + max(Self.busyNanoseconds, min(took * Self.dutyDivisor, Self.restingNanoseconds))
+        let isAlert = now - changedAt < Self.alertNanoseconds
+        latest = now + (isAtRest ? Self.restingNanoseconds : isAlert ? 0 : Self.waitingNanoseconds)
+    }
+
+    /// Makes the next run begin as soon as possible.
+    mutating func hurry() { seen = Trigger() }
+}

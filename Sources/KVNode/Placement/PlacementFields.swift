@@ -1,0 +1,59 @@
+import KVBase
+
+// Writes and reads the kinds of field that reports and the placement status share. docs/formats/peer-call.md
+
+extension [UInt8] {
+    mutating func append(text: String) { append(lengthPrefixed: Array(text.utf8)) }
+
+    mutating func append(varints values: UInt64...) {
+        for value in values { append(varint: value) }
+    }
+
+    mutating func append(bits first: Bool, _ second: Bool = false, _ third: Bool = false) {
+        let values: (UInt8, UInt8, UInt8) = (first ? 1 : 0, second ? 2 : 0, third ? 4 : 0)
+        append(values.0 | values.1 | values.2)
+    }
+
+    mutating func append(optional value: UInt64?) {
+        append(bits: value != nil)
+        if let value { append(varint: value) }
+    }
+
+    mutating func append<Item>(list items: [Item], _ write: (inout [UInt8], Item) -> Void) {
+        append(varint: UInt64(items.count))
+        for item in items { write(&self, item) }
+    }
+}
+
+extension ByteReader {
+    mutating func readText() throws(DecodingError) -> String {
+        String(decoding: try readLengthPrefixed(), as: UTF8.self)
+    }
+
+    /// Reads a byte of flags; higher bits are left for later releases.
+    mutating func readBits() throws(DecodingError) -> (Bool, Bool, Bool) {
+        let byte = try readByte()
+        return (byte & 1 != 0, byte & 2 != 0, byte & 4 != 0)
+    }
+
+    mutating func readOptional() throws(DecodingError) -> UInt64? { try readBits().0 ? readVarint() : nil }
+
+    /// Reads the length of a list, whose items take at least one byte each.
+    mutating func readListCount() throws(DecodingError) -> Int {
+        let count = try readVarint(as: Int.self)
+        guard count <= remaining else { throw .truncated(offset: offset) }
+        return count
+    }
+
+    mutating func readID<ID: RawRepresentable>() throws(DecodingError) -> ID where ID.RawValue: FixedWidthInteger {
+        let (start, number) = (offset, try readVarint(as: ID.RawValue.self))
+        guard let id = ID(rawValue: number) else { throw .invalid(offset: start, what: "\(ID.self) \(number)") }
+        return id
+    }
+
+    mutating func readIDs<ID: RawRepresentable>() throws(DecodingError) -> [ID] where ID.RawValue: FixedWidthInteger {
+        var ids: [ID] = []
+        for _ in 0..<(try readListCount()) { ids.append(try readID()) }
+        return ids
+    }
+}

@@ -1,0 +1,72 @@
+package import KVBase
+package import KVPlacement
+
+// The answer to a call of the topic `report`. docs/formats/peer-call.md
+
+extension NodeReport {
+    /// A bound on a shard's size, so that sums of sizes cannot overflow.
+    fileprivate static let shardBytesMax: UInt64 = 1 << 48
+
+    /// The report's bytes.
+    package var encoded: [UInt8] {
+        var bytes: [UInt8] = []
+        bytes.append(text: zone)
+        bytes.append(varints: capacityBytes, usedBytes)
+        bytes.append(bits: isStopping, isLogFull)
+        bytes.append(optional: multiSlotAgeSeconds)
+        for ids in [stoppedGroups, handedGroups] { bytes.append(list: ids) { $0.append(varint: UInt64($1.rawValue)) } }
+        bytes.append(list: groups) { $0.append($1) }
+        return bytes
+    }
+
+    /// Decodes all of `payload`.
+    package init(decoding payload: [UInt8]) throws(DecodingError) {
+        self = try ByteReader.decode(payload) { reader throws(DecodingError) in
+            var report = NodeReport()
+            report.zone = try reader.readText()
+            report.capacityBytes = try reader.readVarint()
+            report.usedBytes = try reader.readVarint()
+            (report.isStopping, report.isLogFull, _) = try reader.readBits()
+            report.multiSlotAgeSeconds = try reader.readOptional()
+            report.stoppedGroups = try reader.readIDs()
+            report.handedGroups = try reader.readIDs()
+            for _ in 0..<(try reader.readListCount()) { report.groups.append(try reader.readGroupReport()) }
+            return report
+        }
+    }
+}
+
+extension [UInt8] {
+    fileprivate mutating func append(_ group: GroupReport) {
+        append(varints: UInt64(group.id.rawValue), group.leader.rawValue, group.term, group.logTime)
+        append(bits: group.knowsStandings)
+        append(list: group.replicas) { bytes, replica in
+            bytes.append(varints: replica.id.rawValue, replica.node.rawValue, UInt64(replica.role.rawValue))
+            bytes.append(varints: replica.lag, replica.arrivedBytes)
+            bytes.append(bits: replica.isCaughtUp, replica.isSilent, replica.needsSnapshot)
+        }
+        append(list: group.shardBytes.sorted { $0.key < $1.key }) {
+            $0.append(varints: UInt64($1.key.rawValue), $1.value)
+        }
+    }
+}
+
+extension ByteReader {
+    fileprivate mutating func readGroupReport() throws(DecodingError) -> GroupReport {
+        var group = try GroupReport(id: readID(), leader: readID(), term: readVarint())
+        group.logTime = try readVarint()
+        (group.knowsStandings, _, _) = try readBits()
+        for _ in 0..<(try readListCount()) {
+            var replica = try GroupReport.Replica(id: readID(), node: readID(), role: readID())
+            replica.lag = try readVarint()
+            replica.arrivedBytes = try readVarint()
+            (replica.isCaughtUp, replica.isSilent, replica.needsSnapshot) = try readBits()
+            group.replicas.append(replica)
+        }
+        for _ in 0..<(try readListCount()) {
+            let shard: ShardID = try readID()
+            group.shardBytes[shard] = min(try readVarint(), NodeReport.shardBytesMax)
+        }
+        return group
+    }
+}

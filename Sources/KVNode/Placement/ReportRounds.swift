@@ -1,0 +1,52 @@
+import KVBase
+import KVPlacement
+
+/// Collects the reports of all members, one round at a time.
+///
+/// A caller that arrives during a round waits for the next one, so its reports are never older than its request.
+struct ReportRounds {
+    typealias Waiter = @Sendable () -> Void
+
+    /// Older reports are ignored, and so are the failures that they showed.
+    private static let lifeNanoseconds: UInt64 = 15_000_000_000
+    private static let waitersMax = 1_024
+
+    private var latest = Observations()
+    private var endedAt: UInt64 = 0
+    private var members: [NodeID] = []
+    private var answers: [NodeID: NodeReport] = [:]
+    private var missingCount = 0
+    private var waiting: [Waiter] = []
+    private var queued: [Waiter] = []
+
+    func observations(now: UInt64) -> Observations { now - endedAt < Self.lifeNanoseconds ? latest : Observations() }
+
+    mutating func forget() { latest = Observations() }
+
+    /// Queues a caller for the next round; returns false if too many wait already.
+    mutating func enqueue(_ waiter: @escaping Waiter) -> Bool {
+        guard queued.count < Self.waitersMax else { return false }
+        queued.append(waiter)
+        return true
+    }
+
+    /// Begins a round if a caller waits and no round is under way; each member must then be passed to `take`.
+    mutating func begin(asking members: [NodeID]) -> Bool {
+        guard missingCount == 0, !queued.isEmpty else { return false }
+        (self.members, missingCount, answers) = (members, members.count, [:])
+        (waiting, queued) = (queued, [])
+        return true
+    }
+
+    /// Takes a member's report, or nil if it did not answer; returns the callers if that ends the round.
+    mutating func take(_ report: NodeReport?, from node: NodeID, now: UInt64) -> [Waiter]? {
+        answers[node] = report
+        missingCount -= 1
+        guard missingCount == 0 else { return nil }
+        latest = observations(now: now)
+        latest.note(answers, members: members, now: now)
+        endedAt = now
+        defer { waiting = [] }
+        return waiting
+    }
+}

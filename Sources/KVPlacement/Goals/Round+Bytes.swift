@@ -1,0 +1,133 @@
+import KVBase
+import KVService
+
+// The goal `bytes`: moves groups from the fullest nodes to the emptiest.
+
+extension Round {
+    private typealias Move = (group: Int, source: Int, target: Int)
+
+    /// The smallest gap that counts while some weights are only a first impression, as a part of the share.
+    private static let unsettledTolerance = 0.5
+    /// Shares are computed by bisection, so they are not exact.
+    private static let slack = 1e-6
+
+    mutating func balanceBytes() {
+        guard division == .done, layout.holders.count > situation.replicas else { return }
+        if let goal = PlacementGoal.allCases.first(where: { $0 != .bytes && pendingGoals.contains($0) }) {
+            if bestMove(where: isAllowed) != nil { wait(.bytes, "the goal '\(goal.rawValue)' comes first") }
+            return
+        }
+        while let move = bestMove(where: isAllowed) {
+            guard let obstacle = obstacle(to: move) else {
+                take(move)
+                continue
+            }
+            // A second choice could have to be undone, unless it is as good or leaves both nodes on their side of the share.
+            let gap = gap(of: move)
+            let other = bestMove {
+                (isSure($0) || self.gap(of: $0) >= gap) && isAllowed($0) && self.obstacle(to: $0) == nil
+            }
+            guard let other else {
+                return wait(
+                    .bytes,
+                    "\(step(sending: move.group, from: move.source, to: move.target).action): \(obstacle)"
+                )
+            }
+            take(other)
+        }
+        if !pendingGoals.contains(.bytes) { explainImbalance() }
+    }
+
+    private mutating func take(_ move: Move) {
+        let reason = "\(shareText(move.target)), and \(shareText(move.source))"
+        send(move.group, from: move.source, to: move.target, .bytes, reason)
+    }
+
+    private func shareText(_ host: Int) -> String {
+        "node \(hosts[host].id) has \(Words.percent(hosts[host].load, of: hosts[host].share)) of its share"
+    }
+
+    /// Among the useful moves that pass a test, the one of the largest group from the fullest node to the emptiest.
+    private func bestMove(where passes: (Move) -> Bool) -> Move? {
+        let tolerance = situation.observations.sizes.isSettled ? Shares.tolerance : Self.unsettledTolerance
+        let ascending = layout.holders.filter { hosts[$0].isUp }.sorted { hosts[$0].load < hosts[$1].load }
+        for target in ascending {
+            for source in ascending.reversed() {
+                let gap = hosts[source].load - hosts[target].load
+                guard gap > hosts[target].share * tolerance else { break }
+                var (best, bestWeight): (Move?, Double) = (nil, 0)
+                for group in hosts[source].groups {
+                    let weight = groups[group].weight
+                    guard weight > bestWeight, gap >= weight * Assignment.gapMin,
+                        !groups[group].voters.contains(target), passes((group, source, target))
+                    else { continue }
+                    (best, bestWeight) = ((group, source, target), weight)
+                }
+                if let best { return best }
+            }
+        }
+        return nil
+    }
+
+    private func gap(of move: Move) -> Double { hosts[move.source].load - hosts[move.target].load }
+
+    private func keepsZones(_ move: Move) -> Bool {
+        layout.zoneGain(groups[move.group].voters, from: move.source, to: move.target) >= 0
+    }
+
+    private func hasRoom(_ move: Move) -> Bool {
+        hosts[move.target].hasRoom(for: groups[move.group].bytes, upTo: Layout.fillMax)
+    }
+
+    private func isAllowed(_ move: Move) -> Bool {
+        let group = groups[move.group]
+        return keepsZones(move) && hasRoom(move) && !group.isPinned && memory.restingSince[group.id] == nil
+            && !group.voters.contains { hosts[$0].isLost }
+    }
+
+    private func isSure(_ move: Move) -> Bool {
+        let weight = groups[move.group].weight - Self.slack
+        return hosts[move.source].load - weight >= hosts[move.source].share
+            && hosts[move.target].load + weight <= hosts[move.target].share
+    }
+
+    private func obstacle(to move: Move) -> String? {
+        obstacle(to: move.group, reaching: move.target, for: .bytes)
+            ?? (groups[move.group].isHealthy ? nil : "not all its replicas have caught up")
+    }
+
+    /// Says why the nodes stay as uneven as they are.
+    private mutating func explainImbalance() {
+        func deviation(_ host: Int) -> Double { abs(hosts[host].load - hosts[host].share) / hosts[host].share }
+        if let move = bestMove(where: keepsZones) {
+            let (group, state) = (groups[move.group], shareText(move.target))
+            if !hasRoom(move) {
+                remarks[.bytes] = "\(state), but \(hosts[move.target].fillText): disks win over bytes"
+            } else if group.isPinned {
+                remarks[.bytes] = "\(state), but group \(group.id) is pinned: pins win over bytes"
+            } else if let since = memory.restingSince[group.id] {
+                let left = Words.time(situation.settings.restAfterMoveNanoseconds - (situation.now - since))
+                let text = "\(state), but group \(group.id) rests for another \(left) (placement.rest_after_move)"
+                explain(.bytes, isBlocked: false, text)
+            } else {
+                block(.bytes, "\(state), but group \(group.id) must be repaired first")
+            }
+        } else if let move = bestMove(where: { _ in true }) {
+            let (source, target) = (hosts[move.source], hosts[move.target])
+            remarks[.bytes] =
+                "node \(target.id) holds \(Words.percent(target.load, of: source.load)) as much as node \(source.id),"
+                + " because zone \(target.zoneName) has more nodes: zones win over bytes"
+        } else if let worst = layout.holders.max(by: { deviation($0) < deviation($1) }),
+            deviation(worst) > Shares.tolerance
+        {
+            let cause =
+                !hosts[worst].isUp
+                ? "it is unreachable"
+                : !situation.observations.sizes.isSettled
+                    ? "the sizes of the shards are still being measured"
+                    : situation.settings.divide == .never
+                        ? "placement.divide is never" : "no group is small enough to improve that"
+            remarks[.bytes] = "\(shareText(worst)), but \(cause)"
+        }
+    }
+}

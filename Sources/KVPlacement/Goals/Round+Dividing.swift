@@ -1,0 +1,144 @@
+import KVBase
+import KVController
+import KVService
+
+// Divides the groups that are too large to be balanced. One round adds empty twins, and a later round moves shards into them.
+
+extension Round {
+    /// How far the groups are from the size that balance needs.
+    enum Division {
+        case done
+        case underWay
+        case awaitsAgreement
+    }
+
+    /// The largest allowed group, measured in shards or in weight.
+    private struct Bound {
+        let sizeMax: Double
+        let size: (ShardID) -> Double
+        let reason: String
+
+        func size(of shards: [ShardID]) -> Double { shards.reduce(0) { $0 + size($1) } }
+
+        /// Whether a group of some size can take a shard; an empty group takes any shard.
+        func admits(_ shard: ShardID, to present: Double) -> Bool { present == 0 || present + size(shard) <= sizeMax }
+    }
+
+    /// How many groups one division fills together.
+    private static let twinsMax = 32
+
+    mutating func divide() {
+        if !state.moves.isEmpty || !state.unsettledShards.isEmpty { division = .underWay }
+        if let bound, situation.settings.divide != .never {
+            var sizes = groups.map { bound.size(of: $0.shards) }
+            for (index, group) in groups.enumerated()
+            where sizes[index] > bound.sizeMax && group.shards.count > 1 && !group.isPinned {
+                if let question = situation.questionOnDividing {
+                    division = .awaitsAgreement
+                    return block(.bytes, question)
+                }
+                divide(index, bound, &sizes)
+            }
+        }
+        guard division == .done, !isPaused else { return }
+        // An interrupted division can leave empty twins behind.
+        for (index, group) in groups.enumerated() where group.shards.isEmpty && isOwn(group) {
+            if propose(.groupRemoved(group.id)) == nil { layout.groups[index].isBusy = true }
+        }
+    }
+
+    private var bound: Bound? {
+        let count = situation.settings.shardsPerGroup
+        if count > 0 {
+            return Bound(sizeMax: Double(count), size: { _ in 1 }, reason: "placement.shards_per_group is \(count)")
+        }
+        guard layout.holders.count > situation.replicas else { return nil }
+        let weightMax = Shares.groupWeightMax(
+            shares: layout.holders.map { hosts[$0].share },
+            total: layout.totalWeight,
+            isUniform: groups.allSatisfy { $0.weight == Double($0.shards.count) }
+        )
+        let reason = "\(layout.holders.count) nodes need smaller groups to share the data evenly"
+        return Bound(sizeMax: weightMax, size: situation.observations.sizes.weight, reason: reason)
+    }
+
+    /// Whether the driver made a group, and may fill or remove it.
+    private func isOwn(_ group: Layout.Group) -> Bool {
+        state.founders[group.id] != nil && !state.manualGroups.contains(group.id) && !group.isPinned
+    }
+
+    private mutating func divide(_ index: Int, _ bound: Bound, _ sizes: inout [Double]) {
+        let group = groups[index]
+        let step = PlacementStep(.divide, group.id)
+        if let reason = lastingObstacle(toDividing: group) { return block(.bytes, "\(step.action): \(reason)") }
+        let (links, lacking) = distribute(index, bound, &sizes)
+        if links.isEmpty, let reason = state.refusalOfGroup { return block(.bytes, "\(step.action): \(reason)") }
+        let involved = [index] + Set(links.map(\.twin)).sorted()
+        division = .underWay
+        defer { layout.groups[index].isBusy = true }
+        guard mayBegin(step, for: .bytes), !group.isBusy else { return }
+        if let unready = involved.first(where: { !groups[$0].isHealthy }) {
+            return wait(.bytes, "\(step.action): not all replicas of group \(groups[unready].id) have caught up")
+        }
+        for _ in 0..<lacking where state.refusalOfGroup == nil {
+            if let refusal = propose(.twinAdded(state.nextGroup, like: group.id, isManual: false)) {
+                return wait(.bytes, "\(step.action): \(refusal)")
+            }
+        }
+        guard let first = links.first else { return wait(.bytes, "\(step.action): new groups are being added") }
+        let attempt = DriverMemory.Attempt.link(first.shard, from: group.id)
+        if let delay = memory.delay(of: attempt, now: situation.now) {
+            return wait(.bytes, "\(step.action): the last attempt was aborted; the next is in \(Words.time(delay))")
+        }
+        let moves = links.map { ControllerCommand.PlannedMove($0.shard, to: groups[$0.twin].id) }
+        guard begin(step, .movesPlanned(moves), .bytes, bound.reason) else { return }
+        memory.note(attempt, now: situation.now)
+        for twin in involved { layout.groups[twin].isBusy = true }
+    }
+
+    /// Assigns the shards that a group cannot keep to its twins, and counts the twins that are lacking.
+    private func distribute(
+        _ index: Int,
+        _ bound: Bound,
+        _ sizes: inout [Double]
+    ) -> (links: [(shard: ShardID, twin: Int)], lacking: Int) {
+        let twins = groups.indices.filter {
+            sizes[$0] < bound.sizeMax && groups[$0].voters == groups[index].voters && isOwn(groups[$0])
+                && !isAheadOfTime(groups[$0])
+        }
+        var links: [(shard: ShardID, twin: Int)] = []
+        var (kept, lacking) = (0.0, [Double]())
+        for shard in groups[index].shards {
+            if bound.admits(shard, to: kept) {
+                kept += bound.size(shard)
+            } else if let twin = twins.first(where: { bound.admits(shard, to: sizes[$0]) }) {
+                sizes[twin] += bound.size(shard)
+                links.append((shard, twin))
+            } else if let twin = lacking.firstIndex(where: { bound.admits(shard, to: $0) }) {
+                lacking[twin] += bound.size(shard)
+            } else if lacking.count < Self.twinsMax {
+                lacking.append(bound.size(shard))
+            } else {
+                break
+            }
+        }
+        return (links, lacking.count)
+    }
+
+    private func lastingObstacle(toDividing group: Layout.Group) -> String? {
+        if let host = group.voters.first(where: { isLost(group.id, on: $0) }) {
+            return "its replica on node \(hosts[host].id) must be repaired first"
+        }
+        if let host = group.voters.first(where: { hosts[$0].isLogFull }) {
+            return "the log disk of node \(hosts[host].id) is full. Free up space"
+        }
+        return isAheadOfTime(group)
+            ? "its logged time is in the future, because a clock was wrong. Wait until real time has caught up" : nil
+    }
+
+    /// A shard's keys would expire at the wrong time if it moved from or to such a group.
+    private func isAheadOfTime(_ group: Layout.Group) -> Bool {
+        situation.observations.groups[group.id]?.logTime ?? 0
+            > situation.wallMilliseconds + situation.clockToleranceMilliseconds
+    }
+}

@@ -1,0 +1,60 @@
+import KVBase
+import KVService
+
+// The goal `leaders`: every node leads about the same number of shards. A transfer takes milliseconds, so many run together.
+
+extension Round {
+    /// How long a requested transfer counts as done before the reports must show it.
+    private static let handoverNanoseconds: UInt64 = 1_000_000_000
+
+    mutating func balanceLeaders() {
+        let chosenByHand = Set(situation.observations.nodes.values.flatMap(\.handedGroups))
+        var assignment = Assignment(loads: hosts.map { _ in 0 })
+        var movable: [(group: GroupID, leader: Int)] = []
+        for group in groups {
+            guard let leader = group.leader else { continue }
+            let weight = Double(group.shards.count)
+            if let next = memory.handovers[group.id].flatMap({ layout.hostIndexes[$0.target] }), next != leader {
+                assignment.loads[next] += weight
+                wait(.leaders, "node \(hosts[next].id) is taking over group \(group.id)")
+                continue
+            }
+            assignment.loads[leader] += weight
+            if group.isPinned || chosenByHand.contains(group.id) {
+                remarks[.leaders] = "the leaders of pinned groups, and leaders chosen by hand in the last hour, stay"
+            } else if !group.isBusy, !isSendingSnapshot(group.id) {
+                let able = group.fit.filter { hosts[$0].isHolder && !hosts[$0].isLogFull }
+                assignment.items.append(Assignment.Item(weight: weight, chosen: [leader], candidates: able))
+                movable.append((group.id, leader))
+            }
+        }
+        // Changes that end within moments would make these transfers pointless.
+        guard decision.commands.isEmpty, state.moves.isEmpty, !groups.contains(where: isAboutToChange) else {
+            remarks[.leaders] = "leaders are balanced after the steps that are under way"
+            return
+        }
+        let before = assignment.loads
+        assignment.level()
+        for ((group, leader), item) in zip(movable, assignment.items) where item.chosen != [leader] {
+            let (source, target) = (hosts[leader].id, hosts[item.chosen[0]].id)
+            let step = PlacementStep(.lead, group, from: source, to: target)
+            let reason = "they lead \(Int(before[leader])) and \(Int(before[item.chosen[0]])) shards"
+            if let delay = memory.delay(of: .lead(group, target), now: situation.now) {
+                wait(.leaders, "\(step.action): the last attempt did not last; the next is in \(Words.time(delay))")
+            } else if begin(step, nil, .leaders, reason) {
+                memory.note(.lead(group, target), now: situation.now)
+                memory.handovers[group] = (target, situation.now + Self.handoverNanoseconds)
+            }
+        }
+    }
+
+    /// A new leader would start the snapshot again.
+    private func isSendingSnapshot(_ group: GroupID) -> Bool {
+        situation.observations.groups[group]?.replicas.contains { $0.needsSnapshot && !$0.isSilent } == true
+    }
+
+    private func isAboutToChange(_ group: Layout.Group) -> Bool {
+        let isElecting = situation.observations.groups[group.id]?.knowsStandings != true
+        return (isElecting || (group.isBusy && group.isSmall)) && group.voters.allSatisfy { hosts[$0].isUp }
+    }
+}

@@ -1,0 +1,81 @@
+/// Spreads items evenly over nodes, if each item may use only some of the nodes.
+///
+/// It chooses leaders among voters, and the replicas to keep among too many. Single exchanges can get stuck, so it looks for
+/// chains: A passes an item to B, B passes another to C, and only the loads of A and C change. Nodes are indexes into `loads`.
+struct Assignment {
+    struct Item {
+        let weight: Double
+        /// The nodes that carry the item.
+        var chosen: [Int]
+        /// The nodes that could carry it.
+        let candidates: [Int]
+    }
+
+    /// Whether an item on the `chosen` nodes may go from one node to another.
+    typealias Rule = (_ chosen: [Int], _ source: Int, _ target: Int) -> Bool
+
+    private typealias Link = (item: Int, source: Int, target: Int)
+
+    /// By how many times its weight two loads must differ before an item changes sides.
+    ///
+    /// Above 1, every change lowers the sum of the squared loads, so changes end and are never reversed.
+    static let gapMin = 1.25
+
+    var items: [Item] = []
+    /// The load of each node, including the items.
+    var loads: [Double]
+
+    /// Passes items on until no chain makes the loads more even.
+    mutating func level(allowing rule: Rule = { _, _, _ in true }) {
+        var carried = [[Int]](repeating: [], count: loads.count)
+        for (index, item) in items.enumerated() where item.weight > 0 {
+            for node in item.chosen { carried[node].append(index) }
+        }
+        let takers = Set(items.flatMap(\.candidates))
+        while let lowest = takers.map({ loads[$0] }).min(), let chain = nextChain(carried, lowest: lowest, rule) {
+            for (item, source, target) in chain {
+                items[item].chosen = items[item].chosen.map { $0 == source ? target : $0 }
+                carried[source].removeAll { $0 == item }
+                carried[target].append(item)
+                loads[source] -= items[item].weight
+                loads[target] += items[item].weight
+            }
+        }
+    }
+
+    private func nextChain(_ carried: [[Int]], lowest: Double, _ rule: Rule) -> [Link]? {
+        for start in loads.indices.sorted(by: { loads[$0] > loads[$1] }) {
+            for weight in Set(carried[start].map { items[$0].weight }).sorted(by: >)
+            where loads[start] - lowest >= weight * Self.gapMin {
+                if let chain = chain(from: start, weight: weight, carried, rule) { return chain }
+            }
+        }
+        return nil
+    }
+
+    /// The shortest chain of items of one weight to a node that is light enough.
+    private func chain(from start: Int, weight: Double, _ carried: [[Int]], _ rule: Rule) -> [Link]? {
+        var chains: [Int: [Link]] = [start: []]
+        var frontier = [start]
+        while !frontier.isEmpty {
+            var reached: [Int] = []
+            for source in frontier {
+                let chain = chains[source] ?? []
+                for index in carried[source] where items[index].weight == weight {
+                    guard !chain.contains(where: { $0.item == index }) else { continue }
+                    let item = items[index]
+                    for target in item.candidates
+                    where chains[target] == nil && !item.chosen.contains(target) && rule(item.chosen, source, target) {
+                        chains[target] = chain + [(index, source, target)]
+                        reached.append(target)
+                    }
+                }
+            }
+            if let end = reached.min(by: { loads[$0] < loads[$1] }), loads[start] - loads[end] >= weight * Self.gapMin {
+                return chains[end]
+            }
+            frontier = reached
+        }
+        return nil
+    }
+}

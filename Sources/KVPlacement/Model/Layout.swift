@@ -1,0 +1,241 @@
+import KVBase
+import KVController
+import KVService
+
+/// The cluster as it will be when all steps that are under way have finished.
+///
+/// Hosts and groups are sorted by id and refer to each other by index, so equal inputs give equal decisions.
+struct Layout {
+    /// A member of the cluster.
+    struct Host {
+        let id: NodeID
+        let zoneName: String
+        /// Equal for the hosts of one zone. A host without a zone is alone in its own.
+        let zone: Int
+        /// Whether it answers and is not shutting down.
+        let isUp: Bool
+        /// Whether it has been unreachable for `placement.repair_after`.
+        let isLost: Bool
+        /// Whether it is being drained or removed.
+        let isEmptying: Bool
+        /// Whether it should hold a share of the data.
+        let isHolder: Bool
+        let isLogFull: Bool
+        /// 0 if unknown.
+        let capacityBytes: UInt64
+        /// The groups in which it votes.
+        var groups: [Int] = []
+        /// The weight of those groups.
+        var load = 0.0
+        /// The load that it should have.
+        var share = 0.0
+        var bytes: UInt64 = 0
+        /// The size of the replicas that it will lose but still has.
+        var leavingBytes: UInt64 = 0
+        /// The cost of the transfers that it receives and sends.
+        var incoming = 0
+        var outgoing = 0
+
+        func isFilled(above part: Double, adding more: UInt64 = 0) -> Bool {
+            capacityBytes > 0 && Double(bytes + more) > Double(capacityBytes) * part
+        }
+
+        func hasRoom(for more: UInt64, upTo part: Double) -> Bool { !isLogFull && !isFilled(above: part, adding: more) }
+
+        var fillText: String { "node \(id) holds \(Words.size(bytes)) of \(Words.size(capacityBytes))" }
+    }
+
+    /// A group that can own shards.
+    struct Group {
+        let id: GroupID
+        let isPinned: Bool
+        var shards: [ShardID] = []
+        var weight = 0.0
+        var bytes: UInt64 = 0
+        var voters: [Int] = []
+        /// The voters that are up and have caught up.
+        var fit: [Int] = []
+        var leader: Int?
+        /// Whether a voter or a shard is arriving or leaving.
+        var isBusy = false
+
+        var isHealthy: Bool { leader != nil && fit.count == voters.count }
+        var isSmall: Bool { bytes <= Layout.smallBytesMax }
+        var transferCost: Int { isSmall ? 1 : Layout.transferCost }
+    }
+
+    /// Balancing fills a node only up to this part of its capacity.
+    static let fillMax = 0.8
+    /// Above this part a node gives groups away; repairs and drains fill a node up to it.
+    static let urgentFillMax = 0.88
+    /// The cost of a transfer, in units of a small one.
+    static let transferCost = 4
+    private static let smallBytesMax: UInt64 = 8 << 20
+
+    var hosts: [Host] = []
+    var groups: [Group] = []
+    private(set) var hostIndexes: [NodeID: Int] = [:]
+    private(set) var groupIndexes: [GroupID: Int] = [:]
+    /// The hosts that should hold a share of the data.
+    private(set) var holders: [Int] = []
+    private(set) var totalWeight = 0.0
+
+    init(_ situation: Situation) {
+        addHosts(situation)
+        addGroups(situation)
+        for index in groups.indices { addReplicas(of: index, situation) }
+        var zoneSizes = hosts.map { _ in 0 }
+        for host in holders { zoneSizes[hosts[host].zone] += 1 }
+        let zones = zoneSizes.indices.filter { zoneSizes[$0] > 0 }
+        let parts = Shares.parts(zoneSizes: zones.map { zoneSizes[$0] }, replicas: situation.replicas)
+        let partOfZone = Dictionary(uniqueKeysWithValues: zip(zones, parts))
+        for host in holders { hosts[host].share = totalWeight * (partOfZone[hosts[host].zone] ?? 0) }
+    }
+
+    // MARK: Questions
+
+    func ids(_ indexes: [Int]) -> [NodeID] { indexes.map { hosts[$0].id } }
+
+    /// How many of the voters other than `source` are in a host's zone.
+    func crowd(at host: Int, among voters: [Int], without source: Int?) -> Int {
+        voters.count { $0 != source && hosts[$0].zone == hosts[host].zone }
+    }
+
+    /// Positive if a move spreads the voters better over the zones, and negative if it spreads them worse.
+    func zoneGain(_ voters: [Int], from source: Int, to target: Int) -> Int {
+        crowd(at: source, among: voters, without: source) - crowd(at: target, among: voters, without: source)
+    }
+
+    /// The hosts that could get a replica of a group if they have room.
+    func spareHosts(for group: Int) -> [Int] { holders.filter { hosts[$0].isUp && !groups[group].voters.contains($0) } }
+
+    /// The best new host for a replica: in the least used zone, not among `avoided` if possible, and with the least load.
+    func bestTarget(for group: Int, from source: Int?, upTo fill: Double, avoiding avoided: [NodeID] = []) -> Int? {
+        func rank(_ host: Int) -> (Int, Int, Double) {
+            let crowd = crowd(at: host, among: groups[group].voters, without: source)
+            return (crowd, avoided.contains(hosts[host].id) ? 1 : 0, hosts[host].load)
+        }
+        let roomy = spareHosts(for: group).filter { hosts[$0].hasRoom(for: groups[group].bytes, upTo: fill) }
+        return roomy.min { rank($0) < rank($1) }
+    }
+
+    /// Why `bestTarget` found no host.
+    func lackOfTarget(for group: Int, upTo fill: Double) -> String {
+        let spare = spareHosts(for: group).map { hosts[$0] }
+        guard !spare.isEmpty else {
+            return "every other node has the group already, is unreachable or is being drained. Start or add a node"
+        }
+        let fills = spare.prefix(4).map { $0.isLogFull ? "the log disk of node \($0.id) is full" : $0.fillText }
+        return "no node can take \(Words.size(groups[group].bytes)) more and stay below \(Words.percent(fill))"
+            + " of its capacity (\(fills.joined(separator: ", "))). Add a node or free up space"
+    }
+
+    // MARK: Changes
+
+    /// Counts a replica as moved, added (no source) or dropped (no target).
+    mutating func shift(_ index: Int, from source: Int?, to target: Int?) {
+        let (weight, bytes) = (groups[index].weight, groups[index].bytes)
+        if let source {
+            groups[index].voters.removeAll { $0 == source }
+            groups[index].fit.removeAll { $0 == source }
+            hosts[source].groups.removeAll { $0 == index }
+            hosts[source].load -= weight
+            hosts[source].bytes -= bytes
+            hosts[source].leavingBytes += bytes
+        }
+        if let target {
+            groups[index].voters.append(target)
+            hosts[target].groups.append(index)
+            hosts[target].load += weight
+            hosts[target].bytes += bytes
+        }
+    }
+
+    /// Counts a transfer at its receiver and at the leader, which sends it.
+    mutating func countTransfer(of group: Int, to target: Int) {
+        hosts[target].incoming += groups[group].transferCost
+        if let leader = groups[group].leader { hosts[leader].outgoing += groups[group].transferCost }
+    }
+
+    // MARK: Building
+
+    private mutating func addHosts(_ situation: Situation) {
+        var zones: [String: Int] = [:]
+        for (id, node) in situation.state.nodes.sorted(by: { $0.key < $1.key }) {
+            let report = situation.observations.nodes[id]
+            let name = report?.zone ?? node.zone
+            if name.isEmpty || zones[name] == nil { zones[name] = hosts.count }
+            let silence = situation.observations.silentSince[id].map { situation.now - $0 }
+            let isLost = silence.map { $0 >= situation.settings.repairAfterNanoseconds } ?? false
+            let isEmptying = node.isDraining || node.isLeaving
+            // A founder has its replicas before group 0 knows its incarnation.
+            let hasJoined = node.incarnation != nil || situation.state.replica(of: .controller, on: id) != nil
+            hostIndexes[id] = hosts.count
+            hosts.append(
+                Host(
+                    id: id,
+                    zoneName: name,
+                    zone: zones[name] ?? hosts.count,
+                    isUp: report?.isStopping == false,
+                    isLost: isLost,
+                    isEmptying: isEmptying,
+                    isHolder: node.isVoter && hasJoined && !isLost && !isEmptying,
+                    isLogFull: report?.isLogFull ?? false,
+                    capacityBytes: report?.capacityBytes ?? 0
+                )
+            )
+        }
+        holders = hosts.indices.filter { hosts[$0].isHolder }
+    }
+
+    private mutating func addGroups(_ situation: Situation) {
+        let (state, sizes) = (situation.state, situation.observations.sizes)
+        for id in state.dataGroups {
+            groupIndexes[id] = groups.count
+            groups.append(Group(id: id, isPinned: state.pinnedGroups.contains(id)))
+        }
+        for (number, owner) in (state.shardMap?.owners ?? []).enumerated() {
+            let shard = ShardID(UInt32(number))
+            guard let index = groupIndexes[state.moves[shard]?.target ?? owner.group] else { continue }
+            let weight = sizes.weight(of: shard)
+            groups[index].shards.append(shard)
+            groups[index].weight += weight
+            groups[index].bytes += sizes.bytes(of: shard)
+            totalWeight += weight
+        }
+        for link in state.shardsInTransit {
+            for index in [link.source, link.target].compactMap({ groupIndexes[$0] }) { groups[index].isBusy = true }
+        }
+    }
+
+    private mutating func addReplicas(of index: Int, _ situation: Situation) {
+        let id = groups[index].id
+        let report = situation.observations.groups[id]
+        groups[index].leader = report.flatMap { hostIndexes[$0.leader] }
+        let isBlind = situation.plantedBugs.contains(.ignoresWhatIsUnderWay)
+        for (replica, placement) in (situation.state.groups[id] ?? [:]).sorted(by: { $0.value.node < $1.value.node }) {
+            guard let host = hostIndexes[placement.node] else { continue }
+            if placement.isVoter, placement.isArriving || placement.isLeaving { groups[index].isBusy = true }
+            if isBlind ? placement.isArriving : placement.isLeaving {
+                hosts[host].leavingBytes += groups[index].bytes
+            } else if placement.isVoter {
+                shift(index, from: nil, to: host)
+                if placement.isArriving { countTransfer(of: index, to: host) }
+                if hosts[host].isUp, report?.isFit(replica) == true { groups[index].fit.append(host) }
+            } else {
+                hosts[host].bytes += groups[index].bytes
+            }
+        }
+    }
+}
+
+extension ControllerState {
+    /// The shard moves that are planned or not yet settled, in no order.
+    var shardsInTransit: [ShardMove] {
+        guard let shardMap else { return [] }
+        return moves.map { ShardMove($0.key, from: shardMap.owner(of: $0.key).group, to: $0.value.target) }
+            + unsettledShards.compactMap { shard in
+                arrivals[shard].map { ShardMove(shard, from: $0.source, to: shardMap.owner(of: shard).group) }
+            }
+    }
+}

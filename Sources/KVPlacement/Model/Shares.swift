@@ -1,0 +1,50 @@
+/// Computes which part of the data each node should hold, and how small the groups must be for that.
+enum Shares {
+    /// How far a node may be from its share, as a part of the share.
+    static let tolerance = 0.1
+
+    /// The part of all groups that one node of each zone should hold, from 0 to 1.
+    ///
+    /// The parts are as equal as the zones allow. With three replicas in three zones, each zone holds one whole copy, so the nodes
+    /// of a larger zone hold less.
+    static func parts(zoneSizes sizes: [Int], replicas: Int) -> [Double] {
+        guard sizes.reduce(0, +) > replicas else { return sizes.map { _ in 1 } }
+        // Every group has `level` or `level + 1` replicas in each zone that has that many nodes.
+        var level = 0
+        while sizes.reduce(0, { $0 + min($1, level + 1) }) <= replicas { level += 1 }
+        func copies(_ size: Int, at part: Double) -> Double {
+            min(max(part * Double(size), Double(min(size, level))), Double(min(size, level + 1)))
+        }
+        var (low, high) = (0.0, 1.0)
+        for _ in 0..<48 {
+            let middle = (low + high) / 2
+            if sizes.reduce(0, { $0 + copies($1, at: middle) }) < Double(replicas) {
+                low = middle
+            } else {
+                high = middle
+            }
+        }
+        return sizes.map { copies($0, at: high) / Double(max($0, 1)) }
+    }
+
+    /// The largest weight of a group with which every node can lead a group and come within the tolerance of its share.
+    ///
+    /// - Parameters:
+    ///   - shares: The weight that each node should hold.
+    ///   - total: The weight of all shards.
+    ///   - isUniform: Whether every shard weighs 1, so that a few large groups may fit the shares exactly.
+    /// - Returns: A power of two, so that groups divide evenly when the cluster grows again.
+    static func groupWeightMax(shares: [Double], total: Double, isUniform: Bool) -> Double {
+        func fits(_ weight: Double) -> Bool {
+            weight * Double(shares.count) <= total
+                && shares.allSatisfy { share in
+                    let groups = share / weight
+                    let isExact = isUniform && abs(groups - groups.rounded()) < 1e-6
+                    return isExact || weight <= share * tolerance
+                }
+        }
+        var weight = 1.0
+        while weight < total, fits(weight * 2) { weight *= 2 }
+        return weight
+    }
+}

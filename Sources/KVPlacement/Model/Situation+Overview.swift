@@ -1,0 +1,75 @@
+import KVBase
+import KVController
+package import KVService
+
+extension Situation {
+    /// The nodes and groups as they are now, without the driver's goals and steps.
+    package var overview: ClusterPlacement {
+        var nodes: [NodeID: ClusterPlacement.Node] = [:]
+        for (id, member) in state.nodes {
+            let report = observations.nodes[id]
+            var node = ClusterPlacement.Node(id: id)
+            node.zone = report?.zone ?? member.zone
+            node.isReachable = report != nil
+            node.isDraining = member.isDraining || member.isLeaving
+            node.usedBytes = report?.usedBytes ?? 0
+            node.capacityBytes = report?.capacityBytes ?? 0
+            nodes[id] = node
+        }
+        let owners = state.shardMap?.owners ?? []
+        let shards = Dictionary(grouping: owners.indices) { owners[$0].group }
+        var overview = ClusterPlacement()
+        for id in state.dataGroups {
+            var group = ClusterPlacement.Group(id: id)
+            group.leader = observations.groups[id]?.leader
+            group.nodes = Set((state.groups[id] ?? [:]).values.map(\.node)).sorted()
+            group.shards = (shards[id] ?? []).map { ShardID(UInt32($0)) }
+            group.bytes = group.shards.reduce(0) { $0 + observations.sizes.bytes(of: $1) }
+            group.isPinned = state.pinnedGroups.contains(id)
+            for node in group.nodes {
+                nodes[node]?.bytes += group.bytes
+                nodes[node]?.replicas += 1
+            }
+            if let leader = group.leader { nodes[leader]?.leaders += 1 }
+            overview.groups.append(group)
+        }
+        overview.nodes = nodes.values.sorted { $0.id < $1.id }
+        overview.isEnabled = state.placement != nil
+        overview.isPaused = state.placement?.isPaused == true
+        overview.replicas = replicas
+        overview.driver = observations.groups[.controller]?.leader
+        overview.controllers = state.voterNodes(of: .controller)
+        return overview
+    }
+
+    /// The changes that group 0 has recorded and the groups have not finished, without texts.
+    var stepsUnderWay: [PlacementStep] {
+        let divisions = Set(state.shardsInTransit.map(\.source)).sorted().map { PlacementStep(.divide, $0) }
+        return divisions + state.groups.keys.filter(state.isChanging).sorted().flatMap(stepsUnderWay)
+    }
+
+    private func stepsUnderWay(in group: GroupID) -> [PlacementStep] {
+        let placements = state.groups[group] ?? [:]
+        let report = observations.groups[group]
+        let replaced = placements.values.filter(\.isArriving).compactMap(\.replaces)
+        return placements.sorted { $0.key < $1.key }.compactMap { id, placement in
+            let node = placement.node
+            if placement.isLeaving { return replaced.contains(id) ? nil : PlacementStep(.drop, group, from: node) }
+            guard placement.isArriving else { return nil }
+            if group == .controller {
+                return placement.isVoter
+                    ? PlacementStep(.vote, group, to: node) : PlacementStep(.vote, group, from: node)
+            }
+            let source = placement.replaces.flatMap { placements[$0]?.node }
+            var step = PlacementStep(source == nil ? .add : .move, group, from: source, to: node)
+            step.bytes = report?.shardBytes.values.reduce(0, +) ?? 0
+            if let replica = report?.replica(id) {
+                step.arrivedBytes = replica.isCaughtUp ? step.bytes : min(replica.arrivedBytes, step.bytes)
+            }
+            return step
+        }
+    }
+
+    /// How many nodes can be lost without any data group losing its majority.
+    var lossesSurvived: Int { max((state.dataGroups.map { state.voterNodes(of: $0).count }.min() ?? 0) - 1, 0) / 2 }
+}

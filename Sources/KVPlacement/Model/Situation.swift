@@ -1,0 +1,58 @@
+package import KVBase
+package import KVController
+package import KVService
+
+/// All inputs of the placement driver at one moment.
+package struct Situation: Sendable {
+    /// The state of group 0.
+    package var state: ControllerState
+    /// The nodes' reports.
+    package var observations: Observations
+    /// The settings of the node that leads group 0.
+    package var settings: PlacementSettings
+    /// The monotonic time, in nanoseconds.
+    package var now: UInt64 = 0
+    /// The time since 1970.
+    package var wallMilliseconds: UInt64 = 0
+    /// By how much the logged times of two groups may differ if a shard moves between them.
+    package var clockToleranceMilliseconds: UInt64 = 0
+    /// Bugs that a test switched on.
+    package var plantedBugs: PlantedBugs = []
+
+    private static let weekMilliseconds: UInt64 = 7 * 24 * 3_600_000
+
+    /// A situation at time 0.
+    package init(state: ControllerState, observations: Observations, settings: PlacementSettings) {
+        self.state = state
+        self.observations = observations
+        self.settings = settings
+    }
+
+    /// The desired number of voters of each data group.
+    var replicas: Int { state.placement?.replicas ?? state.voters.count }
+
+    /// When any node last saw a request over several slots, according to the reports.
+    var reportedMultiSlotUse: UInt64? {
+        observations.nodes.values.compactMap(\.multiSlotAgeSeconds).min().map {
+            wallMilliseconds - min($0, wallMilliseconds / 1_000) * 1_000
+        }
+    }
+
+    /// The age in milliseconds of the last request that a division could make fail; nil if it is over a week.
+    ///
+    /// Only the first division takes something from clients. With several groups, such requests are already limited to one shard.
+    var multiSlotAge: UInt64? {
+        guard !state.hasFurtherGroups,
+            let last = [reportedMultiSlotUse, state.lastMultiSlotUse.values.max()].compactMap(\.self).max()
+        else { return nil }
+        let age = wallMilliseconds - min(last, wallMilliseconds)
+        return age < Self.weekMilliseconds ? age : nil
+    }
+
+    /// The question to the operator if the only group may not be divided without agreement.
+    var questionOnDividing: String? {
+        guard settings.divide == .ask, state.placement?.mayDivide != true, let age = multiSlotAge else { return nil }
+        return "the cluster served a request over several slots \(Words.time(age * 1_000_000)) ago, so its only group"
+            + " is not divided (placement.divide is ask). \(Words.priceOfDividing) To agree, run 'kvctl placement divide'"
+    }
+}

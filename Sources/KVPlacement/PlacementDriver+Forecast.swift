@@ -1,0 +1,85 @@
+import KVBase
+package import KVController
+package import KVService
+
+// Predicts the driver's steps by running it against a cluster in which every step succeeds immediately.
+
+extension PlacementDriver {
+    private static let roundsMax = 1_000
+
+    /// All steps until the driver is at rest, after group 0 has accepted some commands.
+    ///
+    /// The forecast ignores a pause, and assumes that unreachable nodes stay unreachable.
+    package func forecast(_ present: Situation, after commands: [ControllerCommand] = []) -> PlacementPlan {
+        var (driver, future, plan) = (self, present, PlacementPlan())
+        for command in commands { _ = future.state.apply(command) }
+        plan.isChanged = future.state != present.state
+        plan.group = future.state.dataGroups.first { present.state.groups[$0] == nil }
+        let isPaused = future.state.apply(.placementPaused(false)) == .applied
+        plan.steps = future.stepsUnderWay.map {
+            $0.explained(memory.causes[$0.group]?.goal, memory.causes[$0.group]?.reason)
+        }
+        for _ in 0..<Self.roundsMax {
+            future.finishSteps()
+            driver.memory = DriverMemory()
+            let decision = driver.decide(future, limitsTransfers: false)
+            plan.result = decision.status
+            guard !decision.commands.isEmpty || !decision.steps.isEmpty else { break }
+            plan.steps += decision.steps
+            for command in decision.commands { _ = future.state.apply(command) }
+            for step in decision.steps where step.kind == .lead {
+                if let target = step.target { future.observations.groups[step.group]?.leader = target }
+            }
+        }
+        plan.result.isPaused = isPaused
+        for (index, node) in plan.result.nodes.enumerated() { plan.result.nodes[index].usedBytes = node.bytes }
+        plan.lossesSurvivedBefore = present.lossesSurvived
+        plan.lossesSurvivedAfter = future.lossesSurvived
+        if isPaused {
+            plan.notes.append("Placement is paused: the driver begins no step until 'kvctl placement resume'.")
+        }
+        if future.state.hasFurtherGroups, !present.state.hasFurtherGroups {
+            let use = present.multiSlotAge.map {
+                " The last request over several slots was \(Words.time($0 * 1_000_000)) ago."
+            }
+            plan.notes.append(Words.priceOfDividing + (use ?? ""))
+        }
+        return plan
+    }
+}
+
+extension Situation {
+    /// Completes everything that is under way, and makes the groups' reports agree.
+    fileprivate mutating func finishSteps() {
+        for (shard, move) in state.moves.sorted(by: { $0.key < $1.key }) {
+            _ = state.apply(.shardMoved(shard, move.epoch, revision: 0, chainedHash: 0))
+        }
+        for shard in state.unsettledShards {
+            if let arrival = state.arrivals[shard] { _ = state.apply(.shardSettled(shard, arrival.epoch)) }
+        }
+        // One departure can start the next: a node leaves group 0 after its last data group.
+        var before: ControllerState
+        repeat {
+            before = state
+            let all = state.groups.flatMap { group, replicas in
+                replicas.keys.map { ControllerCommand.Replica(group, $0) }
+            }
+            _ = state.apply(.replicasConfirmed(ready: all, gone: all, reversals: state.reversals))
+        } while state != before
+        observations.assumeReplicasAnswer()
+        for id in state.groups.keys { observations.groups[id] = expectedReport(of: id) }
+    }
+
+    private func expectedReport(of id: GroupID) -> GroupReport? {
+        let voters = state.voterNodes(of: id)
+        let live = voters.filter { observations.failingSince(id, on: $0) == nil }
+        guard live.count * 2 > voters.count else { return nil }
+        let old = observations.groups[id]
+        var report = GroupReport(id: id, leader: live.first { $0 == old?.leader } ?? live[0], term: 0)
+        report.logTime = old?.logTime ?? 0
+        report.replicas = (state.groups[id] ?? [:]).map {
+            GroupReport.Replica(id: $0.key, node: $0.value.node, role: $0.value.isVoter ? .voter : .learner)
+        }
+        return report
+    }
+}

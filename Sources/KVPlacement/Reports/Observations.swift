@@ -1,0 +1,59 @@
+package import KVBase
+
+/// The latest reports of the nodes, and for how long nodes and replicas have been failing.
+///
+/// Nothing here is stored. A new leader of group 0 starts empty, so it waits the full time before a repair.
+package struct Observations: Sendable {
+    private struct Place: Hashable {
+        let group: GroupID
+        let node: NodeID
+    }
+
+    /// The reports of the nodes that answered in the last round.
+    package private(set) var nodes: [NodeID: NodeReport] = [:]
+    /// The report of each group's leader from the last round.
+    package internal(set) var groups: [GroupID: GroupReport] = [:]
+    private(set) var sizes = ShardSizes()
+    private(set) var silentSince: [NodeID: UInt64] = [:]
+    private var failingSince: [Place: UInt64] = [:]
+
+    /// No reports.
+    package init() {}
+
+    /// Takes one round of reports; the members without a report did not answer.
+    package mutating func note(_ reports: [NodeID: NodeReport], members: [NodeID], now: UInt64) {
+        let (wasSilent, wasFailing) = (silentSince, failingSince)
+        (nodes, groups, silentSince, failingSince) = (reports, [:], [:], [:])
+        var failing: [Place] = []
+        for node in members {
+            guard let report = reports[node] else {
+                silentSince[node] = wasSilent[node] ?? now
+                continue
+            }
+            failing += report.stoppedGroups.map { Place(group: $0, node: node) }
+            // A deposed leader may not know it yet.
+            for group in report.groups where group.term >= groups[group.id]?.term ?? 0 { groups[group.id] = group }
+        }
+        for group in groups.values.sorted(by: { $0.id < $1.id }) {
+            for (shard, bytes) in group.shardBytes { sizes.note(bytes, of: shard) }
+            // A host that lost its data has a silent old replica next to its new one.
+            for replica in group.replicas
+            where replica.isSilent && !group.replicas.contains(where: { $0.node == replica.node && !$0.isSilent }) {
+                failing.append(Place(group: group.id, node: replica.node))
+            }
+        }
+        for place in failing { failingSince[place] = wasFailing[place] ?? now }
+        sizes.weigh(now: now)
+    }
+
+    /// Since when a group's replica on a node is unreachable, stopped, or silent toward its leader; nil if it works.
+    func failingSince(_ group: GroupID, on node: NodeID) -> UInt64? {
+        let replica = failingSince.isEmpty ? nil : failingSince[Place(group: group, node: node)]
+        return silentSince[node].map { min($0, replica ?? $0) } ?? replica
+    }
+
+    /// Forgets the failures of single replicas that have not stopped, for a forecast.
+    mutating func assumeReplicasAnswer() {
+        failingSince = failingSince.filter { nodes[$0.key.node]?.stoppedGroups.contains($0.key.group) == true }
+    }
+}

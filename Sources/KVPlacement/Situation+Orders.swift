@@ -1,0 +1,119 @@
+package import KVBase
+package import KVController
+package import KVService
+
+// Checks operators' orders against what only the reports know: zones, room, and which nodes answer.
+
+extension Situation {
+    /// The commands that carry out an order.
+    /// - Throws: if the order is refused, with the reason and the remedy.
+    package func commands(for change: PlacementChange) throws(ServiceError) -> [ControllerCommand] {
+        let command = try command(for: change)
+        var next = state
+        let outcome = next.apply(command)
+        if case .refused(let reason) = outcome {
+            throw ServiceError(namesUnknown(change) ? .notFound : .conflict, reason)
+        }
+        switch change {
+        case .move(let group, let source, let target):
+            if outcome == .applied, let reason = refusalOfMove(group, from: source, to: target) {
+                throw ServiceError(.conflict, "cannot move group \(group) to node \(target): \(reason)")
+            }
+            return [command, .groupPinned(group, true)]
+        case .drain(let node) where outcome == .applied:
+            if let reason = refusalOfEmptying(node, isRemoval: false) { throw ServiceError(.conflict, reason) }
+        default: break
+        }
+        return [command]
+    }
+
+    private func command(for change: PlacementChange) throws(ServiceError) -> ControllerCommand {
+        switch change {
+        case .turnOn(let count?):
+            guard count == 3 || count == 5 else {
+                throw ServiceError(.badRequest, "a group cannot have \(count) replicas: choose 3 or 5")
+            }
+            return .placementOn(replicas: count)
+        case .turnOn(nil):
+            let range = PlacementPolicy.replicasRange
+            return .placementOn(replicas: min(max(replicas, range.lowerBound), range.upperBound))
+        case .pause: return .placementPaused(true)
+        case .resume: return .placementPaused(false)
+        case .agreeToDivide:
+            guard settings.divide != .never else {
+                throw ServiceError(.conflict, "placement.divide is never: set it to ask or auto on all nodes first")
+            }
+            return .divideAgreed(true)
+        case .move(let group, let source, let target): return .replicaMoved(group, from: source, to: target)
+        case .pin(let group): return .groupPinned(group, true)
+        case .unpin(let group): return .groupPinned(group, false)
+        case .addGroup(let model): return .twinAdded(state.nextGroup, like: model, isManual: true)
+        case .removeGroup(let group): return .groupRemoved(group)
+        case .drain(let node): return .drainSet(node, true)
+        case .cancelDrain(let node): return .drainSet(node, false)
+        }
+    }
+
+    private func namesUnknown(_ change: PlacementChange) -> Bool {
+        switch change {
+        case .turnOn, .pause, .resume, .agreeToDivide: false
+        case .move(let group, let source, let target):
+            state.groups[group] == nil || state.nodes[source] == nil || state.nodes[target] == nil
+        case .pin(let group), .unpin(let group), .addGroup(let group), .removeGroup(let group):
+            state.groups[group] == nil
+        case .drain(let node), .cancelDrain(let node): state.nodes[node] == nil
+        }
+    }
+
+    private func refusalOfMove(_ id: GroupID, from: NodeID, to: NodeID) -> String? {
+        let layout = Layout(self)
+        guard let index = layout.groupIndexes[id], let source = layout.hostIndexes[from],
+            let target = layout.hostIndexes[to]
+        else { return nil }
+        let (group, host) = (layout.groups[index], layout.hosts[target])
+        guard host.isUp else { return "the node does not answer. Start it, or choose another node" }
+        guard !host.isLogFull else { return "its log disk is full. Free up space, or choose another node" }
+        guard host.hasRoom(for: group.bytes, upTo: Layout.fillMax) else {
+            return "the node is too full. The group has \(Words.size(group.bytes)), \(host.fillText),"
+                + " and the limit is \(Words.percent(Layout.fillMax)). Choose another node"
+        }
+        guard layout.zoneGain(group.voters, from: source, to: target) < 0 else { return nil }
+        let neighbours = layout.ids(group.voters.filter { layout.hosts[$0].zone == host.zone })
+        return
+            "the group is already in zone \(host.zoneName), on \(Words.list("node", neighbours)). Choose a node in another zone"
+    }
+
+    /// Why the other nodes cannot take a node's data, with the numbers; nil if they can.
+    ///
+    /// A removal may leave a group with fewer replicas if all remaining nodes hold it. A drain may not.
+    package func refusalOfEmptying(_ node: NodeID, isRemoval: Bool) -> String? {
+        var layout = Layout(self)
+        guard state.placement != nil, let host = layout.hostIndexes[node] else { return nil }
+        let held = "\(Words.size(layout.hosts[host].bytes)) in \(Words.count(layout.hosts[host].groups.count, "group"))"
+        let staying = Set(state.voters).intersection(state.nodes(of: .controller))
+        // The nodes that are being emptied already have the first claim to the room.
+        for source in layout.hosts.indices.filter({ layout.hosts[$0].isEmptying && $0 != host }) + [host] {
+            for index in layout.hosts[source].groups.sorted(by: { layout.groups[$0].bytes > layout.groups[$1].bytes }) {
+                let (group, fill) = (layout.groups[index], Layout.urgentFillMax)
+                if group.voters.count > replicas || (isRemoval && staying.isSubset(of: layout.ids(group.voters))) {
+                    layout.shift(index, from: source, to: nil)
+                } else if let target = layout.bestTarget(for: index, from: source, upTo: fill, avoiding: [node]) {
+                    layout.shift(index, from: source, to: target)
+                } else if source == host {
+                    return "the other nodes cannot take the data of node \(node) (\(held)). Group \(group.id) needs"
+                        + " \(replicas) replicas, but \(layout.lackOfTarget(for: index, upTo: fill))"
+                }
+            }
+        }
+        return nil
+    }
+
+    /// The warning for an operator who adds a node that cannot be filled, because the only group must stay whole.
+    package var noteOnDividing: String? {
+        guard state.placement != nil, !state.hasFurtherGroups, state.voters.count > replicas else { return nil }
+        let never = "the cluster has one group and placement.divide is never. Set it to ask or auto to use more nodes"
+        return (settings.divide == .never ? never : questionOnDividing).map {
+            "further nodes add no capacity yet: " + $0
+        }
+    }
+}
