@@ -316,6 +316,7 @@ let modules: [Module] = [
         .test,
         ["KVBase", "KVPeer", "KVRaft", "KVReplication", "Logging", "NIOCore", "NIOEmbedded", "NIOPosix"]
     ),
+    Module("KVPlacementTests", .test, ["KVBase", "KVController", "KVPlacement", "KVService"]),
     Module(
         "KVRESPTests",
         .test,

@@ -11,7 +11,7 @@ package struct PlacementDriver: Sendable {
     package struct Decision: Sendable, Equatable {
         /// The commands to propose, in this order; group 0 accepts them all unless its state changes first.
         package var commands: [ControllerCommand] = []
-        /// The steps that begin now. Those of kind `lead` have no command, and the caller asks the leader instead.
+        /// The steps that begin now; those of kind `lead` have no command, and the caller asks the leader instead.
         package var steps: [PlacementStep] = []
         /// The cluster with these steps under way.
         package var status = ClusterPlacement()

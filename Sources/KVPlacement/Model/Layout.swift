@@ -10,7 +10,7 @@ struct Layout {
     struct Host {
         let id: NodeID
         let zoneName: String
-        /// Equal for the hosts of one zone. A host without a zone is alone in its own.
+        /// Equal for the hosts of one zone; a host without a zone is alone in its own.
         let zone: Int
         /// Whether it answers and is not shutting down.
         let isUp: Bool
@@ -165,7 +165,10 @@ struct Layout {
             let report = situation.observations.nodes[id]
             let name = report?.zone ?? node.zone
             if name.isEmpty || zones[name] == nil { zones[name] = hosts.count }
-            let silence = situation.observations.silentSince[id].map { situation.now - $0 }
+            // A node whose replica of group 0 has stopped, for example after it lost its log, opens no new replicas.
+            let hasStopped = report?.stoppedGroups.contains(.controller) == true
+            let failedAt = report == nil || hasStopped ? situation.observations.failingSince(.controller, on: id) : nil
+            let silence = failedAt.map { situation.now - $0 }
             let isLost = silence.map { $0 >= situation.settings.repairAfterNanoseconds } ?? false
             let isEmptying = node.isDraining || node.isLeaving
             // A founder has its replicas before group 0 knows its incarnation.
@@ -176,7 +179,7 @@ struct Layout {
                     id: id,
                     zoneName: name,
                     zone: zones[name] ?? hosts.count,
-                    isUp: report?.isStopping == false,
+                    isUp: report?.isStopping == false && !hasStopped,
                     isLost: isLost,
                     isEmptying: isEmptying,
                     isHolder: node.isVoter && hasJoined && !isLost && !isEmptying,

@@ -1,0 +1,199 @@
+import KVBase
+import KVController
+import KVPlacement
+import KVService
+import Testing
+
+let second: UInt64 = 1_000_000_000
+let gibibyte: UInt64 = 1 << 30
+
+/// A random generator that a seed repeats (SplitMix64).
+struct Dice: RandomNumberGenerator {
+    var seed: UInt64
+
+    mutating func next() -> UInt64 {
+        seed &+= 0x9e37_79b9_7f4a_7c15
+        let first = (seed ^ (seed >> 30)) &* 0xbf58_476d_1ce4_e5b9
+        let second = (first ^ (first >> 27)) &* 0x94d0_49bb_1331_11eb
+        return second ^ (second >> 31)
+    }
+}
+
+/// The real driver and the real state of group 0, with groups that only pretend to hold data.
+///
+/// A change finishes after a random number of rounds, if its group has a majority and its target is up. Every command of the
+/// driver must be accepted.
+struct ModelCluster {
+    var state = ControllerState()
+    var driver = PlacementDriver()
+    var settings = PlacementSettings()
+    var plantedBugs: PlantedBugs = []
+    /// The part of each node's report that is not about the groups that it leads.
+    var hosts: [NodeID: NodeReport] = [:]
+    var down: Set<NodeID> = []
+    var shardBytes: [UInt64]
+    var leaders: [GroupID: NodeID] = [:]
+    var followsHandovers = true
+    /// One in this many changes finishes in each round.
+    var slowness: UInt64 = 2
+    var dice: Dice
+    /// The steps since the last call of `settle`.
+    var steps: [PlacementStep] = []
+    private(set) var last = PlacementDriver.Decision()
+    private var observations = Observations()
+    private var now: UInt64 = 0
+    /// The replicas that have been voters of their group.
+    private var seated: [GroupID: Set<ReplicaID>] = [:]
+
+    /// Founds a cluster with one node for each letter, which names its zone; "-" stands for no zone.
+    init(_ zones: String, shards: Int = 48, perGroup: Int = 0, replicas: Int? = 3, seed: UInt64 = 1) throws {
+        shardBytes = Array(repeating: gibibyte, count: shards)
+        settings.shardsPerGroup = perGroup
+        dice = Dice(seed: seed)
+        let ids = (1...UInt64(zones.count)).map { NodeID($0) }
+        let founders = Dictionary(uniqueKeysWithValues: ids.map { (ReplicaID($0.rawValue), $0) })
+        var plan = ControllerCommand.Plan(
+            cluster: ClusterID(high: 1, low: 1),
+            featureLevel: PlacementPolicy.featureLevel,
+            nodes: Dictionary(uniqueKeysWithValues: ids.map { ($0, [:]) }),
+            groups: [.controller: founders, GroupID(1): founders],
+            shardMap: try ShardMap(shardCount: shards, group: GroupID(1))
+        )
+        plan.placedReplicas = replicas
+        apply(.initialize(plan))
+        for (id, zone) in zip(ids, zones) { start(id, in: zone) }
+        observe()
+    }
+
+    /// A cluster at rest with 48 shards in 24 groups.
+    static func settled(_ zones: String, seed: UInt64 = 1) throws -> ModelCluster {
+        var cluster = try ModelCluster(zones, perGroup: 2, seed: seed)
+        cluster.settle()
+        cluster.steps = []
+        return cluster
+    }
+
+    var status: ClusterPlacement { last.status }
+    var replicaCounts: [Int] { status.nodes.map(\.replicas) }
+    var leaderCounts: [Int] { status.nodes.map(\.leaders) }
+    var sentBytes: UInt64 { steps.reduce(0) { $0 + $1.bytes } }
+    var explanations: String { (status.goals.map(\.text) + status.waiting.map(\.text)).joined(separator: "\n") }
+
+    var situation: Situation {
+        var situation = Situation(state: state, observations: observations, settings: settings)
+        situation.now = now
+        situation.wallMilliseconds = 1_700_000_000_000 + now / 1_000_000
+        situation.plantedBugs = plantedBugs
+        return situation
+    }
+
+    subscript(node: UInt64) -> NodeReport {
+        get { hosts[NodeID(node)] ?? NodeReport() }
+        set { hosts[NodeID(node)] = newValue }
+    }
+
+    /// The zones of some nodes as sorted letters.
+    func zones(of nodes: [NodeID]) -> String { nodes.compactMap { hosts[$0]?.zone }.sorted().joined() }
+
+    // MARK: Events
+
+    mutating func apply(_ command: ControllerCommand) {
+        if case .refused(let reason) = state.apply(command) { Issue.record("\(command) was refused: \(reason)") }
+    }
+
+    mutating func order(_ change: PlacementChange) throws(ServiceError) {
+        observe()
+        for command in try situation.commands(for: change) { apply(command) }
+        driver.endRests()
+    }
+
+    mutating func add(_ zones: String, isVoter: Bool = true) {
+        for zone in zones {
+            let id = NodeID(UInt64(hosts.count + 1))
+            apply(.nodeAdded(id, isVoter: isVoter, addresses: [:]))
+            start(id, in: zone)
+        }
+    }
+
+    /// Gives group 0 a new leader, which remembers nothing.
+    mutating func restartDriver() { (driver, observations) = (PlacementDriver(), Observations()) }
+
+    private mutating func start(_ id: NodeID, in zone: Character) {
+        self[id.rawValue].zone = zone == "-" ? "" : String(zone)
+        apply(.nodeAnnounced(id, Incarnation(id.rawValue), addresses: [:]))
+    }
+
+    // MARK: Time
+
+    /// Runs rounds until the driver is at rest.
+    mutating func settle(every interval: UInt64 = second, sourceLocation: SourceLocation = #_sourceLocation) {
+        steps = []
+        for _ in 0..<500 {
+            round(after: interval)
+            if status.isAtRest { return }
+        }
+        Issue.record("no rest: \(status.steps.map(\.text)) \(explanations)", sourceLocation: sourceLocation)
+    }
+
+    mutating func round(after interval: UInt64 = second) {
+        now += interval
+        if state.placement != nil { finishChanges() }
+        observe()
+        last = driver.decide(situation)
+        steps += last.steps
+        for command in last.commands { apply(command) }
+        for step in last.steps where step.kind == .lead && followsHandovers { leaders[step.group] = step.target }
+    }
+
+    private mutating func finishChanges() {
+        for (shard, move) in state.moves.sorted(by: { $0.key < $1.key }) {
+            apply(.shardMoved(shard, move.epoch, revision: 0, chainedHash: 0))
+            apply(.shardSettled(shard, move.epoch))
+        }
+        var (ready, gone) = ([ControllerCommand.Replica](), [ControllerCommand.Replica]())
+        for group in state.groups.keys.filter(state.isChanging).sorted() where leaders[group] != nil {
+            guard dice.next() % slowness == 0, let replicas = state.groups[group] else { continue }
+            let stuck = replicas.filter {
+                $1.isArriving && $1.isVoter && down.contains($1.node) && seated[group]?.contains($0) != true
+            }
+            for (id, replica) in replicas where stuck[id] == nil {
+                if replica.isArriving { ready.append(.init(group, id)) }
+                if replica.isLeaving, !stuck.values.contains(where: { $0.replaces == id }) {
+                    gone.append(.init(group, id))
+                }
+            }
+        }
+        apply(.replicasConfirmed(ready: ready, gone: gone, reversals: state.reversals))
+    }
+
+    mutating func observe() {
+        var reports = hosts.filter { !down.contains($0.key) && state.nodes[$0.key] != nil }
+        var sizes: [GroupID: [ShardID: UInt64]] = [:]
+        for (shard, owner) in (state.shardMap?.owners ?? []).enumerated() {
+            sizes[owner.group, default: [:]][ShardID(UInt32(shard))] = shardBytes[shard]
+        }
+        for (group, placements) in state.groups {
+            let voters = placements.filter {
+                $1.isVoter && (seated[group]?.contains($0) == true || !($1.isArriving || $1.isLeaving))
+            }
+            seated[group] = Set(voters.keys)
+            let live = voters.values.map(\.node).filter { !down.contains($0) }
+            leaders[group] = live.count * 2 > voters.count ? live.first { $0 == leaders[group] } ?? live.min() : nil
+            guard let leader = leaders[group] else { continue }
+            var report = GroupReport(id: group, leader: leader, term: 1)
+            report.shardBytes = sizes[group] ?? [:]
+            report.replicas = placements.map { id, placement in
+                var replica = GroupReport.Replica(
+                    id: id,
+                    node: placement.node,
+                    role: voters[id] == nil ? .learner : .voter
+                )
+                replica.isSilent = down.contains(placement.node)
+                replica.isCaughtUp = !replica.isSilent && !placement.isArriving
+                return replica
+            }
+            reports[leader]?.groups.append(report)
+        }
+        observations.note(reports, members: state.nodes.keys.sorted(), now: now)
+    }
+}
