@@ -5,12 +5,12 @@ import Testing
 
 struct GroupDirectoryTests {
     private static let files = [
-        "groups/2.lost-log", "groups/2.quarantined", "groups/2/0-1-1/1.sst", "groups/2/MANIFEST",
+        "/groups/2.lost-log", "/groups/2.quarantined", "/groups/2/0-1-1/1.sst", "/groups/2/MANIFEST",
     ]
 
     private func makeDisk(seed: UInt64) throws -> (SimulatedFileSystem, GroupDirectory) {
         let original = SimulatedFileSystem()
-        try original.createDirectory("groups/2/0-1-1")
+        try original.createDirectory("/groups/2/0-1-1")
         for path in Self.files { original.setContent([1], of: path) }
         let disk = original.copy(seed: seed)
         disk.resetCounters()
@@ -34,7 +34,7 @@ struct GroupDirectoryTests {
                 disk.crash(.random)
                 if !directory.isGone {
                     #expect(
-                        disk.allFiles() == (directory.isLive ? Self.files : ["groups/2.lost-log"]),
+                        disk.allFiles() == (directory.isLive ? Self.files : ["/groups/2.lost-log"]),
                         "step \(step), seed \(seed)"
                     )
                 }
