@@ -34,7 +34,7 @@ struct GroupDirectoryTests {
                 disk.crash(.random)
                 if !directory.isGone {
                     #expect(
-                        disk.allFiles() == (directory.isLive ? Self.files : ["/groups/2.lost-log"]),
+                        disk.allFiles().sorted() == (directory.isLive ? Self.files : ["/groups/2.lost-log"]),
                         "step \(step), seed \(seed)"
                     )
                 }
