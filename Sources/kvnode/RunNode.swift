@@ -80,6 +80,7 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
         port: configuration.http.listen.port,
         logger: log
     )
+    operations.follow(\.placementSettings) { node.setPlacementSettings($0) }
     operations.follow(\.alarms) { watch.follow($0) }
     operations.follow(\.limits.connections) { connections in
         for service in resp { service.limitConnections(to: connections) }
