@@ -63,6 +63,8 @@ public struct ClusterMembers: Sendable, Equatable, Codable {
     public var leader: String?
     /// Its members by id.
     public var members: [Member]
+    /// Warnings for an operator who adds a member.
+    public var notes: [String]
 
     /// Reads what is there; a missing member has its empty value.
     public init(from decoder: any Decoder) throws {
@@ -70,6 +72,7 @@ public struct ClusterMembers: Sendable, Equatable, Codable {
         cluster = container.text("cluster") ?? ""
         leader = container.text("leader")
         members = try container.list("members")
+        notes = try container.list("notes")
     }
 }
 

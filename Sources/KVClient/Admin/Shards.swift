@@ -24,6 +24,8 @@ public struct ClusterShards: Sendable, Equatable, Codable {
     public var groups: [String]
     /// The shards by number.
     public var shards: [Shard]
+    /// The number that the next group gets; nil if the node does not say.
+    public var nextGroup: String?
 }
 
 /// A shard that goes, or would go, from one group to another.
@@ -81,9 +83,10 @@ extension KVClient {
     /// - Throws: `ClientError`; `.httpStatus(409, …)` where another change is under way or there are as many groups as shards.
     public func addGroup() async throws(ClientError) -> String {
         // Its number goes along, so that a second try finds the group of the first.
-        let next = (try await shards().groups.compactMap { UInt32($0) }.max() ?? 1) + 1
-        _ = try await order("POST", "/admin/v1/groups", ["group": String(next)])
-        return String(next)
+        let known = try await shards()
+        let next = known.nextGroup ?? String((known.groups.compactMap { UInt32($0) }.max() ?? 1) + 1)
+        _ = try await order("POST", "/admin/v1/groups", ["group": next])
+        return next
     }
 
     /// Has shards go from group to group; returns which, once that is written down.

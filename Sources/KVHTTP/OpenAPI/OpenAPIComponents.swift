@@ -108,7 +108,8 @@ let openAPIComponents = #"""
           "properties": {
             "cluster": {"type": "string"},
             "leader": {"type": ["string", "null"]},
-            "members": {"type": "array", "items": {"type": "object"}}
+            "members": {"type": "array", "items": {"type": "object"}},
+            "notes": {"type": "array", "items": {"type": "string"}}
           }
         },
         "Authentication": {

@@ -162,6 +162,7 @@ let openAPIMemberPaths = #"""
                   "properties": {
                     "leader": {"type": ["string", "null"]},
                     "groups": {"type": "array", "items": {"type": "string"}},
+                    "nextGroup": {"type": "string", "description": "The number that the next group gets"},
                     "shards": {
                       "type": "array",
                       "items": {

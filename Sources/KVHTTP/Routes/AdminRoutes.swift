@@ -269,6 +269,8 @@ extension ClusterMembers {
             if let leader { $0.field("leader", leader.description) } else { $0.null("leader") }
             $0.key("members")
             $0.array(members) { $1.write(to: &$0) }
+            $0.key("notes")
+            $0.array(notes) { $0.string($1) }
         }
         return json.text
     }

@@ -79,6 +79,7 @@ extension ClusterShards {
             if let leader { $0.field("leader", leader.description) } else { $0.null("leader") }
             $0.key("groups")
             $0.array(groups) { $0.string($1.description) }
+            if let nextGroup { $0.field("nextGroup", nextGroup.description) }
             $0.key("shards")
             $0.array(shards) { json, shard in
                 json.object {

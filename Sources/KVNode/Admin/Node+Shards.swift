@@ -27,7 +27,9 @@ extension Node: ShardAdministration {
                 )
             }
             let known = state.cluster == nil ? [GroupID(1)] : state.dataGroups
-            completion(.success(ClusterShards(leader: controllerLeader, groups: known, shards: shards)))
+            var answer = ClusterShards(leader: controllerLeader, groups: known, shards: shards)
+            if state.cluster != nil { answer.nextGroup = state.nextGroup }
+            completion(.success(answer))
         }
     }
 

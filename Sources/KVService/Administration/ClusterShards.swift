@@ -80,6 +80,8 @@ package struct ClusterShards: Sendable, Equatable {
     package var groups: [GroupID]
     /// The shards, ascending.
     package var shards: [Shard]
+    /// The number that the next group gets, if known; the numbers of removed groups are skipped.
+    package var nextGroup: GroupID?
 
     /// Shards and groups.
     package init(leader: NodeID?, groups: [GroupID], shards: [Shard]) {

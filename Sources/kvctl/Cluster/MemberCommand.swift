@@ -94,7 +94,9 @@ enum MemberChanges {
                 }
                 write(options.wait ? "\(what): done\n" : "\(what): accepted; 'kvctl member list' shows the progress\n")
                 if let consequence, let placement = await spreadPlacement(session.client) {
-                    write(note(on: consequence, placement, hasWaited: options.wait))
+                    let warnings = consequence == .filling ? (try? await session.client.members().notes) ?? [] : []
+                    for warning in warnings { write("note: \(warning)\n") }
+                    if warnings.isEmpty { write(note(on: consequence, placement, hasWaited: options.wait)) }
                 }
             }
             return .ok
@@ -109,11 +111,9 @@ enum MemberChanges {
     }
 
     /// Says what the placement driver does next, or why it cannot.
-    static func note(on consequence: Consequence, _ placement: ClusterPlacement, hasWaited: Bool) -> String {
+    private static func note(on consequence: Consequence, _ placement: ClusterPlacement, hasWaited: Bool) -> String {
         if consequence == .emptying, hasWaited { return "" }
         if placement.isPaused { return "placement is paused, so no data moves until 'kvctl placement resume'\n" }
-        let blocked = placement.waiting.filter(\.isBlocked)
-        guard blocked.isEmpty else { return PlacementText.waits(blocked) }
         return (consequence == .filling ? "the cluster fills the node" : "keep the node running until it is empty")
             + "; 'kvctl placement status --wait' follows the progress\n"
     }
