@@ -9,11 +9,12 @@ TEST_PRODUCTS = kvPackageTests $(PRODUCTS) kvcrash kvchaos kvquickstart
 .DEFAULT_GOAL := help
 # Builds would wait for each other's lock, and tests would disturb each other.
 .NOTPARALLEL:
-.PHONY: dist check-deploy help run run-single test test-units test-computing test-programs check build build-run build-debug demo clean setup
+.PHONY: dist check-deploy help run run-single run-sharded test test-units test-computing test-programs check build build-run build-debug demo clean setup
 
 help:
 	@echo 'make run            Build and run three nodes on this machine. Ctrl-C stops them; the data stays.'
 	@echo 'make run-single     Build and run one node.'
+	@echo 'make run-sharded    Build and run six nodes in three zones, each with half of the keys.'
 	@echo 'make test           Run all tests.'
 	@echo 'make test M=KVLog   Run the tests of one module. F=REGEX selects tests by name.'
 	@echo 'make check          Check the format of Swift files, and that generated code is up to date.'
@@ -48,6 +49,9 @@ run: build-run
 
 run-single: build-run
 	@exec scripts/cluster start --nodes 1 --foreground
+
+run-sharded: build-run
+	@exec scripts/cluster start --sharded --foreground
 
 ifdef M
 # M names a module or its test target, in any letter case.

@@ -23,7 +23,9 @@ import urllib.request
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 DEFAULT_DIRECTORY = ROOT / "data"
 SINGLE_DIRECTORY = ROOT / "data" / "run-single"
+SHARDED_DIRECTORY = ROOT / "data" / "run-sharded"
 DATA_GROUP = "1"
+NODES_MAX = 24
 POLL_SECONDS = 0.02
 
 
@@ -74,6 +76,11 @@ def free_ports(count):
                 if error.errno != errno.EADDRINUSE:
                     raise
         return ports
+
+
+def default_ports(number):
+    """The RESP, HTTP, gRPC and peer port of a node, as in config/cluster."""
+    return 6400 + number, 8080 + number, 9080 + number, 7400 + number
 
 
 def fetch_json(port, path, timeout=1.0):
@@ -140,13 +147,15 @@ class Node:
         # 0 in what was written before there was gRPC.
         self.grpc = record.get("grpc", 0)
         self.peer = record["peer"]
+        # 0 if the node has no listener for clients of Redis Cluster.
+        self.resp_cluster = record.get("resp_cluster", 0)
         # Whether it came to a cluster that was there; it names all others when it starts, which it needs until it is a member.
         self.joins = record.get("joins", False)
         # Where in its log this start begins.
         self.log_start = 0
 
     def record(self):
-        return {key: getattr(self, key) for key in ("id", "config", "data", "resp", "http", "grpc", "peer", "joins")}
+        return {key: getattr(self, key) for key in ("id", "config", "data", "resp", "http", "grpc", "peer", "resp_cluster", "joins")}
 
     @property
     def pid_file(self):
@@ -205,8 +214,16 @@ class Node:
         except (OSError, urllib.error.URLError):
             return False
 
-    def status(self):
-        return fetch_json(self.http, "/status")
+    def status(self, timeout=1.0):
+        return fetch_json(self.http, "/status", timeout)
+
+    def metric(self, name):
+        """The sum of a metric's samples."""
+        with urllib.request.urlopen(f"http://127.0.0.1:{self.http}/metrics", timeout=30) as answer:
+            samples = [line for line in answer.read().decode().splitlines() if line.startswith((name + " ", name + "{"))]
+        if not samples:
+            raise ClusterError(f"node {self.id} has no metric {name}")
+        return sum(float(line.rpartition(" ")[2]) for line in samples)
 
     def identity(self):
         """The lines in which its data directory says whose it is; none where it is new."""
@@ -266,12 +283,17 @@ class LocalCluster:
         self.settings = {}
         # The nodes that the cluster began with, by which its data knows it: number and port for peers.
         self.founders = []
+        # The nodes are assigned to this many zones in turn; 0 for no zones.
+        self.zones = 0
+        self.has_cluster_listeners = False
         if self.description_file.exists():
             description = json.loads(self.description_file.read_text())
             self.nodes = [Node(self, record) for record in description["nodes"]]
             self.removed = description.get("removed", [])
             self.base_port = description.get("basePort")
             self.settings = description.get("settings", {})
+            self.zones = description.get("zones", 0)
+            self.has_cluster_listeners = any(node.resp_cluster for node in self.nodes)
             self.founders = description.get("founders") or [
                 {"id": node.id, "peer": node.peer} for node in self.nodes if not node.joins]
 
@@ -279,23 +301,29 @@ class LocalCluster:
     def description_file(self):
         return self.directory / "cluster.json"
 
+    @property
+    def next_number(self):
+        return max([node.id for node in self.nodes] + self.removed) + 1
+
     # Making
 
-    def define(self, count=None, base_port=None, settings=None):
+    def define(self, count=None, base_port=None, settings=None, zones=0, cluster_listeners=False):
         """Settles what the cluster is made of; keeps what an earlier start settled unless something else is asked for."""
-        if self.nodes and base_port is None and not settings and count in (None, len(self.nodes)):
+        if self.nodes and base_port is None and not (settings or zones or cluster_listeners) and count in (None, len(self.nodes)):
             return
         if any(node.pid for node in self.nodes):
             raise ClusterError(f"the cluster in {self.directory} is running; stop it before changing its nodes or settings")
         if self.nodes and count not in (None, len(self.nodes)):
             raise ClusterError(f"{self.directory} holds a cluster of {len(self.nodes)}; choose another directory with --dir")
         count = count or len(self.nodes) or 3
-        if not 1 <= count <= 9:
-            raise ClusterError(f"a cluster has 1 to 9 nodes, not {count}")
+        if not 1 <= count <= NODES_MAX:
+            raise ClusterError(f"a cluster has 1 to {NODES_MAX} nodes, not {count}")
         self.directory.mkdir(parents=True, exist_ok=True)
         shipped = {DEFAULT_DIRECTORY: 3, SINGLE_DIRECTORY: 1}
         self.settings = {**self.settings, **(settings or {})}
-        if shipped.get(self.directory) == count and base_port is None and not self.settings:
+        self.zones = zones or self.zones
+        self.has_cluster_listeners |= cluster_listeners
+        if shipped.get(self.directory) == count and base_port is None and not (self.settings or self.zones or self.has_cluster_listeners):
             records = self.shipped_records(count)
             self.founders = [{"id": record["id"], "peer": record["peer"]} for record in records]
         else:
@@ -320,11 +348,22 @@ class LocalCluster:
             records.append({"id": number, "config": str(self.directory / f"n{number}.yaml"),
                             "data": old.data if old else str(self.directory / f"n{number}"),
                             "resp": resp, "http": http, "grpc": grpc, "peer": peer, "joins": bool(old and old.joins)})
+        self.add_cluster_listeners(records)
         self.founders = self.founders or [{"id": record["id"], "peer": record["peer"]} for record in records]
         for record in records:
             # A node that came later knows itself alone.
             self.write_configurations([record], [record] if record["joins"] else self.founders, settings)
         return records
+
+    def add_cluster_listeners(self, records):
+        """Gives each record a port for clients of Redis Cluster, if the cluster has such listeners."""
+        if not self.has_cluster_listeners:
+            return
+        taken = {record[name] for record in records for name in ("resp", "http", "grpc", "peer")}
+        spare = [port for port in free_ports(len(taken) + len(records)) if port not in taken]
+        for record in records:
+            is_fixed = self.base_port or record["resp"] == default_ports(record["id"])[0]
+            record["resp_cluster"] = record["resp"] + 50 if is_fixed else spare.pop()
 
     def write_configurations(self, records, founders, settings):
         """The files of these nodes, which name the founders."""
@@ -338,6 +377,10 @@ class LocalCluster:
                 "grpc": {"listen": f'127.0.0.1:{record["grpc"]}'},
                 "peer": {"listen": f'127.0.0.1:{record["peer"]}'},
             }
+            if self.zones:
+                tree["node"]["zone"] = "zone-" + chr(ord("a") + (record["id"] - 1) % self.zones)
+            if record.get("resp_cluster"):
+                tree["resp_cluster"] = {"listen": f'127.0.0.1:{record["resp_cluster"]}'}
             for path, value in settings.items():
                 branch = tree
                 *parents, leaf = path.split(".")
@@ -356,7 +399,7 @@ class LocalCluster:
             shutil.rmtree(known.data, ignore_errors=True)
             known.joins = True
         else:
-            number = int(number or max([node.id for node in self.nodes] + self.removed) + 1)
+            number = int(number or self.next_number)
             resp, http, grpc, peer = self.based_ports(number) if self.base_port else free_ports(4)
             record = {"id": number, "config": str(self.directory / f"n{number}.yaml"), "data": str(self.directory / f"n{number}"),
                       "resp": resp, "http": http, "grpc": grpc, "peer": peer, "joins": True}
@@ -364,7 +407,8 @@ class LocalCluster:
                 # Back as a new one: what it had is refused for ever.
                 shutil.rmtree(record["data"], ignore_errors=True)
                 self.removed.remove(number)
-            self.write_configurations([record], [record], settings or {})
+            self.add_cluster_listeners([record])
+            self.write_configurations([record], [record], {**self.settings, **(settings or {})})
             known = Node(self, record)
             self.nodes.append(known)
         self.save()
@@ -375,6 +419,7 @@ class LocalCluster:
         description = {"nodes": records, **({"removed": self.removed} if self.removed else {}),
                        **({"basePort": self.base_port} if self.base_port else {}),
                        **({"settings": self.settings} if self.settings else {}),
+                       **({"zones": self.zones} if self.zones else {}),
                        "founders": self.founders}
         self.description_file.write_text(json.dumps(description, indent=2) + "\n")
 
@@ -407,7 +452,7 @@ class LocalCluster:
         elif present:
             chosen = [(present[number].resp, present[number].http, present[number].grpc or free_ports(1)[0]) for number in numbers]
         else:
-            chosen = [(6400 + i, 8080 + i, 9080 + i, 7400 + i) for i in numbers]
+            chosen = [default_ports(number) for number in numbers]
         return [(*ports[:3], present[number].peer if present else ports[3]) for number, ports in zip(numbers, chosen)]
 
     def based_ports(self, number):
@@ -570,6 +615,14 @@ class LocalCluster:
                 row["applied"] = group.get("appliedIndex")
             rows.append(row)
         return rows
+
+    def kvctl(self, *words, timeout=120):
+        """The output of a kvctl command that must succeed, sent to the running nodes."""
+        environment = self.client_environment([node for node in self.nodes if node.pid and not node.waits_to_join()])
+        done = subprocess.run([find_program("kvctl"), *map(str, words)], env=environment, capture_output=True, text=True, timeout=timeout)
+        if done.returncode != 0:
+            raise ClusterError(f"kvctl {' '.join(map(str, words))}: {(done.stdout + done.stderr).strip()[-1500:]}")
+        return done.stdout.strip()
 
     def client_environment(self, nodes=None):
         """The environment in which kvctl talks to these nodes, all unless given."""

@@ -1,0 +1,83 @@
+"""Read where the groups of a local cluster are, and write to their leaders as a client of Redis Cluster would."""
+
+import binascii
+import collections
+import concurrent.futures
+import random
+import socket
+import time
+
+from local_cluster import ClusterError, fetch_json
+
+SLOTS = 16384
+Group = collections.namedtuple("Group", "id leader nodes shards")
+Layout = collections.namedtuple("Layout", "is_at_rest groups")
+
+
+def layout(cluster, timeout=30):
+    """The groups that own shards, as the first node that answers reports them."""
+    deadline = time.monotonic() + timeout
+    while time.monotonic() < deadline:
+        for node in cluster.nodes:
+            found = node.pid and fetch_json(node.http, "/admin/v1/placement", 5)
+            if found:
+                groups = [Group(int(group["id"]), int(group.get("leader") or 0), sorted(map(int, group["nodes"])),
+                                list(map(int, group["shards"]))) for group in found["groups"] if group["shards"]]
+                return Layout(found["atRest"], groups)
+        time.sleep(0.2)
+    raise ClusterError(f"no node reported the placement within {timeout} s")
+
+
+def wait_for_rest(cluster, timeout=180):
+    """The layout, once the placement driver has had nothing to do for two seconds."""
+    deadline = time.monotonic() + timeout
+    last, since = None, 0
+    while time.monotonic() < deadline:
+        found = layout(cluster)
+        if found != last:
+            last, since = found, time.monotonic()
+        elif found.is_at_rest and time.monotonic() - since >= 2:
+            return found
+        time.sleep(0.25)
+    raise ClusterError(f"placement did not come to rest within {timeout} s:\n{cluster.kvctl('placement', 'status')}")
+
+
+def keys_by_group(groups, count):
+    """The first `count` keys of a fixed ascending sequence, by the id of their group."""
+    owners = {shard: group.id for group in groups for shard in group.shards}
+    found = {group.id: [] for group in groups}
+    for number in range(count):
+        key = b"key:%012d" % number
+        slot = binascii.crc_hqx(key, 0) % SLOTS
+        found[owners[((slot + 1) * len(owners) - 1) // SLOTS]].append(key)
+    return found
+
+
+def command(*words):
+    return b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in words)
+
+
+def set_keys(port, keys, value_bytes, pipeline):
+    """Gives the keys incompressible values. A pipeline that meets an error is sent again."""
+    values = random.Random(keys[0])
+    with socket.create_connection(("127.0.0.1", port), 60) as connection, connection.makefile("rb") as replies:
+        for start in range(0, len(keys), pipeline):
+            batch = keys[start:start + pipeline]
+            request = b"".join(b"*3\r\n$3\r\nSET\r\n$%d\r\n%s\r\n$%d\r\n%s\r\n" % (len(key), key, value_bytes, values.randbytes(value_bytes))
+                               for key in batch)
+            for _ in range(60):
+                connection.sendall(request)
+                errors = {replies.readline() for _ in batch} - {b"+OK\r\n"}
+                if not errors:
+                    break
+                time.sleep(0.5)
+            else:
+                raise ClusterError(f"writes to port {port} keep failing: {errors.pop()}")
+
+
+def fill(cluster, count, value_bytes, pipeline):
+    """Writes `count` keys, with one connection to the leader of each group."""
+    groups = layout(cluster).groups
+    keys = keys_by_group(groups, count)
+    with concurrent.futures.ThreadPoolExecutor(len(groups)) as threads:
+        list(threads.map(lambda group: set_keys(cluster.node(group.leader or group.nodes[0]).resp, keys[group.id], value_bytes, pipeline), groups))
