@@ -346,7 +346,11 @@ let modules: [Module] = [
     Module("KVTLSTests", .test, ["KVTLS", "Logging", "NIOCore", "NIOPosix", "NIOSSL"]),
     Module("KVTelemetryTests", .test, ["KVBase", "KVTelemetry", "Logging", "Metrics"]),
     Module("LayeringTests", .test),
-    Module("SimulationTests", .test, ["KVBase", "KVClusterSimulation"]),
+    Module(
+        "SimulationTests",
+        .test,
+        ["KVBase", "KVClusterSimulation", "KVController", "KVNode", "KVReplication", "KVService"]
+    ),
 ]
 
 /// Targets that exist only if a script asks for them.
