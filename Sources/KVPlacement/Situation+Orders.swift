@@ -2,7 +2,7 @@ package import KVBase
 package import KVController
 package import KVService
 
-// Checks operators' orders against what only the reports know: zones, room, and which nodes answer.
+// Checks operators' orders against the facts that only the reports have: zones, room, and which nodes answer.
 
 extension Situation {
     /// The commands that carry out an order.

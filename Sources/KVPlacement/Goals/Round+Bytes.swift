@@ -18,24 +18,36 @@ extension Round {
             return
         }
         while let move = bestMove(where: isAllowed) {
-            guard let obstacle = obstacle(to: move) else {
-                take(move)
-                continue
+            let step = step(sending: move.group, from: move.source, to: move.target)
+            guard mayBegin(step, for: .bytes) else { return }
+            if let obstacle = obstacle(to: move) {
+                takeAlternatives(to: move)
+                return wait(.bytes, "\(step.action): \(obstacle)")
             }
-            // A second choice could have to be undone, unless it is as good or leaves both nodes on their side of the share.
-            let gap = gap(of: move)
-            let other = bestMove {
-                (isSure($0) || self.gap(of: $0) >= gap) && isAllowed($0) && self.obstacle(to: $0) == nil
-            }
-            guard let other else {
-                return wait(
-                    .bytes,
-                    "\(step(sending: move.group, from: move.source, to: move.target).action): \(obstacle)"
-                )
-            }
-            take(other)
+            take(move)
         }
         if !pendingGoals.contains(.bytes) { explainImbalance() }
+    }
+
+    /// Takes other moves while the best one waits.
+    ///
+    /// A second choice might have to be undone, unless it is as good or leaves both nodes on their side of the share.
+    private mutating func takeAlternatives(to best: Move) {
+        let bestGap = gap(of: best)
+        func qualifies(_ move: Move) -> Bool {
+            !groups[move.group].isBusy && (isSure(move) || gap(of: move) >= bestGap) && isAllowed(move)
+                && obstacle(to: move) == nil
+        }
+        for target in liveHoldersByLoad {
+            while canReceive(target, cost: 1, for: .bytes), let move = bestMove(to: [target], where: qualifies) {
+                take(move)
+            }
+        }
+    }
+
+    private var liveHoldersByLoad: [Int] {
+        let loads = hosts.map(\.load)
+        return layout.holders.filter { hosts[$0].isUp }.sorted { loads[$0] < loads[$1] }
     }
 
     private mutating func take(_ move: Move) {
@@ -48,10 +60,10 @@ extension Round {
     }
 
     /// Among the useful moves that pass a test, the one of the largest group from the fullest node to the emptiest.
-    private func bestMove(where passes: (Move) -> Bool) -> Move? {
+    private func bestMove(to targets: [Int]? = nil, where passes: (Move) -> Bool) -> Move? {
         let tolerance = situation.observations.sizes.isSettled ? Shares.tolerance : Self.unsettledTolerance
-        let ascending = layout.holders.filter { hosts[$0].isUp }.sorted { hosts[$0].load < hosts[$1].load }
-        for target in ascending {
+        let ascending = liveHoldersByLoad
+        for target in targets ?? ascending {
             for source in ascending.reversed() {
                 let gap = hosts[source].load - hosts[target].load
                 guard gap > hosts[target].share * tolerance else { break }

@@ -24,8 +24,8 @@ extension Round {
         func admits(_ shard: ShardID, to present: Double) -> Bool { present == 0 || present + size(shard) <= sizeMax }
     }
 
-    /// How many groups one division fills together.
-    private static let twinsMax = 32
+    /// About how many shard moves are planned together; a repair of the group has to wait for them.
+    private static let batchShardsMax = 48
 
     mutating func divide() {
         if !state.moves.isEmpty || !state.unsettledShards.isEmpty { division = .underWay }
@@ -116,7 +116,7 @@ extension Round {
                 links.append((shard, twin))
             } else if let twin = lacking.firstIndex(where: { bound.admits(shard, to: $0) }) {
                 lacking[twin] += bound.size(shard)
-            } else if lacking.count < Self.twinsMax {
+            } else if Double(lacking.count) * bound.sizeMax < Double(Self.batchShardsMax) {
                 lacking.append(bound.size(shard))
             } else {
                 break

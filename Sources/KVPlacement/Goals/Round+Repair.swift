@@ -115,6 +115,9 @@ extension Round {
     }
 
     private mutating func explainLackOfLeader(_ group: Layout.Group) {
+        if state.recoveringReplica(of: group.id) != nil {
+            return wait(.replicas, "group \(group.id) is being recovered")
+        }
         let down = group.voters.filter { failureAge(group.id, on: $0) != nil }
         guard down.count * 2 >= group.voters.count else {
             return wait(.replicas, "group \(group.id) has no leader yet")

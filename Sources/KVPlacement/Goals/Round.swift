@@ -110,17 +110,23 @@ struct Round {
         return true
     }
 
+    /// A node receives one transfer at a time and sends two; repairs may use twice as many.
+    private func incomingMax(for goal: PlacementGoal) -> Int { Layout.transferCost * (goal == .replicas ? 2 : 1) }
+
+    func canReceive(_ host: Int, cost: Int, for goal: PlacementGoal) -> Bool {
+        !limitsTransfers || hosts[host].incoming + cost <= incomingMax(for: goal)
+    }
+
     /// Why a group cannot be sent to a host right now; nil if it can.
-    ///
-    /// A node receives one transfer at a time and sends two. Repairs may use twice as many.
     func obstacle(to index: Int, reaching target: Int, for goal: PlacementGoal) -> String? {
         let (group, host) = (groups[index], hosts[target])
         guard !group.isBusy else { return "another change of the group is under way" }
         guard let leader = group.leader else { return "the group has no leader" }
         guard limitsTransfers else { return nil }
-        let limit = Layout.transferCost * (goal == .replicas ? 2 : 1)
-        if host.incoming + group.transferCost > limit { return "node \(host.id) is receiving other groups" }
-        if hosts[leader].outgoing + group.transferCost > 2 * limit {
+        guard canReceive(target, cost: group.transferCost, for: goal) else {
+            return "node \(host.id) is receiving other groups"
+        }
+        if hosts[leader].outgoing + group.transferCost > 2 * incomingMax(for: goal) {
             return "its leader, node \(hosts[leader].id), is sending other groups"
         }
         let isCrowded = host.isFilled(above: Layout.urgentFillMax, adding: group.bytes + host.leavingBytes)

@@ -31,7 +31,7 @@ struct DriverMemory: Sendable {
     private var attempts: [Attempt: (count: Int, retryAt: UInt64)] = [:]
     private var liveHolders: [NodeID] = []
 
-    /// Forgets what has expired; a change of the live nodes ends all rests and delays.
+    /// Forgets expired entries; a change of the live nodes ends all rests and delays.
     mutating func beginRound(liveHolders: [NodeID], restNanoseconds: UInt64, now: UInt64) {
         if liveHolders != self.liveHolders { endRests() }
         self.liveHolders = liveHolders

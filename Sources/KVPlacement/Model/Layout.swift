@@ -109,11 +109,11 @@ struct Layout {
     /// The hosts that could get a replica of a group if they have room.
     func spareHosts(for group: Int) -> [Int] { holders.filter { hosts[$0].isUp && !groups[group].voters.contains($0) } }
 
-    /// The best new host for a replica: in the least used zone, not among `avoided` if possible, and with the least load.
+    /// The best new host for a replica: not among `avoided` if possible, in the least used zone, and with the least load.
     func bestTarget(for group: Int, from source: Int?, upTo fill: Double, avoiding avoided: [NodeID] = []) -> Int? {
         func rank(_ host: Int) -> (Int, Int, Double) {
             let crowd = crowd(at: host, among: groups[group].voters, without: source)
-            return (crowd, avoided.contains(hosts[host].id) ? 1 : 0, hosts[host].load)
+            return (avoided.contains(hosts[host].id) ? 1 : 0, crowd, hosts[host].load)
         }
         let roomy = spareHosts(for: group).filter { hosts[$0].hasRoom(for: groups[group].bytes, upTo: fill) }
         return roomy.min { rank($0) < rank($1) }
