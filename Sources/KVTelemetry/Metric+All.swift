@@ -28,6 +28,8 @@ extension Metric {
         .sealedMemtables, .blockCacheHitsTotal, .blockCacheMissesTotal, .blockCacheBytes, .blockCacheLimitBytes,
         .bloomNegativesTotal, .bloomFalsePositivesTotal, .shardBytes, .shardMemtableBytes, .shardMovesTotal,
         .shardsMoving, .alarm, .certificateExpiry, .logLinesDroppedTotal, .featureLevel,
+        .placementStepsTotal, .placementStepsUnderWay, .placementMovedBytesTotal, .placementUnmetSeconds,
+        .placementUnderReplicatedGroups, .multiSlotRequestsTotal,
         .diskFreeBytes, .diskSizeBytes, .memoryLimitBytes, .processMaxDescriptors, .processThreads,
         .processVirtualBytes, .droppedTotal,
     ]

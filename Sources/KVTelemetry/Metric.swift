@@ -35,6 +35,8 @@ package struct LabelName: Hashable, Sendable, RawRepresentable {
     package static let reason = LabelName("reason")
     /// A queue.
     package static let queue = LabelName("queue")
+    /// A goal of the placement driver.
+    package static let goal = LabelName("goal")
     /// An alarm's name.
     package static let alarm = LabelName("alarm")
     /// What a disk holds: `data`, `log`.

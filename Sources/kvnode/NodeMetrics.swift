@@ -58,6 +58,19 @@ final class NodeMetrics: Sendable {
         for (peer, numbers) in last.peers { show(peer, numbers, in: registry) }
         showRequests(node, in: registry)
         showStorage(node, in: registry)
+        showPlacement(node, in: registry)
+    }
+
+    private func showPlacement(_ node: NodeMeasurements, in registry: MetricRegistry) {
+        let driver = node.placement
+        for goal in PlacementGoal.allCases {
+            registry.counter(.placementStepsTotal, goal.rawValue).set(driver.steps[goal] ?? 0)
+            registry.gauge(.placementUnmetSeconds, goal.rawValue).set(Double(driver.unmetNanoseconds[goal] ?? 0) / 1e9)
+        }
+        registry.gauge(.placementStepsUnderWay).set(Double(driver.stepsUnderWay))
+        registry.gauge(.placementUnderReplicatedGroups).set(Double(driver.underReplicatedGroups))
+        registry.counter(.placementMovedBytesTotal).set(driver.movedBytes)
+        registry.counter(.multiSlotRequestsTotal).set(node.multiSlotRequests)
     }
 
     private func showProcess(in registry: MetricRegistry) {
