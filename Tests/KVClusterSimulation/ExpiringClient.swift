@@ -38,7 +38,7 @@ final class ExpiringClient: ReplySink, @unchecked Sendable {
     }
 
     func next() {
-        world.after(UInt64(randomness.below(60_000_000))) { [self] in issue() }
+        world.after(UInt64(randomness.below(3 * cluster.options.clientPauseNanosecondsMax))) { [self] in issue() }
     }
 
     private func issue() {

@@ -57,7 +57,7 @@ final class FaultDriver: @unchecked Sendable {
     }
 
     private func later() {
-        world.after(50_000_000 + UInt64(randomness.below(500_000_000))) { [self] in
+        world.after(50_000_000 + UInt64(randomness.below(options.faultPauseNanosecondsMax))) { [self] in
             guard !isStopped else { return }
             strike()
             later()
@@ -206,7 +206,7 @@ final class FaultDriver: @unchecked Sendable {
     }
 
     /// What a scan missed, or had twice; nil while all went well.
-    var lostAnchors: String? { options.faults.contains(.moves) ? shards.violation : nil }
+    var lostAnchors: String? { options.faults.contains(.moves) ? shards.scanner.violation : nil }
 
     /// Hosts that are not expected to catch up: whose data was wiped, so that they must be refused, and who are no members.
     var absentHosts: Set<NodeID> {
@@ -227,7 +227,7 @@ final class FaultDriver: @unchecked Sendable {
             all.groupsAdded = shards.groupsAdded
             all.moves = shards.moved
             all.movesGivenUp = shards.givenUp
-            all.scans = shards.scans
+            all.scans = shards.scanner.scans
         }
         if !options.faults.isDisjoint(with: .disk) {
             all.restarts = disks.restarts

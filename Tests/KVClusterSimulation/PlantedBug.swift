@@ -41,6 +41,25 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     /// Of a shard that is taken over, the last writes and removals are lost.
     case moveLosesLastWrites = "move-loses-last-writes"
 
+    /// A replica is reported gone before a majority knows the configuration without it.
+    case dropsReplicaEarly = "drops-replica-early"
+    /// A replica is deleted without a record in the node's log.
+    case forgetsLogWithoutRecord = "forgets-log-without-record"
+    /// A shard moves between groups on different nodes.
+    case skipsTwinCheck = "skips-twin-check"
+    /// A node keeps the files of a replica that has left its group.
+    case keepsWhatIsGone = "keeps-what-is-gone"
+    /// The driver does not count the moves that it has already ordered.
+    case ignoresWhatIsUnderWay = "ignores-what-is-under-way"
+    /// An election counts the voters of a configuration that has been replaced.
+    case asksByOldConfiguration = "asks-by-old-configuration"
+    /// A leader changes its group by an outdated view of group 0.
+    case pursuesOldAim = "pursues-old-aim"
+    /// A new group gets the numbers of a removed one.
+    case reusesGroupNumber = "reuses-group-number"
+    /// A shard move is settled before a majority of the target holds the shard.
+    case settlesTooEarly = "settles-too-early"
+
     /// Switches the bug on, and the faults that it takes to show.
     package func plant(in options: inout SimulationOptions) {
         switch self {
@@ -92,6 +111,22 @@ package enum PlantedBug: String, CaseIterable, Sendable {
             options.faults.insert(.moves)
         case .expiresByLocalClock: options.bugs.insert(.expiresByLocalClock)
         case .stalePersistedAck: options.bugs.insert(.stalePersistedAckAccepted)
+        case .dropsReplicaEarly: options.plantWithPlacement(.dropsReplicaEarly)
+        case .forgetsLogWithoutRecord: options.plantWithPlacement(.forgetsLogWithoutRecord)
+        case .skipsTwinCheck: options.plantWithPlacement(.skipsTwinCheck)
+        case .keepsWhatIsGone: options.plantWithPlacement(.keepsWhatIsGone)
+        case .ignoresWhatIsUnderWay: options.plantWithPlacement(.ignoresWhatIsUnderWay)
+        case .asksByOldConfiguration: options.plantWithPlacement(.asksByOldConfiguration)
+        case .pursuesOldAim: options.plantWithPlacement(.pursuesOldAim)
+        case .reusesGroupNumber: options.plantWithPlacement(.reusesGroupNumber)
+        case .settlesTooEarly: options.plantWithPlacement(.settlesTooEarly)
         }
+    }
+}
+
+extension SimulationOptions {
+    fileprivate mutating func plantWithPlacement(_ bug: PlantedBugs) {
+        bugs.insert(bug)
+        faults.insert(.placement)
     }
 }

@@ -3,11 +3,10 @@ import KVNode
 import KVService
 import KVSimulation
 
-/// An administrator who adds groups and moves shards between them at random, and a client that scans all shards meanwhile: keys that are never
-/// touched must be in every page, once.
+/// An administrator who adds groups and moves shards between them at random, while a client scans them.
 ///
 // SENDABLE: the simulator runs in one thread.
-final class ShardDriver: ReplySink, @unchecked Sendable {
+final class ShardDriver: @unchecked Sendable {
     private let world: SimulatedWorld
     private let cluster: SimulatedCluster
     private let groups: Int
@@ -18,32 +17,30 @@ final class ShardDriver: ReplySink, @unchecked Sendable {
     private(set) var groupsAdded = 0
     private(set) var moved = 0
     private(set) var givenUp = 0
-    private(set) var scans = 0
-    /// What a scan had wrong.
-    private(set) var violation: String?
     private var isQuiet = false
-    private static let anchorCount = 12
-    private var anchored: Set<UInt64> = []
+    let scanner: ScanningClient
 
     init(_ world: SimulatedWorld, _ cluster: SimulatedCluster, groups: Int) {
         self.world = world
         self.cluster = cluster
         self.groups = groups
         randomness = world.randomness.split()
+        scanner = ScanningClient(cluster, randomness)
     }
 
     /// Whether no shard is on its way; what was asked at the very end may still be for a while.
     var isSteady: Bool { isStopped && isQuiet && world.now > ended + 1_000_000_000 }
 
     func begin() {
-        anchor()
+        scanner.anchor()
         look()
         act()
-        scan()
+        scanner.scan()
     }
 
     func end() {
         isStopped = true
+        scanner.isStopped = true
         ended = world.now
         isQuiet = false
     }
@@ -107,54 +104,5 @@ final class ShardDriver: ReplySink, @unchecked Sendable {
             }
             look()
         }
-    }
-
-    // MARK: Scans
-
-    private func anchor() {
-        var batch = RequestBatch()
-        for number in 0..<Self.anchorCount where !anchored.contains(UInt64(number)) {
-            Array("anchor-\(number)".utf8).withUnsafeBytes { key in
-                batch.put(key, key, tag: UInt64(number))
-            }
-        }
-        guard batch.items.count > 0 else { return }
-        let request = batch
-        let live = cluster.live
-        if !live.isEmpty {
-            let host = live[randomness.below(live.count)]
-            if let node = host.node, let home = host.home { home.execute { [self] in node.submit(request, to: self) } }
-        }
-        world.after(1_000_000_000) { [self] in anchor() }
-    }
-
-    func complete(_ tag: UInt64, _ reply: borrowing Reply) {
-        if reply.outcome == .done { anchored.insert(tag) }
-    }
-
-    private func scan() {
-        world.after(UInt64(1 + randomness.below(40_000_000))) { [self] in
-            guard !isStopped else { return }
-            let live = cluster.live
-            if anchored.count == Self.anchorCount, !live.isEmpty {
-                let host = live[randomness.below(live.count)]
-                // In turn all slots, and the halves that two masters of a Redis Cluster might have.
-                let slots = [nil, SlotSet([0...8_191]), SlotSet([8_192...16_383])][scans % 3]
-                let request = ScanRequest(prefix: Array("anchor-".utf8), limit: 100, keysOnly: true, slots: slots)
-                if let node = host.node, let home = host.home {
-                    home.execute { [self] in node.scan(request) { [self] in scanned($0, slots, host.id) } }
-                }
-            }
-            scan()
-        }
-    }
-
-    private func scanned(_ result: Result<ScanPage, ServiceError>, _ slots: SlotSet?, _ node: NodeID) {
-        guard case .success(let page) = result else { return }
-        scans += 1
-        let keys = page.rows.map { String(decoding: $0.key, as: UTF8.self) }
-        let expected = (0..<Self.anchorCount).map { "anchor-\($0)" }.sorted()
-            .filter { slots?.contains(Array($0.utf8)) ?? true }
-        if keys != expected { violation = "node \(node) has \(keys)" }
     }
 }

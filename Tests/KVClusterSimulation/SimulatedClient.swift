@@ -71,7 +71,9 @@ final class SimulatedClient: ReplySink, @unchecked Sendable {
 
     func next() {
         guard !isStopped else { return }
-        shared.world.after(UInt64(randomness.below(20_000_000))) { [self] in issue() }
+        shared.world.after(UInt64(randomness.below(shared.cluster.options.clientPauseNanosecondsMax))) { [self] in
+            issue()
+        }
     }
 
     private func issue() {

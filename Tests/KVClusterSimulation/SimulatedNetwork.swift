@@ -18,6 +18,7 @@ final class SimulatedNetwork: @unchecked Sendable {
         var reordered = 0
         var damaged = 0
         var cut = 0
+        var callsDisordered = 0
     }
 
     private struct Direction: Hashable {
@@ -48,6 +49,8 @@ final class SimulatedNetwork: @unchecked Sendable {
     var duplicateProbability = 0.0
     var reorderProbability = 0.0
     var damageProbability = 0.0
+    /// How likely a call between nodes, such as a report, arrives late or a second time.
+    var callDisorderProbability = 0.0
     /// How much later Raft messages arrive at a node than they would.
     var lag: [NodeID: UInt64] = [:]
     /// How long a piece of a snapshot takes on its way to a node, one after the other.
@@ -61,6 +64,8 @@ final class SimulatedNetwork: @unchecked Sendable {
     var comparesClocks = true
     /// Sees every message that a replica sends, whatever becomes of it.
     var onSend: (NodeID, GroupID, Message) -> Void = { _, _, _ in }
+    /// Sees every chunk of a snapshot, with its sender and its receiver.
+    var onChunk: (SnapshotChunk, NodeID, NodeID) -> Void = { _, _, _ in }
 
     init(_ world: SimulatedWorld) {
         self.world = world
@@ -217,6 +222,12 @@ final class SimulatedNetwork: @unchecked Sendable {
             return
         }
         let latency = 50_000 + UInt64(randomness.below(150_000))
+        if case .call = message, randomness.chance(callDisorderProbability) {
+            totals.callsDisordered += 1
+            deliver(message, from, to, connection, at: world.now + UInt64(randomness.below(2_000_000_000)))
+            if randomness.chance(0.5) { return }
+        }
+        if case .snapshotChunk(let chunk) = message { onChunk(chunk, from, to) }
         if case .snapshotChunk = message, let pace = pieceNanoseconds[to] {
             let time = max(lastPiece[to] ?? 0, world.now) + pace
             lastPiece[to] = time

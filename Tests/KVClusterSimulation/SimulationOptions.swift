@@ -49,7 +49,7 @@ package struct SimulationOptions: Sendable {
         package static let placement = Faults(rawValue: 262144)
         /// All that a disk does.
         package static let disk: Faults = [.diskError, .diskFull, .bitFlip]
-        /// All but `wipe`, `membership`, `moves`, `stuckDisk`, `lag` and `disk`.
+        /// All but `wipe`, `membership`, `moves`, `placement`, `stuckDisk`, `lag` and `disk`.
         package static let standard: Faults = [
             .loss, .duplication, .reordering, .partition, .crash, .clock, .pause, .damage, .slowDisk, .powerLoss,
         ]
@@ -57,6 +57,7 @@ package struct SimulationOptions: Sendable {
 
     /// What `scripts/simulate` is told beside the seed to run the same.
     package var arguments: String {
+        if faults.contains(.placement) { return "--operations \(operations) --placement" }
         let kinds: [(Faults, String)] = [
             (.wipe, "--wipe"), (.membership, "--membership"), (.moves, "--moves"), (.stuckDisk, "--stuck-disk"),
             (.lag, "--leases"),
@@ -87,6 +88,10 @@ package struct SimulationOptions: Sendable {
     package var expiringClients = 2
     /// How many keys they work on.
     package var keys = 12
+    /// The longest pause of a client between two requests.
+    var clientPauseNanosecondsMax = 20_000_000
+    /// The longest pause between two of the standard faults.
+    var faultPauseNanosecondsMax = 500_000_000
     /// What goes wrong.
     package var faults: Faults = .standard
     /// Bugs switched on, to see that they are found.

@@ -101,6 +101,7 @@ package struct SimulationTotals: Sendable {
     package var refusals = 0
     /// Entries applied on all nodes.
     package var applied = 0
+    var placement: [PlacementCount: Int] = [:]
 
     /// Nothing yet.
     package init() {}
@@ -156,6 +157,7 @@ package struct SimulationTotals: Sendable {
         restarts += other.restarts
         refusals += other.refusals
         applied += other.applied
+        placement.merge(other.placement, uniquingKeysWith: +)
     }
 
     /// The enabled kinds of faults that never happened: a batch of runs with any has proved nothing about it.
@@ -197,6 +199,8 @@ package struct SimulationTotals: Sendable {
         need(.moves, moves, "shard moved")
         need(.moves, movesGivenUp, "move given up")
         need(.moves, scans, "scan")
+        need(.placement, scans, "scan")
+        for kind in PlacementCount.allCases { need(.placement, placement[kind] ?? 0, kind.rawValue) }
         if elections == 0 { names.append("election") }
         if flushes == 0 { names.append("flush") }
         if logCuts == 0 { names.append("log cut") }
@@ -233,6 +237,11 @@ package struct SimulationTotals: Sendable {
             ("writes without room", roomRefusals), ("bits flipped", bitsFlipped),
             ("nodes started anew after they stopped", restarts), ("nodes with a damaged log", refusals),
         ].map { "\($0.0): \($0.1)" }.joined(separator: "\n")
+            + placementRows
+    }
+
+    private var placementRows: String {
+        placement.isEmpty ? "" : PlacementCount.allCases.map { "\n\($0.rawValue): \(placement[$0] ?? 0)" }.joined()
     }
 }
 

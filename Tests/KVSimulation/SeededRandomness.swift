@@ -28,6 +28,11 @@ package final class SeededRandomness: Randomness, RandomNumberGenerator, @unchec
         return Int(next() % UInt64(bound))
     }
 
+    /// One of the elements; nil if there is none.
+    package func pick<Element>(_ elements: [Element]) -> Element? {
+        elements.isEmpty ? nil : elements[below(elements.count)]
+    }
+
     /// True with this probability, 0 … 1.
     package func chance(_ probability: Double) -> Bool {
         guard probability > 0 else { return false }

@@ -43,7 +43,7 @@ struct SimulationTests {
         return options
     }
 
-    private static func run(_ seeds: some Sequence<UInt64>, _ options: SimulationOptions) throws -> SimulationTotals {
+    static func run(_ seeds: some Sequence<UInt64>, _ options: SimulationOptions) throws -> SimulationTotals {
         var totals = SimulationTotals()
         for seed in seeds {
             do {

@@ -42,6 +42,9 @@ struct KVSim: ParsableCommand {
     @Flag(help: "Add groups and move shards between them.")
     var moves = false
 
+    @Flag(help: "Place groups on 4 to 12 nodes in three zones; the seed chooses the size and the faults.")
+    var placement = false
+
     @Flag(help: "Stall log writes for several seconds.")
     var stuckDisk = false
 
@@ -66,15 +69,21 @@ struct KVSim: ParsableCommand {
     @Flag(help: "Print each seed's result.")
     var verbose = false
 
+    @Flag(help: "Continue after a seed fails.")
+    var keepGoing = false
+
     func validate() throws {
+        if placement, hasOtherScenario || nodes != 3 {
+            throw ValidationError("--placement chooses nodes and faults by seed; leave out --nodes and other scenarios")
+        }
         guard (1...7).contains(nodes) else { throw ValidationError("--nodes must be from 1 to 7, not \(nodes)") }
         guard operations > 0, seeds > 0 else { throw ValidationError("--operations and --seeds must be at least 1") }
     }
 
     /// Whether the seed's number says which kind a run is of.
-    private var isVaried: Bool {
-        !(usual || wipe || membership || moves || stuckDisk || leases || disk || kept || bug != nil)
-    }
+    private var isVaried: Bool { !(hasOtherScenario || placement || bug != nil) }
+
+    private var hasOtherScenario: Bool { usual || wipe || membership || moves || stuckDisk || leases || disk || kept }
 
     private func varied(_ options: SimulationOptions, by seed: UInt64) -> SimulationOptions {
         var options = options
@@ -101,6 +110,7 @@ struct KVSim: ParsableCommand {
         if wipe { options.faults.insert(.wipe) }
         if membership { options.faults.insert(.membership) }
         if moves { options.faults.insert(.moves) }
+        if placement { options.faults.insert(.placement) }
         if stuckDisk { options.faults.insert(.stuckDisk) }
         if leases { options.serveByLease() }
         if disk { options.faults.formUnion(wipe || membership ? [.diskError, .diskFull] : .disk) }
@@ -109,6 +119,7 @@ struct KVSim: ParsableCommand {
         var totals = SimulationTotals()
         let start = ContinuousClock.now
         var faults = options.faults
+        var failed: [UInt64] = []
         for seed in first..<(first + seeds) {
             let options = isVaried ? varied(options, by: seed) : options
             do {
@@ -119,26 +130,33 @@ struct KVSim: ParsableCommand {
                 if verbose { fflush(nil) }
             } catch let violation as SimulationViolation {
                 print("seed \(seed): \(violation)")
-                if let bug {
+                failed.append(seed)
+                if let bug, !keepGoing {
                     print(
                         "planted bug '\(bug.rawValue)' found by '\(violation.invariant)' after \(seed - first + 1) seeds"
                     )
                     return
                 }
-                print("repeat with: scripts/simulate --seeds 1 --from \(seed) \(options.arguments)")
-                throw ExitCode(1)
+                print(
+                    "repeat with: scripts/simulate --seeds 1 --from \(seed) \(options.arguments)\(bug.map { " --bug \($0.rawValue)" } ?? "")"
+                )
+                if !keepGoing { throw ExitCode(1) }
             }
         }
         print(totals.table)
         let minutes = (ContinuousClock.now - start) / .seconds(60)
         print("runs a minute: \(Int(Double(totals.runs) / max(minutes, .leastNonzeroMagnitude)))")
+        guard failed.isEmpty else {
+            print("\(failed.count) of \(seeds) seeds failed: \(failed)")
+            throw ExitCode(bug == nil ? 1 : 0)
+        }
         if let bug {
             print("planted bug '\(bug.rawValue)' NOT found in \(seeds) seeds")
             throw ExitCode(1)
         }
         if isVaried { for kind in 0..<UInt64(12) { faults.formUnion(varied(options, by: kind).faults) } }
         let missing = totals.missing(of: faults)
-        if !missing.isEmpty, seeds >= (isVaried ? 240 : 20) {
+        if !missing.isEmpty, seeds >= (isVaried || placement ? 240 : 20) {
             print("these events never happened, so they were not tested: \(missing.joined(separator: ", "))")
             throw ExitCode(1)
         }

@@ -1,52 +1,161 @@
 import KVBase
 import KVController
 import KVNode
+import KVRaft
 import KVReplication
 import KVSimulation
 
-/// Follows a placed cluster from outside, and passes its events to the invariants.
+/// Follows a placed cluster from outside, and passes its events to the invariants and the fault drivers.
 final class PlacementWatch {
     let cluster: SimulatedCluster
     var invariants = Invariants()
+    private var replicas: ReplicaInvariants
     var isEnabled = true
+    var counts: [PlacementCount: Int] = [:]
+    /// Called at the virtual time of the event, but outside of the node's job.
+    var onEvent: ((PlacementEvent) -> Void)?
     /// The newest state of group 0 that any node has applied.
     private(set) var state = ControllerState()
-    private var stateIndex: LogIndex = 0
     /// When `state` last changed.
     private(set) var changedAt: UInt64 = 0
     private var inspectedAt: UInt64 = 0
 
     init(_ world: SimulatedWorld, _ options: SimulationOptions) {
         cluster = SimulatedCluster(world, options: options) { _, _, _ in }
+        replicas = ReplicaInvariants(cluster)
         cluster.onApply = { [unowned self] in applied($0, $1, $2) }
-        cluster.network.onSend = { [unowned self] in invariants.told($0, $1, $2) }
-        cluster.onWipe = { [unowned self] in invariants.lostDisk($0.id) }
-        cluster.onOpen = { [unowned self] host, node in
-            for replica in node.hostedReplicas { invariants.cameBack(host.id, replica) }
+        cluster.onOpen = { [unowned self] in opened($1, on: $0.id) }
+        cluster.onWipe = { [unowned self] host in
+            invariants.lostDisk(host.id)
+            replicas.lostDisk(host.id)
+        }
+        cluster.network.onSend = { [unowned self] node, group, message in
+            invariants.told(node, group, message)
+            replicas.sent(message, of: group, by: node)
+        }
+        cluster.network.onChunk = { [unowned self] chunk, source, target in
+            if !chunk.tableUIDs.isEmpty { emit(.transferBegun(chunk.group, from: source, to: target)) }
         }
     }
 
     /// Throws the first violation so far.
     func check() throws {
         guard isEnabled else { return }
-        if cluster.world.now >= inspectedAt + 20_000_000 {
+        if cluster.world.now >= inspectedAt + 50_000_000 {
             inspectedAt = cluster.world.now
             invariants.inspect(cluster)
         }
-        if let violation = invariants.violation { throw violation }
+        if let violation = replicas.violation ?? invariants.violation { throw violation }
+    }
+
+    /// The nodes that vote in a group's newest configuration.
+    func voterNodes(of group: GroupID) -> [NodeID] { replicas.groups[group]?.voterNodes ?? [] }
+
+    private func opened(_ node: Node, on id: NodeID) {
+        for replica in node.hostedReplicas { invariants.cameBack(id, replica) }
+        node.onReplicaDeleted = { [unowned self] group, replica in
+            counts[.replicaDeleted, default: 0] += 1
+            replicas.givenUp(replica, of: group)
+        }
     }
 
     private func applied(_ id: NodeID, _ group: GroupID, _ entry: AppliedEntry) {
         invariants.applied(id, group, entry)
-        guard group == .controller, entry.index > stateIndex, let node = cluster.host(id).node else { return }
-        stateIndex = entry.index
-        guard node.controllerState != state else { return }
-        state = node.controllerState
-        changedAt = cluster.world.now
+        guard entry.index > replicas.groups[group]?.index ?? 0, let node = cluster.host(id).node,
+            let replica = node.hostedReplica(of: group)
+        else { return }
+        let (old, new) = (replicas.groups[group]?.configuration ?? Configuration(), replica.configuration)
+        replicas.firstApplied(entry, by: replica)
+        if new != old {
+            trace("group \(group) has \(new) from index \(entry.index)")
+            if new.isJoint { emit(.jointEntered(group, leader: id)) }
+            for left in old.replicas where old.isVoter(left) && !new.isVoter(left) {
+                if let node = replicas.groups[group]?.nodes[left] { emit(.voterLeft(group, node, leader: id)) }
+            }
+        }
+        if group == .controller, node.controllerState != state { follow(node.controllerState) }
     }
 
-    /// The state of all nodes, for a failed run.
+    // MARK: Group 0
+
+    private func follow(_ new: ControllerState) {
+        let old = state
+        (state, changedAt) = (new, cluster.world.now)
+        for group in Set(old.groups.keys).union(new.groups.keys).sorted() where old.groups[group] != new.groups[group] {
+            follow(group, since: old)
+        }
+        guard old.cluster != nil else { return }
+        for (id, node) in new.nodes.sorted(by: { $0.key < $1.key }) where node.incarnation == nil {
+            if old.nodes[id].map({ $0.incarnation != nil }) ?? true { emit(.hostAwaited(id), as: .hostAdded) }
+        }
+        for id in old.nodes.keys.sorted() where new.nodes[id] == nil { emit(.hostRemoved(id), as: .hostRemoved) }
+        for (shard, arrival) in new.arrivals.sorted(by: { $0.key < $1.key }) {
+            guard let owner = new.shardMap?.owner(of: shard).group else { continue }
+            if arrival != old.arrivals[shard] {
+                replicas.moved(shard, from: arrival.source, to: owner)
+                emit(.shardMoved(from: arrival.source, to: owner), as: .shardMoved)
+            } else if old.unsettledShards.contains(shard), !new.unsettledShards.contains(shard) {
+                replicas.settled(shard, arrival.epoch, in: owner)
+            }
+        }
+    }
+
+    private func follow(_ group: GroupID, since old: ControllerState) {
+        guard let placements = state.groups[group] else {
+            replicas.removed(group)
+            return emit(.groupRemoved(group), as: .groupRemoved)
+        }
+        trace(describe(group))
+        let before = old.groups[group] ?? [:]
+        if before.isEmpty, old.cluster != nil { emit(.groupAdded(group), as: .groupAdded) }
+        for (id, placement) in placements.sorted(by: { $0.key < $1.key }) where before[id] == nil {
+            if !before.isEmpty {
+                emit(.replicaPlaced(group, on: placement.node), as: .replicaPlaced)
+                if replicas.groups[group]?.nodes.values.contains(placement.node) == true {
+                    counts[.groupReturned, default: 0] += 1
+                }
+            }
+            replicas.placed(id, of: group, on: placement.node)
+        }
+        for (id, placement) in before.sorted(by: { $0.key < $1.key }) where placements[id] == nil {
+            // Without placement a replica ends only with its node, under weaker rules.
+            if state.placement != nil { replicas.givenUp(id, of: group) }
+            emit(.replicaGone(group, from: placement.node))
+        }
+    }
+
+    private func emit(_ event: PlacementEvent, as count: PlacementCount? = nil) {
+        trace("\(event)")
+        if let count { counts[count, default: 0] += 1 }
+        if let onEvent { cluster.world.after(0) { onEvent(event) } }
+    }
+
+    // MARK: For people
+
+    func trace(_ text: @autoclosure () -> String) {
+        if cluster.options.logsEvents { print("\(cluster.world.now / 1_000_000) ms simulator: \(text())") }
+    }
+
+    /// The state of group 0 and of all nodes, for a failed run.
     var summary: String {
-        cluster.hosts.map { "node \($0.id): \($0.refusal ?? $0.node?.summary ?? "down")" }.joined(separator: "\n")
+        let nodes = cluster.hosts.compactMap { host in
+            state.nodes[host.id].map { member in
+                let marks = Self.marks(["learner": !member.isVoter, "leaving": member.isLeaving])
+                return "node \(host.id)\(marks): \(host.refusal ?? host.node?.summary ?? "down")"
+            } ?? host.refusal
+        }
+        return (state.groups.keys.sorted().map(describe) + nodes).joined(separator: "\n")
+    }
+
+    private func describe(_ group: GroupID) -> String {
+        let replicas = (state.groups[group] ?? [:]).sorted { $0.value.node < $1.value.node }.map {
+            "\($1.node) #\($0)"
+                + Self.marks(["learner": !$1.isVoter, "arriving": $1.isArriving, "leaving": $1.isLeaving])
+        }
+        return "group \(group) \(state.shardMap?.shards(of: group) ?? []) is on \(replicas.joined(separator: ", "))"
+    }
+
+    private static func marks(_ marks: KeyValuePairs<String, Bool>) -> String {
+        marks.filter(\.value).map { " \($0.key)" }.joined()
     }
 }

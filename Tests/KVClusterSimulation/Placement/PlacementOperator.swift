@@ -1,0 +1,131 @@
+import KVBase
+import KVController
+import KVNode
+import KVService
+import KVSimulation
+
+/// An operator who gives random orders about placement and members, including orders that must be refused.
+///
+/// It ignores the answers, and follows the state of group 0 instead.
+///
+// SENDABLE: the simulator runs in one thread.
+final class PlacementOperator: @unchecked Sendable {
+    private unowned let placed: PlacedCluster
+    private let randomness: SeededRandomness
+    private var isStopped = false
+    /// The node that each group left last.
+    private var formerNodes: [GroupID: NodeID] = [:]
+    /// Whether a member may still lose its disk; two losses could cost a group its majority.
+    private var mayWipe: Bool
+
+    init(_ placed: PlacedCluster, mayWipe: Bool) {
+        self.placed = placed
+        self.mayWipe = mayWipe
+        randomness = placed.world.randomness.split()
+    }
+
+    private var state: ControllerState { placed.state }
+    private var leader: Node? { placed.cluster.leader(of: .controller)?.node }
+
+    func begin() {
+        placed.world.after(50_000_000 + UInt64(randomness.below(400_000_000))) { [self] in
+            if isStopped { withdrawOrders() } else { act() }
+            begin()
+        }
+    }
+
+    /// From now on, only withdraws the orders that hold the driver back.
+    func end() { isStopped = true }
+
+    func note(_ event: PlacementEvent) {
+        switch event {
+        case .replicaGone(let group, let node): formerNodes[group] = node
+        case .hostAwaited(let id):
+            placed.wipe(id)
+            placed.start(id)
+        default: break
+        }
+    }
+
+    private func act() {
+        guard let policy = state.placement else { return order(.turnOn(replicas: randomness.chance(0.7) ? 3 : nil)) }
+        guard let group = randomness.pick(state.dataGroups), let node = randomness.pick(state.nodes.keys.sorted())
+        else { return }
+        switch randomness.below(40) {
+        case 0..<10: move(group, to: randomness.pick(state.nodes.keys.sorted()) ?? node)
+        case 10..<15: move(group, to: formerNodes[group] ?? node)
+        case 15..<18: order(.addGroup(like: group))
+        case 18..<23: moveShard(of: group)
+        case 23..<27: dissolve(state.dataGroups.last ?? group)
+        case 27: order(.drain(node))
+        case 28: order(.pause)
+        case 29: order(randomness.chance(0.3) ? .turnOn(replicas: policy.replicas == 3 ? 5 : 3) : .pin(group))
+        case 30..<34: changeMembers(node)
+        case 34, 35: placed.cluster.host(node).node?.transferLeadership(of: nil, to: nil) { _ in }
+        default: withdrawOrders()
+        }
+    }
+
+    /// Moves a replica, usually the one in the target's zone, because other moves are refused.
+    private func move(_ group: GroupID, to target: NodeID) {
+        let nodes = state.nodes(of: group)
+        let neighbor = nodes.first { state.nodes[$0]?.zone == state.nodes[target]?.zone }
+        guard let source = (randomness.chance(0.9) ? neighbor : nil) ?? randomness.pick(nodes) else { return }
+        order(.move(group, from: source, to: target))
+    }
+
+    private func moveShard(of group: GroupID) {
+        guard let shard = randomness.pick(state.shardMap?.shards(of: group) ?? []),
+            let target = twin(of: group) ?? randomness.pick(state.dataGroups)
+        else { return }
+        leader?.place(.move(shard, to: target), isDryRun: false) { _ in }
+    }
+
+    /// Gives a group's shards to a twin, and tries to remove the group as early as possible.
+    private func dissolve(_ group: GroupID) {
+        if let twin = twin(of: group) {
+            for shard in state.shardMap?.shards(of: group) ?? [] {
+                leader?.place(.move(shard, to: twin), isDryRun: false) { _ in }
+            }
+        }
+        for attempt in 0..<UInt64(5) {
+            placed.world.after(attempt * 60_000_000) { [self] in order(.removeGroup(group)) }
+        }
+    }
+
+    private func twin(of group: GroupID) -> GroupID? {
+        randomness.pick(state.dataGroups.filter { $0 != group && state.nodes(of: $0) == state.nodes(of: group) })
+    }
+
+    private func changeMembers(_ member: NodeID) {
+        let spare = randomness.pick(placed.cluster.hosts.map(\.id).filter { state.nodes[$0] == nil })
+        let change: MemberChange
+        switch (randomness.below(6), spare) {
+        case (0..<3, let spare?):
+            change = .add(spare, peerAddress: PlacedCluster.address(spare), staysLearner: randomness.chance(0.2))
+        case (3, let spare?): change = .replace(member, by: spare, peerAddress: PlacedCluster.address(spare))
+        case (4, _) where mayWipe:
+            mayWipe = false
+            change = .replace(member, by: member, peerAddress: PlacedCluster.address(member))
+        default:
+            let staying = state.nodes.values.count { $0.isVoter && !$0.isLeaving && $0.incarnation != nil }
+            change = staying > 4 ? .remove(member) : .promote(member)
+        }
+        leader?.change(change) { _ in }
+    }
+
+    /// The orders that let the driver pursue all of its goals.
+    var withdrawals: [PlacementChange] {
+        guard let policy = state.placement else { return [.turnOn(replicas: 3)] }
+        return (policy.isPaused ? [.resume] : []) + state.pinnedGroups.sorted().map { .unpin($0) }
+            + state.nodes.filter { $1.isDraining && !$1.isLeaving }.keys.sorted().map { .cancelDrain($0) }
+    }
+
+    private func withdrawOrders() {
+        for change in withdrawals { order(change) }
+    }
+
+    private func order(_ change: PlacementChange) {
+        leader?.changePlacement(change, isDryRun: false) { _ in }
+    }
+}

@@ -1,0 +1,139 @@
+import KVBase
+import KVController
+import KVNode
+import KVService
+import KVSimulation
+
+/// One random run of a placed cluster, whose size, settings and faults follow from the seed.
+///
+/// 1. Clients work while the operator, the driver and the faults change the cluster.
+/// 2. The faults end, but one host may stay dead. The driver must repair every group and come to rest.
+/// 3. The dead host returns, or a new host joins. The driver must come to rest again, and stay there.
+/// 4. The disks must hold exactly the placed replicas, and the clients' history must be linearizable.
+struct PlacementRun {
+    private static let keyCount = 24
+    private let placed: PlacedCluster
+    private let standardFaults: FaultDriver
+    private let faults: PlacementFaults
+    private let admin: PlacementOperator
+    private let scanner: ScanningClient
+    private let killsHost: Bool
+
+    private var state: ControllerState { placed.state }
+
+    init(seed: UInt64, _ given: SimulationOptions) throws {
+        let choice = SeededRandomness(seed: ~seed)
+        var options = given
+        options.nodes = [4, 4, 5, 5, 6, 6, 6, 7, 8, 9, 10, 12][choice.below(12)]
+        options.spareNodes = min(2, 12 - options.nodes)
+        options.clientPauseNanosecondsMax = 150_000_000
+        options.faultPauseNanosecondsMax = [1, 3, 8][choice.below(3)] * 1_000_000_000
+        options.faults.formUnion([[], [], [], [], .diskFull, [.diskFull, .diskError]][choice.below(6)])
+        if choice.chance(0.15) { options.serveByLease() }
+        // A cluster that is founded with `all` is upgraded in place, under faults.
+        let replicas = [PlacementSettings.Replicas.three, .three, .three, .auto, .all][choice.below(5)]
+        let shardsPerGroup = [0, 0, 2][choice.below(3)]
+        let repairSeconds = UInt64(2 + choice.below(3))
+        killsHost = choice.chance(0.4)
+        placed = try PlacedCluster(seed: seed, options) {
+            $0.shardCount = 6
+            $0.placement.replicas = replicas
+            $0.placement.shardsPerGroup = shardsPerGroup
+            $0.placement.repairAfterNanoseconds = repairSeconds * 1_000_000_000
+            $0.placement.restAfterMoveNanoseconds = 1_000_000_000
+        }
+        standardFaults = FaultDriver(placed.world, placed.cluster, options)
+        faults = PlacementFaults(placed)
+        admin = PlacementOperator(placed, mayWipe: !killsHost)
+        scanner = ScanningClient(placed.cluster, placed.world.randomness.split())
+    }
+
+    func run() throws -> SimulationTotals {
+        do {
+            try placed.write(keys: Self.keyCount)
+            try disturb()
+            try repair()
+            try grow()
+            try placed.verify(keys: Self.keyCount)
+            try placed.checkReplicas()
+        } catch let error as ServiceError {
+            throw SimulationViolation("a healthy cluster serves requests", "\(error)\n\(placed.watch.summary)")
+        }
+        var totals = SimulationTotals(placed.cluster, standardFaults, placed.workload, placed.watch.invariants)
+        totals.scans = scanner.scans
+        totals.placement = placed.watch.counts
+        totals.placement[.callDisordered] = placed.cluster.network.totals.callsDisordered
+        return totals
+    }
+
+    private func disturb() throws {
+        placed.watch.onEvent = { [admin, faults] event in
+            admin.note(event)
+            faults.note(event)
+        }
+        placed.startClients()
+        scanner.anchor()
+        scanner.scan()
+        admin.begin()
+        standardFaults.begin()
+        faults.begin(killsHost: killsHost)
+        // The clients need about this long for their operations if nothing fails.
+        try placed.run(for: .milliseconds(10 * placed.cluster.options.operations))
+        placed.watch.trace("the faults end")
+        admin.end()
+        faults.end()
+        standardFaults.end()
+        for host in placed.cluster.hosts where !host.disk.hasCrashed { host.disk.faults.crashAt = nil }
+        scanner.isStopped = true
+        try placed.stopClients()
+        if let violation = scanner.violation { throw SimulationViolation("scans miss no key", violation) }
+    }
+
+    private func repair() throws {
+        try placed.run(for: .seconds(placed.cluster.options.faults.contains(.diskFull) ? 3 : 0))
+        for host in placed.cluster.hosts where host.isWanted && state.nodes[host.id] != nil {
+            guard let refusal = host.refusal else { continue }
+            throw SimulationViolation("a member starts from its own disk", "node \(host.id): \(refusal)")
+        }
+        try placed.wait("the operator's orders are withdrawn") { admin.withdrawals.isEmpty }
+        // The others cannot repair without a node to spare.
+        if let dead = faults.dead, state.voters.count(where: { $0 != dead }) < replicas { placed.start(dead) }
+        try rest()
+    }
+
+    private func grow() throws {
+        placed.watch.trace("the cluster grows")
+        if let dead = faults.dead, state.nodes[dead] != nil { placed.start(dead) }
+        if let id = placed.cluster.hosts.map(\.id).first(where: { state.nodes[$0] == nil }) { try placed.add(id) }
+        try rest()
+        let before = (state, placed.watch.invariants.elections)
+        let plan = try placed.order { $0.placementPlan(completion: $1) }
+        try placed.run(for: .milliseconds(1_500))
+        guard plan.steps.isEmpty, before == (state, placed.watch.invariants.elections) else {
+            let details = "it planned \(plan.steps.map(\.text))\n\(placed.watch.summary)"
+            throw SimulationViolation("a driver at rest changes nothing", details)
+        }
+    }
+
+    private var replicas: Int { state.placement?.replicas ?? 0 }
+
+    /// Waits for rest, and checks the driver's goals without its help.
+    private func rest() throws {
+        try placed.wait("the changes of members finish", seconds: 90) {
+            state.nodes.allSatisfy { id, node in
+                !node.isLeaving && node.replaces == nil && (id == faults.dead || placed.cluster.host(id).node != nil)
+            }
+        }
+        try placed.waitForRest()
+        let usable = state.voters.filter(placed.running.contains)
+        for group in state.dataGroups {
+            let nodes = state.voterNodes(of: group)
+            guard nodes.count == min(replicas, usable.count), zones(of: nodes) == zones(of: usable) else {
+                let details = "group \(group) should have \(replicas) replicas\n\(placed.watch.summary)"
+                throw SimulationViolation("each group has its replicas, in all zones", details)
+            }
+        }
+    }
+
+    private func zones(of nodes: [NodeID]) -> Set<String?> { Set(nodes.map { placed.cluster.settings[$0]?.zone }) }
+}
