@@ -25,6 +25,7 @@ extension Node {
         situation.now = now
         situation.wallMilliseconds = host.clock.wallMilliseconds
         situation.clockToleranceMilliseconds = UInt64(ClockComparison.toleranceMilliseconds)
+        situation.wrongClocks = host.wrongClocks
         situation.plantedBugs = settings.plantedBugs
         return situation
     }

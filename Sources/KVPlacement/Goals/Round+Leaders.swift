@@ -23,7 +23,9 @@ extension Round {
             if group.isPinned || chosenByHand.contains(group.id) {
                 remarks[.leaders] = "the leaders of pinned groups, and leaders chosen by hand in the last hour, stay"
             } else if !group.isBusy, !isSendingSnapshot(group.id) {
-                let able = group.fit.filter { hosts[$0].isHolder && !hosts[$0].isLogFull }
+                let able = group.fit.filter {
+                    hosts[$0].isHolder && !hosts[$0].isLogFull && !situation.wrongClocks.contains(hosts[$0].id)
+                }
                 assignment.items.append(Assignment.Item(weight: weight, chosen: [leader], candidates: able))
                 movable.append((group.id, leader))
             }

@@ -14,6 +14,8 @@ package struct Situation: Sendable {
     package var now: UInt64 = 0
     /// The time since 1970.
     package var wallMilliseconds: UInt64 = 0
+    /// The nodes with a wrong clock, which give leadership away.
+    package var wrongClocks: Set<NodeID> = []
     /// By how much the logged times of two groups may differ if a shard moves between them.
     package var clockToleranceMilliseconds: UInt64 = 0
     /// Bugs that a test switched on.
