@@ -37,7 +37,7 @@ extension PlacedCluster {
     private func driverUnrest() throws -> String? {
         guard state.placement != nil else { return nil }
         let status = try order { $0.placement(completion: $1) }
-        if status.isAtRest, unrest == nil { return nil }
+        if status.isAtRest, status.waiting.allSatisfy(\.isBlocked), unrest == nil { return nil }
         return "the driver says: \(status.steps.map(\.text) + status.waiting.map(\.text))"
     }
 

@@ -103,9 +103,12 @@ struct PlacementRun {
 
     private func grow() throws {
         placed.watch.trace("the cluster grows")
-        if let dead = faults.dead, state.nodes[dead] != nil { placed.start(dead) }
-        if let id = placed.cluster.hosts.map(\.id).first(where: { state.nodes[$0] == nil }) { try placed.add(id) }
-        try rest()
+        if let dead = faults.dead, state.nodes[dead] != nil {
+            placed.start(dead)
+            try rest()
+        } else if let id = placed.cluster.hosts.map(\.id).first(where: { state.nodes[$0] == nil }) {
+            try fill(id)
+        }
         let before = (state, placed.watch.invariants.elections)
         let plan = try placed.order { $0.placementPlan(completion: $1) }
         try placed.run(for: .milliseconds(1_500))
@@ -113,6 +116,17 @@ struct PlacementRun {
             let details = "it planned \(plan.steps.map(\.text))\n\(placed.watch.summary)"
             throw SimulationViolation("a driver at rest changes nothing", details)
         }
+    }
+
+    /// Adds a host to the calm cluster; the driver must send it nothing that it takes away again.
+    private func fill(_ id: NodeID) throws {
+        placed.watch.onEvent = { [admin, unowned watch = placed.watch] event in
+            admin.note(event)
+            guard case .replicaGone(let group, from: id) = event else { return }
+            watch.invariants.report("no data moves in vain", "group \(group) has left the new node \(id) again")
+        }
+        try placed.add(id)
+        try rest()
     }
 
     private var replicas: Int { state.placement?.replicas ?? 0 }
