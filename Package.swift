@@ -349,7 +349,10 @@ let modules: [Module] = [
     Module(
         "SimulationTests",
         .test,
-        ["KVBase", "KVClusterSimulation", "KVController", "KVNode", "KVReplication", "KVService"]
+        [
+            "KVBase", "KVClusterSimulation", "KVController", "KVEnvironment", "KVInspection", "KVNode", "KVReplication",
+            "KVService", "KVSimulation",
+        ]
     ),
 ]
 
