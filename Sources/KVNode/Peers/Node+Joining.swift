@@ -236,7 +236,8 @@ extension Node {
         }
         if let replicas = state.replicas(of: hello.node, hello.incarnation) {
             answer.state = .placed
-            answer.replicas = replicas
+            // With placement on, only the node's own view of group 0 may create data replicas; this view may be older.
+            answer.replicas = replicas.filter { state.placement == nil || $0.key == .controller }
             return answer
         }
         guard isAwaited(hello.node), !known.isLeaving else {

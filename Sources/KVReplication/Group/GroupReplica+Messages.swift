@@ -62,7 +62,9 @@ extension GroupReplica {
             return false
         }
         guard host.log.isDiskFull, entries.contains(where: { $0.kind == .commands }) else { return true }
-        return !host.log.takesNoEntries(entries.reduce(0) { $0 + $1.size }, areOrdinary: !pressure.leaderRefusesWrites)
+        // A full node must still learn from group 0 that it may delete a replica.
+        let mayFreeSpace = pressure.leaderRefusesWrites || (id == .controller && host.isPlacementOn)
+        return !host.log.takesNoEntries(entries.reduce(0) { $0 + $1.size }, areOrdinary: !mayFreeSpace)
     }
 
     /// A node closed its connection, so its process has ended or is stopping.
