@@ -116,6 +116,7 @@ struct ReplicaLifeTests {
     }
 
     @Test func `a returning group does not inherit a quarantine`() throws {
+        placed.permitDataLoss()
         placed.deafen(source, to: Self.group, for: .seconds(3))
         let _: Bool = try placed.ask(source) { node, done in
             node.hostedReplica(of: Self.group)?.quarantine("a test says so", isKept: true)
@@ -174,6 +175,8 @@ struct ReplicaResourceTests {
             )
         }
         #expect(most == 1)
+        placed.crash(old)
+        try placed.waitForRest()
         try placed.verify(keys: 200)
     }
 }
