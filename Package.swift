@@ -242,9 +242,9 @@ let modules: [Module] = [
         "KVFuzzing",
         .library,
         [
-            "KVBase", "KVConfiguration", "KVController", "KVEnvironment", "KVFakeService", "KVHTTP", "KVLog", "KVPeer",
-            "KVRESP", "KVRaft", "KVReplication", "KVScript", "KVService", "KVSimulation", "KVStandalone", "KVStorage",
-            "KVTelemetry", "Logging", "NIOCore", "NIOEmbedded",
+            "KVBase", "KVConfiguration", "KVController", "KVEnvironment", "KVFakeService", "KVHTTP", "KVLog", "KVNode",
+            "KVPeer", "KVRESP", "KVRaft", "KVReplication", "KVScript", "KVService", "KVSimulation", "KVStandalone",
+            "KVStorage", "KVTelemetry", "Logging", "NIOCore", "NIOEmbedded",
         ],
         in: "Tests/KVFuzzing"
     ),

@@ -31,6 +31,7 @@ enum NetworkSeeds {
             )
         ),
         .raft(GroupID(1), Message(.appendAccepted(through: 10), from: ReplicaID(2), to: ReplicaID(1), term: 3)),
+        .call(PeerCall(.question, id: 9, topic: 2, payload: [0, 0, 0])),
         .snapshotProgress(
             SnapshotProgress(group: GroupID(1), transfer: 2, state: .receiving, chunks: 3, reason: "why")
         ),

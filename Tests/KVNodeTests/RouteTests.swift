@@ -1,4 +1,5 @@
 import KVBase
+import KVService
 import Testing
 
 @testable import KVNode
@@ -20,6 +21,15 @@ struct RouteTests {
         (Facts(replica: .opening, isStaleRead: true), .awaitGroup),
         (Facts(replica: .absent, isStaleRead: true), .refuseNoReplica),
         (Facts(isRetired: true, replica: .opening, isStaleRead: true), .refuseRetired),
+        // Without a usable replica, a stale read goes to another replica, or else to the leader.
+        (Facts(replica: .elsewhere, isStaleRead: true, staleSource: other, hasLeaderQueue: true), .forward(to: other)),
+        (Facts(replica: .elsewhere, leader: .connected(other), isStaleRead: true), .forward(to: other)),
+        (Facts(replica: .elsewhere), .awaitLeader),
+        // A forwarded request is never forwarded again, but it waits for a moving shard.
+        (Facts(leader: .connected(other), isForwarded: true), .sendBack),
+        (Facts(replica: .elsewhere, isStaleRead: true, staleSource: other, isForwarded: true), .sendBack),
+        (Facts(isForwarded: true, isShardFrozen: true), .awaitShard),
+        (Facts(leader: .here, isForwarded: true, hasShardQueue: true), .awaitShard),
         // A new request never overtakes a waiting one, and a retry does not queue again.
         (Facts(leader: .here, hasLeaderQueue: true), .awaitTurn),
         (Facts(leader: .here, hasShardQueue: true, hasLeaderQueue: true, wouldOvertakeWrites: true), .awaitShard),
@@ -32,5 +42,15 @@ struct RouteTests {
     @Test(arguments: table)
     func `a request takes the route of the first rule that applies`(facts: Route.Facts, route: Route) {
         #expect(Route.decide(facts) == route)
+    }
+
+    @Test func `an atomic request counts once if it spans several slots`() {
+        var batch = RequestBatch()
+        for run in [["a"], ["b", "c", "d"], ["{e}1", "{e}2"], ["f"]] {
+            for key in run {
+                Array(key.utf8).withUnsafeBytes { batch.put($0, $0, tag: 0, joinsPrevious: key != run[0]) }
+            }
+        }
+        #expect(batch.items.firstSlotsOfMultiSlotRuns == [Slot(key: Array("b".utf8))])
     }
 }

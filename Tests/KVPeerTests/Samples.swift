@@ -90,6 +90,8 @@ enum Samples {
             .replies(ProxiedReplies(id: .max, payload: [4, 5])),
             .snapshotChunk(chunk(2, bytes: [6, 6, 6])),
             .snapshotChunk(chunk(2, bytes: [6], tableUIDs: [0, .max, 3])),
+            .call(PeerCall(.question, id: .max, topic: 2, payload: [1, 2, 3])),
+            .call(PeerCall(.notice, id: 0, topic: 0, payload: [])),
             .snapshotProgress(SnapshotProgress(group: GroupID(1), transfer: 4, state: .receiving, chunks: 10)),
             .snapshotProgress(
                 SnapshotProgress(group: GroupID(1), transfer: 4, state: .receiving, chunks: 1, heldFiles: [0, 7, .max])

@@ -1,16 +1,15 @@
-package import KVBase
+import KVBase
 
 /// All groups that one node leads, with their terms. docs/formats/peer-call.md
 ///
 ///     repeated: varint group · varint term
-package struct LeaderClaims: Equatable {
+struct LeaderClaims: Equatable {
     var terms: [GroupID: Term]
 
-    /// Claims to these groups.
-    package init(_ terms: [GroupID: Term] = [:]) { self.terms = terms }
+    init(_ terms: [GroupID: Term] = [:]) { self.terms = terms }
 
     /// The claims in the payload of a notice.
-    package init(decoding payload: [UInt8]) throws(DecodingError) {
+    init(decoding payload: [UInt8]) throws(DecodingError) {
         terms = try ByteReader.decode(payload) { (reader) throws(DecodingError) in
             var terms: [GroupID: Term] = [:]
             while !reader.isAtEnd {
@@ -22,7 +21,7 @@ package struct LeaderClaims: Equatable {
     }
 
     /// The bytes that are sent.
-    package var encoded: [UInt8] {
+    var encoded: [UInt8] {
         var bytes: [UInt8] = []
         for (group, term) in terms.sorted(by: { $0.key < $1.key }) {
             bytes.append(varint: UInt64(group.rawValue))

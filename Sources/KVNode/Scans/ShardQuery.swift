@@ -1,22 +1,15 @@
-package import KVBase
+import KVBase
 import KVReplication
-package import KVService
+import KVService
 import KVStorage
 
 /// A read over many keys that one node is asked to run on some shards.
-package struct ShardQuery: Sendable, Equatable {
+struct ShardQuery: Sendable, Equatable {
     /// The page to read; nil to count the keys.
     var scan: ScanRequest?
     var consistency: Consistency
     /// Ascending, without repeats.
     var shards: [ShardID]
-
-    /// A query with these parts.
-    package init(scan: ScanRequest?, consistency: Consistency, shards: [ShardID]) {
-        self.scan = scan
-        self.consistency = consistency
-        self.shards = shards
-    }
 
     /// How long ago a key must have expired, without its group logging that, for the query to run again.
     ///
@@ -77,14 +70,13 @@ package struct ShardQuery: Sendable, Equatable {
 }
 
 /// The result of a `ShardQuery`.
-package struct ShardFindings: Sendable, Equatable {
+struct ShardFindings: Sendable, Equatable {
     /// The shards that were read, ascending; the caller asks again for the others.
     var shards: [ShardID]
     var count: UInt64
     var page: ScanPage
 
-    /// Findings with these parts.
-    package init(_ shards: [ShardID], count: UInt64 = 0, page: ScanPage = ScanPage(rows: [], hasMore: false)) {
+    init(_ shards: [ShardID], count: UInt64 = 0, page: ScanPage = ScanPage(rows: [], hasMore: false)) {
         self.shards = shards
         self.count = count
         self.page = page

@@ -1,4 +1,4 @@
-package import KVBase
+import KVBase
 import KVReplication
 import KVService
 
@@ -16,7 +16,7 @@ extension ShardQuery {
     }
 
     /// The bytes that are sent.
-    package var encoded: [UInt8] {
+    var encoded: [UInt8] {
         var bytes = [consistency.rawValue]
         bytes.append(shards: shards)
         guard let scan else { return bytes + [0] }
@@ -33,7 +33,7 @@ extension ShardQuery {
     }
 
     /// The query in the payload of a question.
-    package init(decoding payload: [UInt8]) throws(DecodingError) { self = try ByteReader.decode(payload, Self.read) }
+    init(decoding payload: [UInt8]) throws(DecodingError) { self = try ByteReader.decode(payload, Self.read) }
 
     private static func read(_ reader: inout ByteReader) throws(DecodingError) -> ShardQuery {
         guard let consistency = Consistency(rawValue: try reader.readByte()) else {
@@ -63,7 +63,7 @@ extension ShardQuery {
 
 extension ShardFindings {
     /// The bytes that are sent; a last row that would not fit in a call is left for the next page.
-    package var encoded: [UInt8] {
+    var encoded: [UInt8] {
         var bytes: [UInt8] = []
         bytes.append(shards: shards)
         bytes.append(varint: count)
@@ -83,7 +83,7 @@ extension ShardFindings {
     }
 
     /// The findings in the payload of an answer.
-    package init(decoding payload: [UInt8]) throws(DecodingError) { self = try ByteReader.decode(payload, Self.read) }
+    init(decoding payload: [UInt8]) throws(DecodingError) { self = try ByteReader.decode(payload, Self.read) }
 
     private static func read(_ reader: inout ByteReader) throws(DecodingError) -> ShardFindings {
         var findings = ShardFindings(try reader.readShards(), count: try reader.readVarint())

@@ -19,7 +19,7 @@ private let entries: [Command] = [
         1,
         [.fast, .loading],
         categories: [.connection],
-        "Allows stale reads from this node's own replica."
+        "Allows stale reads from the nearest replica."
     ) { (client, _) throws(RESPError) in
         client.setStaleReads(true)
     },

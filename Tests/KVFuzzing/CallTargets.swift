@@ -1,0 +1,38 @@
+import KVBase
+import KVService
+
+@testable import KVNode
+
+/// The payloads of calls between nodes.
+enum CallTargets {
+    static let all = [FuzzTarget(name: "peer-call", seeds: seeds) { read(Array($0)) }]
+
+    /// Every decoder gets every input.
+    private static func read(_ payload: [UInt8]) {
+        roundTrip(payload, LeaderClaims.init(decoding:), \.encoded)
+        roundTrip(payload, ShardQuery.init(decoding:), \.encoded)
+        roundTrip(payload, ShardFindings.init(decoding:), \.encoded)
+        consume(try? LeadershipRequest(decoding: payload))
+        consume(try? Introduction(decoding: payload))
+    }
+
+    private static func seeds() -> [[UInt8]] {
+        let shards = [ShardID(1), ShardID(300)]
+        let row = ScanPage.Row(key: [1, 2], value: [3], version: 4, expiresAt: 5)
+        return [
+            LeaderClaims([GroupID(1): 2, GroupID(3): 400]).encoded,
+            ShardQuery(scan: ScanRequest(start: [1], end: [2]), consistency: .linearizable, shards: shards).encoded,
+            ShardFindings(shards, page: ScanPage(rows: [row, row], hasMore: true)).encoded,
+        ]
+    }
+
+    /// If the payload decodes, the value must survive being encoded and decoded again.
+    private static func roundTrip<Value: Equatable>(
+        _ payload: [UInt8],
+        _ decode: ([UInt8]) throws -> Value,
+        _ encode: (Value) -> [UInt8]
+    ) {
+        guard let value = try? decode(payload) else { return }
+        require((try? decode(encode(value))) == value, "\(value) changes when it is sent again")
+    }
+}
