@@ -32,6 +32,7 @@ extension Node {
     /// Whether a local replica may answer stale reads and scans while placement is on.
     func mayRead(_ group: GroupReplica) -> Bool {
         (isComplete(group) || group.isLeader) && group.stopReason == nil && group.quarantine == nil
+            && !group.mayBeReplaced
     }
 
     /// Another node to ask for a stale read; nil if the read should go to the leader.
