@@ -219,13 +219,14 @@ final class RESPShared: Sendable {
     /// The cluster as Cluster clients see it, about now; nil on the other listener, where every node takes everything, and at the start.
     var clusterMap: ClusterMap? { settings.isRedirecting ? state.withLock { $0.map } : nil }
 
-    /// Finds the current map, and waits up to 200 ms if some slots have no leader.
+    /// Finds the current map; the cluster listener waits up to 200 ms if some slots have no leader.
     ///
     /// A handover leaves such a gap for a few milliseconds, and clients reject a map that does not cover all slots.
     func findMap(on loop: any EventLoop, retries: Int = 20, _ answer: @escaping @Sendable (ClusterMap) -> Void) {
         service.status { [self] status in
             let map = note(status)
-            guard retries > 0, !status.locations.isEmpty, map.ledSlotCount < Slot.count else { return answer(map) }
+            let hasGap = !status.locations.isEmpty && map.ledSlotCount < Slot.count
+            guard hasGap, settings.isRedirecting, retries > 0 else { return answer(map) }
             loop.scheduleTask(in: .milliseconds(10)) { [self] in findMap(on: loop, retries: retries - 1, answer) }
         }
     }
