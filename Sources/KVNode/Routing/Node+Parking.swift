@@ -22,8 +22,16 @@ extension Node {
     /// A request that a leader returned may stand behind later ones. With placement, moves make that common, so the order of
     /// arrival is restored.
     private func takeInOrder(_ cause: ParkedRequests.Cause) -> [WaitingRequests.Request] {
-        let requests = parked.takeAll(cause)
-        return remote.isPlaced ? requests.sorted { $0.origin.arrival < $1.origin.arrival } : Array(requests)
+        var requests = Array(parked.takeAll(cause))
+        guard remote.isPlaced else { return requests }
+        requests.sort { $0.origin.arrival < $1.origin.arrival }
+        guard controller.state.hasFurtherGroups else { return requests }
+        // The only group may have been divided while a transaction waited, and its parts must not go to different logs.
+        for run in requests.map(\.item).dividedTransactions(shardMap.shard(of:)).reversed() {
+            for request in requests[run] { request.origin.fail(RequestBatch.dividedError) }
+            requests.removeSubrange(run)
+        }
+        return requests
     }
 
     /// Fails the requests that have waited too long for a leader or for earlier writes.
@@ -67,7 +75,7 @@ extension Node {
     /// Routes the writes that waited for earlier ones; they queue behind any that were returned.
     func releaseFollowing() {
         guard proxies.takeCaughtUp(), parked.count(.earlierWrites) > 0 else { return }
-        for request in parked.takeAll(.earlierWrites) {
+        for request in takeInOrder(.earlierWrites) {
             request.bytes.withUnsafeBytes { route($0, item: request.item, origin: request.origin) }
         }
         turnEnd.ask()

@@ -156,17 +156,7 @@ extension Node {
 extension [RequestBatch.Item] {
     /// The first slot of each run of atomic requests that spans several slots.
     var firstSlotsOfMultiSlotRuns: [Slot] {
-        var slots: [Slot] = []
-        var uncounted: Slot?
-        for item in self {
-            if !item.joinsPrevious {
-                uncounted = item.slot
-            } else if let first = uncounted, first != item.slot {
-                slots.append(first)
-                uncounted = nil
-            }
-        }
-        return slots
+        chains { run in self[run].contains { $0.slot != self[run.lowerBound].slot } }.map { self[$0.lowerBound].slot }
     }
 
     /// Splits runs of atomic requests by group: the first request for each group starts a new run.

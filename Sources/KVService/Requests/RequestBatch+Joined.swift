@@ -32,10 +32,7 @@ extension RequestBatch {
         refuse: (_ tag: UInt64) -> Void
     ) -> RequestBatch? {
         without(
-            { chain in
-                let first = items[chain.lowerBound]
-                return first.operation == .transaction && items[chain].contains { home($0.slot) != home(first.slot) }
-            },
+            { items.isDividedTransaction($0, home) },
             take: { chain in
                 for item in items[chain] { refuse(item.tag) }
             }
@@ -45,18 +42,11 @@ extension RequestBatch {
     /// Takes out those of the chains of requests that join each other for which `isTaken` holds, and hands them to `take`.
     private func without(_ isTaken: (Range<Int>) -> Bool, take: (Range<Int>) -> Void) -> RequestBatch? {
         guard joins else { return nil }
-        var taken: [Range<Int>] = []
-        var start = 0
-        while start < items.count {
-            var end = start + 1
-            while end < items.count, items[end].joinsPrevious { end += 1 }
-            if end > start + 1, isTaken(start..<end) { taken.append(start..<end) }
-            start = end
-        }
+        let taken = items.chains(where: isTaken)
         guard !taken.isEmpty else { return nil }
         var rest = RequestBatch()
         rest.redirects = redirects
-        start = 0
+        var start = 0
         for chain in taken + [items.count..<items.count] {
             append(start..<chain.lowerBound, to: &rest)
             take(chain)
@@ -91,5 +81,31 @@ extension RequestBatch {
             .tooLarge,
             "an atomic write of \(bytes) bytes is over the limit of \(Limits.batchBytesMax): split it into several commands"
         )
+    }
+}
+
+extension [RequestBatch.Item] {
+    /// The chains of transactions whose slots do not all have the same `home`.
+    package func dividedTransactions(_ home: (Slot) -> ShardID?) -> [Range<Int>] {
+        chains { isDividedTransaction($0, home) }
+    }
+
+    /// The chains of two or more joined requests for which `isWanted` holds.
+    package func chains(where isWanted: (Range<Int>) -> Bool) -> [Range<Int>] {
+        var found: [Range<Int>] = []
+        var start = 0
+        while start < count {
+            var end = start + 1
+            while end < count, self[end].joinsPrevious { end += 1 }
+            if end > start + 1, isWanted(start..<end) { found.append(start..<end) }
+            start = end
+        }
+        return found
+    }
+
+    fileprivate func isDividedTransaction(_ chain: Range<Int>, _ home: (Slot) -> ShardID?) -> Bool {
+        let first = self[chain.lowerBound]
+        return self[chain].allSatisfy { $0.operation == .transaction }
+            && self[chain].contains { home($0.slot) != home(first.slot) }
     }
 }
