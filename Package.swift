@@ -309,7 +309,10 @@ let modules: [Module] = [
     Module(
         "KVNodeTests",
         .test,
-        ["KVBase", "KVController", "KVEnvironment", "KVLog", "KVNode", "KVReplication", "KVService", "KVStorage"]
+        [
+            "KVBase", "KVController", "KVEnvironment", "KVLog", "KVNode", "KVRaft", "KVReplication", "KVService",
+            "KVStorage",
+        ]
     ),
     Module(
         "KVPeerTests",

@@ -23,7 +23,7 @@ package struct BackupSources {
     }
 
     /// The kind of replica that suits a backup best.
-    package enum Preference {
+    package enum Preference: Sendable {
         /// Reading from followers spares the leaders.
         case followers
         /// A fenced backup needs the node that leads all groups.

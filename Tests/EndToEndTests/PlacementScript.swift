@@ -7,6 +7,7 @@ enum PlacementScript {
         "placement divide", "locate foo bar {foo}:x", "locate foo -o yaml", "group move 1 --from 1 --to 2",
         "group move 1 --from 1 --to 9", "group pin 1", "group pin one", "group unpin 1", "group add --like 1",
         "group remove 3 --wait", "member drain 1 --dry-run", "member drain 1 --cancel",
+        "group recover 2", "group recover 2 --dry-run", "group recover 2 --accept-data-loss",
     ].map { ($0, "") }
 
     static var pages: [String: FakeNode.Page] {
@@ -18,9 +19,13 @@ enum PlacementScript {
             "GET /admin/v1/placement": FakeNode.Page(200, placement(isRepaired: false)),
             "GET /admin/v1/placement/plan": FakeNode.Page(200, plan),
             "POST /admin/v1/placement": FakeNode.Page(202, plan),
+            "POST /admin/v1/groups/recovery": FakeNode.Page(202, recovery),
         ]
     }
 
+    private static let recovery = """
+        {"accepted":true,"survivor":"2","lastIndex":120,"lastTimeMs":1700000000000,"discarded":["3","4"],"shards":["1"]}
+        """
     private static let groupBytes = 600 << 20
     private static let step = """
         {"kind":"move","goal":"replicas","group":"2","from":"4","to":"1","bytes":\(groupBytes),"arrivedBytes":\(150 << 20),

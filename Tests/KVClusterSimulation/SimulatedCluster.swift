@@ -221,7 +221,11 @@ final class SimulatedCluster: @unchecked Sendable {
     }
 
     /// Makes a host that is down a cluster of its own, as `kvnode --recover` does; returns why that cannot be.
-    func recover(_ host: Host) -> (any Error)? {
+    func recover(
+        _ host: Host,
+        following ticket: RecoveryTicket? = nil,
+        onTicket: @escaping @Sendable (RecoveryTicket) -> Void = { _ in }
+    ) -> (any Error)? {
         guard let settings = settings[host.id] else { return nil }
         let environment = makeEnvironment(for: host)
         defer {
@@ -234,7 +238,8 @@ final class SimulatedCluster: @unchecked Sendable {
         }
         let box = Box()
         do {
-            try Node.recover(settings, environment: environment, log: logger(of: host)) {
+            try Node.recover(settings, following: ticket, environment: environment, log: logger(of: host)) {
+                if case .success(let ticket) = $0 { onTicket(ticket) }
                 if case .failure(let error) = $0 { box.result = error } else { box.result = .some(nil) }
             }
         } catch { return error }

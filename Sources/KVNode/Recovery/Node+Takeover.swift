@@ -29,7 +29,10 @@ extension Node {
     /// Renews the view lease, and carries out the takeovers that are due.
     func tickRecoveries(now: UInt64) {
         if let control = groups[.controller], host.viewLease.tick(now: now) {
-            control.barrier { [self] in host.viewLease.barrierEnded(askedAt: now, hasPassed: $0 == nil) }
+            control.barrier { [self] error in
+                // The new view may delete replicas in a job that is already queued, and the lease must not cover them.
+                home.execute { self.host.viewLease.barrierEnded(askedAt: now, hasPassed: error == nil) }
+            }
         }
         guard !takeovers.isEmpty, !isStopping else { return }
         for (id, takeover) in takeovers.sorted(by: { $0.key < $1.key }) where takeover.due <= now {

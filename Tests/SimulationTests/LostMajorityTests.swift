@@ -1,0 +1,215 @@
+import KVBase
+import KVClusterSimulation
+import KVController
+import KVNode
+import KVService
+import Testing
+
+/// Six nodes with data, of which two are about to be lost together with the majority of a group.
+private struct Disaster {
+    static let key = "disputed"
+
+    let placed: PlacedCluster
+    let group: GroupID
+    /// The group's leader comes first.
+    let lost: [NodeID]
+    let survivor: NodeID
+
+    init(seed: UInt64) throws {
+        placed = try PlacedCluster(seed: seed, nodes: 6) { $0.shardCount = 2 }
+        try placed.write(keys: 24)
+        try placed.put(Self.key, "old", at: NodeID(1))
+        try placed.run(for: .milliseconds(500))
+        let map = try #require(placed.state.shardMap)
+        group = map.owner(of: map.shard(of: Slot(key: Array(Self.key.utf8)))).group
+        let leader = try placed.leader(of: group)
+        let followers = placed.state.nodes(of: group).filter { $0 != leader }
+        (lost, survivor) = ([leader, followers[0]], followers[1])
+        placed.permitDataLoss()
+    }
+
+    /// Gives the nodes that will be lost a longer log than the survivor's.
+    func writePastSurvivor() throws {
+        placed.deafen(survivor, to: group, for: .seconds(1))
+        for _ in 0..<20 { try placed.put(Self.key, "lost", at: lost[0]) }
+    }
+
+    func expectNoService(at nodes: [NodeID]) {
+        for id in nodes {
+            #expect(throws: ServiceError.self) { try placed.get(Self.key, at: id, .stale) }
+            #expect(throws: ServiceError.self) { try placed.get(Self.key, at: id) }
+            #expect(throws: ServiceError.self) { try placed.put(Self.key, "ghost", at: id) }
+        }
+    }
+
+    func expectEverywhere(_ value: String) throws {
+        try placed.waitForRest()
+        #expect(placed.state.nodes(of: group).count == 3)
+        for id in placed.running { #expect(try placed.get(Self.key, at: id, .stale) == value) }
+        try placed.verify(keys: 24)
+    }
+}
+
+extension PlacedCluster {
+    /// Recovers each group that has a majority on the lost nodes.
+    fileprivate func recoverGroups(lost: [NodeID]) throws {
+        try run(for: .seconds(4))
+        for group in state.dataGroups where state.nodes(of: group).count(where: lost.contains) > 1 {
+            try order { $0.recoverGroup(group, isDryRun: false, completion: $1) }
+        }
+    }
+
+    fileprivate func waitForTakeovers() throws {
+        try wait("the survivors lead") { state.dataGroups.allSatisfy { state.recoveringReplica(of: $0) == nil } }
+    }
+
+    fileprivate func remove(_ nodes: [NodeID]) throws {
+        for id in nodes {
+            try run(for: .seconds(2))
+            try order { $0.change(.remove(id), completion: $1) }
+            try wait("node \(id) leaves") { state.nodes[id] == nil }
+        }
+    }
+}
+
+@Suite struct `a placed cluster that loses a majority` {
+    enum Loss: CaseIterable { case crash, partition, pause }
+
+    @Test(arguments: Loss.allCases)
+    func `lost replicas serve nothing after the recovery, even among themselves`(loss: Loss) throws {
+        let disaster = try Disaster(seed: 1)
+        let (placed, lost) = (disaster.placed, disaster.lost)
+        try disaster.writePastSurvivor()
+        placed.isolate(lost)
+        for id in lost where loss == .crash { placed.crash(id) }
+        for id in lost where loss == .pause { placed.pause(id) }
+        try placed.recoverGroups(lost: lost)
+        try placed.waitForTakeovers()
+        #expect(try placed.get(Disaster.key, at: disaster.survivor) == "old")
+        try placed.put(Disaster.key, "new", at: disaster.survivor)
+        for id in lost where loss == .pause { placed.resume(id) }
+        if loss == .crash {
+            for id in lost { placed.start(id) }
+            try placed.run(for: .seconds(2))
+        }
+        disaster.expectNoService(at: lost)
+        placed.heal()
+        try disaster.expectEverywhere("new")
+    }
+
+    @Test func `a lost leader that reaches the restarted survivor overwrites nothing`() throws {
+        let disaster = try Disaster(seed: 2)
+        let (placed, lost, survivor) = (disaster.placed, disaster.lost, disaster.survivor)
+        try disaster.writePastSurvivor()
+        for id in lost { placed.crash(id) }
+        try placed.recoverGroups(lost: lost)
+        try placed.order { $0.changePlacement(.pause, isDryRun: false, completion: $1) }
+        placed.crash(survivor)
+        placed.start(survivor)
+        try placed.waitForTakeovers()
+        try placed.put(Disaster.key, "new", at: survivor)
+        for id in lost {
+            placed.deafen(id, to: .controller, for: .seconds(8))
+            placed.start(id)
+        }
+        try placed.run(for: .seconds(2))
+        placed.crash(survivor, .loseAll)
+        placed.start(survivor)
+        try placed.run(for: .seconds(4))
+        #expect(try placed.get(Disaster.key, at: survivor) == "new")
+        for id in lost { #expect((try? placed.get(Disaster.key, at: id, .stale)) != "lost") }
+        try placed.order { $0.changePlacement(.resume, isDryRun: false, completion: $1) }
+        try disaster.expectEverywhere("new")
+    }
+
+    @Test func `a group that needs no recovery, or has no survivor, is refused`() throws {
+        let disaster = try Disaster(seed: 3)
+        let placed = disaster.placed
+        func refusal(_ group: GroupID) -> String {
+            let error = #expect(throws: ServiceError.self) {
+                try placed.order { $0.recoverGroup(group, isDryRun: false, completion: $1) }
+            }
+            return error?.message ?? ""
+        }
+        #expect(refusal(disaster.group).contains("needs no recovery"))
+        #expect(refusal(.controller).contains("use 'kvctl recover'"))
+        #expect(refusal(GroupID(99)).contains("there is no group 99"))
+        for id in disaster.lost { placed.crash(id) }
+        try placed.run(for: .seconds(12))
+        let preview = try placed.order { $0.recoverGroup(disaster.group, isDryRun: true, completion: $1) }
+        #expect(preview.survivor == disaster.survivor && placed.state.recoveries.isEmpty)
+        placed.crash(disaster.survivor)
+        try placed.run(for: .seconds(4))
+        #expect(refusal(disaster.group).contains("no running node has an intact replica"))
+    }
+
+    @Test func `a complete group keeps serving without group 0`() throws {
+        let disaster = try Disaster(seed: 4)
+        for id in disaster.placed.running { disaster.placed.deafen(id, to: .controller, for: .seconds(30)) }
+        try disaster.placed.run(for: .seconds(17))
+        try disaster.placed.put(Disaster.key, "new", at: disaster.survivor)
+        #expect(try disaster.placed.get(Disaster.key, at: disaster.survivor, .stale) != nil)
+    }
+
+    @Test func `the survivors keep their data if group 0 is recovered from a learner`() throws {
+        let disaster = try Disaster(seed: 5)
+        let (placed, state) = (disaster.placed, disaster.placed.state)
+        let first = try #require(placed.running.first { !state.voterNodes(of: .controller).contains($0) })
+        let absent = try #require(state.dataGroups.first { !state.nodes(of: $0).contains(first) })
+        let followers = Array(state.nodes(of: absent).prefix(2))
+        let lost = placed.running.filter { $0 != first && !followers.contains($0) }
+        for id in placed.running { placed.crash(id) }
+        let ticket = try #require(try placed.recover(first))
+        for wrong in ["\(ticket.cluster):1", "\(ClusterID(high: 1, low: 2)):999"] {
+            #expect(throws: NodeError.self) { try placed.recover(followers[0], following: RecoveryTicket(wrong)) }
+        }
+        for id in followers { try placed.recover(id, following: RecoveryTicket("\(ticket)")) }
+        for id in [first] + followers { placed.start(id) }
+        try placed.recoverGroups(lost: lost)
+        try placed.waitForTakeovers()
+        try placed.remove(lost)
+        try disaster.expectEverywhere("old")
+    }
+
+    @Test func `one of three nodes recovers alone and grows again`() throws {
+        let placed = try PlacedCluster(seed: 6, nodes: 3)
+        try placed.write(keys: 24)
+        try placed.run(for: .milliseconds(500))
+        placed.permitDataLoss()
+        for id in placed.running { placed.crash(id) }
+        #expect(try placed.recover(NodeID(2))?.controllerIndex == nil)
+        placed.start(NodeID(2))
+        try placed.remove([NodeID(1), NodeID(3)])
+        for id in [NodeID(4), NodeID(5)] { try placed.add(id) }
+        try placed.waitForRest()
+        #expect(placed.state.voterNodes(of: GroupID(1)).count == 3)
+        try placed.verify(keys: 24)
+    }
+}
+
+@Suite struct `a backup of a placed cluster` {
+    @Test func `stays readable after its replica has left the node, until the node restarts`() throws {
+        let disaster = try Disaster(seed: 7)
+        let (placed, group, id) = (disaster.placed, disaster.group, disaster.survivor)
+        #expect(throws: ServiceError.self) {
+            try placed.ask(id) { $0.beginBackup(.current, of: nil, completion: $1) }.get()
+        }
+        let held = try placed.ask(id) { $0.beginBackup(.current, of: [group], completion: $1) }.get()
+        try placed.order { $0.changePlacement(.drain(id), isDryRun: false, completion: $1) }
+        try placed.wait("the replica is deleted") { !placed.disk(of: id).exists("data/groups/\(group)") }
+        #expect(!held.groups[0].tablets.isEmpty)
+        for tablet in held.groups[0].tablets {
+            for file in tablet.files {
+                let path = "\(group)/\(tablet.shard)/\(file.name)"
+                let read = try placed.ask(id) {
+                    $0.readBackup(held.id, path: path, offset: 0, count: 1 << 20, completion: $1)
+                }
+                #expect(try read.get().count == Int(file.size))
+            }
+        }
+        placed.crash(id, .keepAll)
+        placed.start(id)
+        try placed.run(for: .seconds(1))
+        #expect(!placed.disk(of: id).exists("data/open-snapshots"))
+    }
+}
