@@ -111,10 +111,8 @@ package final class GroupReplica: @unchecked Sendable {
         judgeOwnState()
         tickQuarantine()
         leaveLeadershipToFitterNode(now)
-        proposals.expire(
-            at: now,
-            unproposed: pressure.isFull ? diskFullError : mayBeReplaced ? mayBeReplacedError : nil
-        )
+        if core.role == .leader, mayBeReplaced { expireHeldRequests(at: now) }
+        proposals.expire(at: now, unproposed: pressure.isFull ? diskFullError : nil)
         reads.expire(at: now)
         failLateExpiryReads(at: now)
         barriers.expire(at: now, ServiceError(.timeout, "group \(id) did not confirm the read in time; try again"))

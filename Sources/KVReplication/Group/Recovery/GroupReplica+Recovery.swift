@@ -24,6 +24,12 @@ extension GroupReplica {
         )
     }
 
+    /// Fails the requests that waited in vain for a renewal of the view lease.
+    func expireHeldRequests(at now: UInt64) {
+        proposals.expire(at: now, unproposed: mayBeReplacedError)
+        reads.expireHeld(at: now, mayBeReplacedError)
+    }
+
     // MARK: The survivor
 
     /// The time of the newest entry in the log, in milliseconds since 1970.

@@ -180,6 +180,12 @@ struct PendingReads {
         return takeUnconfirmed() + batches
     }
 
+    /// Fails the unconfirmed reads if one of them has waited until its deadline for a round to begin.
+    mutating func expireHeld(at now: UInt64, _ error: ServiceError) {
+        guard filling.isLate(at: now) || leased.isLate(at: now) else { return }
+        for read in takeUnconfirmed().flatMap(\.items) { read.origin.fail(error) }
+    }
+
     /// Answers "timed out" to reads whose time is up.
     mutating func expire(at now: UInt64) {
         for context in rounds.filter({ $0.value.isLate(at: now) }).keys.sorted() {
