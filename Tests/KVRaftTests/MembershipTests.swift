@@ -31,6 +31,21 @@ struct MembershipTests {
         try cluster.settle()
     }
 
+    @Test func `a restarted replica that lost the commit of a change does not campaign among the old voters`() throws {
+        let swap = change([.init(.addVoter, ReplicaID(4)), .init(.remove, ReplicaID(3))])
+        let seal = change([.init(.update, ReplicaID(1))])
+        let old = Configuration(voters: (1...3).map { ReplicaID($0) }, learners: [ReplicaID(4)])
+        var restored = RestoredState.founding(ReplicaID(2), configuration: old)
+        restored.hardState.term = 1
+        restored.entries = zip(2...4, [swap, .leaveJoint, seal]).map {
+            Entry(index: $0, term: 1, kind: .configuration, time: 0, checksum: 0, payload: $1.encoded)
+        }
+        var core = try RaftCore(TestCluster.settings(), restored: restored, seed: 1)
+        core.campaign()
+        #expect(core.commit == 3)
+        #expect(core.role == .follower)
+    }
+
     @Test func `a learner is added, catches up and is promoted`() throws {
         let cluster = try TestCluster(3, isFounded: true)
         try cluster.elect(1)

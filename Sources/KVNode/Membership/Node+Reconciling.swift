@@ -37,9 +37,10 @@ extension Node {
     private func reconcile(_ group: GroupReplica) {
         guard let reconciler = GroupReconciler(group.id, group.configuration, controller.state), !reconciler.isSettled
         else { return }
-        // An older view could bring back a replica that its node has deleted.
-        let isViewOld = controller.appliedIndex < group.membershipStamp?.viewIndex ?? 0
-        guard !isViewOld || settings.plantedBugs.contains(.pursuesOldAim) else { return }
+        // After `group recover`, a leader from before the recovery must not recruit the new replicas.
+        guard !controller.state.isGone(group.replica, of: group.id) else { return }
+        let isFenced = group.membershipStamp?.fences(controller.appliedIndex) == true
+        guard !isFenced || settings.plantedBugs.contains(.pursuesOldAim) else { return }
         let step = reconciler.step(standing(ofLed: group)) { excluded in
             group.successor { couldLead($0, group) && $0 != settings.node && !excluded.contains($0) }
         }

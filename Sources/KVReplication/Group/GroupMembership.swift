@@ -16,6 +16,9 @@ package struct GroupMembership: Sendable, Equatable {
             self.viewIndex = viewIndex
             self.isSeal = isSeal
         }
+
+        /// Whether a leader with this view must change nothing, because it could bring back a deleted replica.
+        package func fences(_ otherViewIndex: LogIndex) -> Bool { otherViewIndex < viewIndex }
     }
 
     /// The context of a configuration change, which the Raft core only carries.
