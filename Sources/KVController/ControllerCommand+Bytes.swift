@@ -104,9 +104,6 @@ extension ControllerCommand {
             bytes.append(ControllerFormat.voteChanged)
             bytes.append(varint: node.rawValue)
             bytes.append(isVoter ? 1 : 0)
-        case .replicasReady(let replicas):
-            bytes.append(ControllerFormat.replicasReady)
-            bytes.append(replicas)
         case .replicasConfirmed(let ready, let gone, let reversals):
             bytes.append(ControllerFormat.replicasConfirmed)
             bytes.append(ready)
@@ -214,8 +211,6 @@ extension ControllerCommand {
             self = .replicaMoveCancelled(try reader.readGroup(), to: NodeID(try reader.readVarint()))
         case ControllerFormat.voteChanged:
             self = .voteChanged(NodeID(try reader.readVarint()), isVoter: try reader.readFlag())
-        case ControllerFormat.replicasReady:
-            self = .replicasReady(try reader.readReplicas())
         case ControllerFormat.replicasConfirmed:
             let (ready, gone) = (try reader.readReplicas(), try reader.readReplicas())
             self = .replicasConfirmed(ready: ready, gone: gone, reversals: try reader.readVarint())

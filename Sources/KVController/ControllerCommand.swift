@@ -105,8 +105,6 @@ package enum ControllerCommand: Sendable, Equatable {
     case replicaMoveCancelled(GroupID, to: NodeID)
     /// A node's replica of group 0 becomes a voter or a learner.
     case voteChanged(NodeID, isVoter: Bool)
-    /// These arriving replicas have their role in their group's configuration.
-    case replicasReady([Replica])
     /// A group's sealed configuration gives the `ready` replicas their roles, and lacks the `gone` ones.
     case replicasConfirmed(ready: [Replica], gone: [Replica], reversals: UInt64)
     /// Adds an empty group on the nodes of another one.

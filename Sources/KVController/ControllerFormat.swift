@@ -52,8 +52,7 @@ package enum ControllerFormat {
     static let replicaDropped: UInt8 = 21
     static let replicaMoveCancelled: UInt8 = 22
     static let voteChanged: UInt8 = 23
-    static let replicasReady: UInt8 = 24
-    static let replicasConfirmed: UInt8 = 31
+    static let replicasConfirmed: UInt8 = 24
     static let twinAdded: UInt8 = 25
     static let groupRemoved: UInt8 = 26
     static let groupPinned: UInt8 = 27

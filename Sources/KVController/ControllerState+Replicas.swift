@@ -2,8 +2,8 @@ package import KVBase
 
 // Changes the replicas of one group while placement is on.
 //
-//     replicaAdded ───▶ arriving ─▶ replicasReady
-//     replicaDropped ─▶ leaving ──▶ replicasGone: the node may delete it
+//     replicaAdded ───▶ arriving ─▶ replicasConfirmed as ready
+//     replicaDropped ─▶ leaving ──▶ replicasConfirmed as gone: the node may delete it
 //     replicaMoved ───▶ both; the old replica stays in the configuration until the new one votes
 //
 // No voter arrives or leaves while a shard moves from or to the group.
@@ -103,7 +103,7 @@ extension ControllerState {
         return [markReady(ready), forget(gone)].contains(.applied) ? .applied : .unchanged
     }
 
-    mutating func markReady(_ replicas: [ControllerCommand.Replica]) -> Outcome {
+    private mutating func markReady(_ replicas: [ControllerCommand.Replica]) -> Outcome {
         let arrived = replicas.filter { groups[$0.group]?[$0.replica]?.isArriving == true }
         for ready in arrived { groups[ready.group]?[ready.replica]?.isArriving = false }
         return arrived.isEmpty ? .unchanged : .applied

@@ -188,7 +188,6 @@ package struct ControllerState: Sendable, Equatable {
         case .replicaDropped(let group, let node): dropReplica(of: group, on: node)
         case .replicaMoveCancelled(let group, let node): cancelArrival(of: group, on: node)
         case .voteChanged(let node, let isVoter): changeVote(of: node, isVoter)
-        case .replicasReady(let replicas): markReady(replicas)
         case .replicasConfirmed(let ready, let gone, let seen): confirm(ready: ready, gone: gone, reversals: seen)
         case .twinAdded(let group, let model, let isManual): add(group, like: model, isManual: isManual, plantedBugs)
         case .groupRemoved(let group): remove(group, plantedBugs)

@@ -22,6 +22,8 @@ enum RecordTargets {
             consume(batch.items.count)
         case 3: try? ProxyFormat.decodeReplies(rest) { consume($0 + $1.version) }
         case 4:
+            consume(try? GroupMembership(decoding: Array(rest)))
+            consume(try? GroupMembership.Context(decoding: Array(rest)))
             if let state = try? GroupManifestState(rest) {
                 let again = try? state.encoded.withUnsafeBytes { try GroupManifestState($0) }
                 require(again == state, "a group's state does not come back")
