@@ -115,6 +115,7 @@ enum RecordSeeds {
         return [
             [0] + requests, [1] + entry.take(), [2, 0, 3, 1, 2, 3], [3] + reply, [4] + group.encoded, [5] + mark,
             [6] + batch.bytes, [7, 1, 0, 0], [8] + ControllerState().encoded, [9, 1, 2, 3, 4],
+            [4, 7, 1, 0, 1, 1, 0, 0, 0, 1, 1, 2, 1, 9, 1], [4, 0, 1, 9, 1],
             [7, 19, 1, 1, 2], [8] + (placedState.encodedPlacement ?? []),
             [10] + Array("format = 1\ncluster = 1\nnode = 1\n".utf8), [11] + snapshot.encoded, [12, 1, 2, 3, 4, 5, 6],
         ]

@@ -4,18 +4,22 @@ package import KVBase
 package struct LeadershipRequest: Equatable {
     let group: GroupID
     let target: NodeID
+    /// If not 0, the leader hands over only if it lacks this index of group 0, or cannot reach that group's leader.
+    let viewIndex: LogIndex
 
     /// A request that `target` lead `group`.
-    package init(group: GroupID, target: NodeID) {
+    package init(group: GroupID, target: NodeID, viewIndex: LogIndex = 0) {
         self.group = group
         self.target = target
+        self.viewIndex = viewIndex
     }
 
     /// The request in the payload of a notice.
     package init(decoding payload: [UInt8]) throws(DecodingError) {
         self = try ByteReader.decode(payload) { (reader) throws(DecodingError) in
             let group = GroupID(try reader.readVarint(as: UInt32.self))
-            return LeadershipRequest(group: group, target: NodeID(try reader.readVarint()))
+            let target = NodeID(try reader.readVarint())
+            return LeadershipRequest(group: group, target: target, viewIndex: try reader.readVarint())
         }
     }
 
@@ -24,6 +28,7 @@ package struct LeadershipRequest: Equatable {
         var bytes: [UInt8] = []
         bytes.append(varint: UInt64(group.rawValue))
         bytes.append(varint: target.rawValue)
+        bytes.append(varint: viewIndex)
         return bytes
     }
 }

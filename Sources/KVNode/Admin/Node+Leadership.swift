@@ -155,8 +155,12 @@ extension Node {
     /// Hands a group over, unless the target would stall writes or pass the group on.
     func handOverIfFit(_ request: LeadershipRequest) {
         let target = request.target
-        guard let group = groups[request.group], group.mayChangeConfiguration, voterNodes(in: group).contains(target),
-            controller.state.voterNodes(of: group.id).contains(target), couldLead(target, group),
+        let isWanted =
+            request.viewIndex == 0
+            ? controller.state.voterNodes(of: request.group).contains(target)
+            : controller.appliedIndex < request.viewIndex || !reachesController
+        guard isWanted, let group = groups[request.group], group.isLeader, !group.isTransferring,
+            voterNodes(in: group).contains(target), couldLead(target, group),
             !group.isDiskFull(on: target), !host.wrongClocks.contains(target)
         else { return }
         handOver(group, to: target)

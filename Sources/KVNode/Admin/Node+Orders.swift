@@ -53,6 +53,9 @@ extension Node {
 
     var controllerLeader: NodeID? { groups[.controller]?.leaderNode }
 
+    /// Whether this node has a working replica of group 0, and reaches that group's leader.
+    var reachesController: Bool { groups[.controller]?.stopReason == nil && controllerLeader.map(isReachable) == true }
+
     /// Why group 0 cannot accept changes now, as far as this node knows.
     func controllerLoss(silent: Set<NodeID>) -> ServiceError? {
         let (voters, leader) = (voterNodes, controllerLeader)

@@ -26,6 +26,25 @@ extension Node {
         }
         for group in sortedGroups where group.mayChangeConfiguration { reconcile(group) }
         duties.seals.keep { groups[$0]?.isLeader == true }
+        if isPlaced { relieveStaleLeaders() }
+    }
+
+    /// Offers to lead the groups that are changing, because a leader that is cut off from group 0 would block them.
+    private func relieveStaleLeaders() {
+        let now = clock.monotonicNanoseconds
+        guard let index = duties.takeOverdueView(current: controller.appliedIndex, now: now), reachesController else {
+            return
+        }
+        for group in groups.data where controller.state.isChanging(group.id) {
+            guard !group.isLeader, group.configuration.isVoter(group.replica), let leader = group.leaderNode else {
+                continue
+            }
+            tell(
+                leader,
+                .leadership,
+                LeadershipRequest(group: group.id, target: settings.node, viewIndex: index).encoded
+            )
+        }
     }
 
     /// With placement on, takes the next steps without waiting for the periodic check.
