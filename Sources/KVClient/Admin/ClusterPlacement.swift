@@ -12,9 +12,9 @@ public struct ClusterPlacement: Sendable, Equatable, Codable {
         public var isDraining: Bool
         /// The size of its replicas.
         public var bytes: UInt64
-        /// How much of its capacity is in use, including other files on its disk.
+        /// How much of its capacity its replicas use.
         public var usedBytes: UInt64
-        /// Its `placement.capacity` or the size of its disk; 0 if unknown.
+        /// How much data it can hold, given its free disk space and `placement.capacity`; 0 if unknown.
         public var capacityBytes: UInt64
         /// How many groups it holds.
         public var replicas: Int

@@ -92,6 +92,8 @@ extension KVClient {
     }
 
     /// Changes a setting of every node that can change while they run, until they end; asked in parallel.
+    ///
+    /// The placement driver can run on any member, so its settings also go to members that are not among the endpoints.
     public func changeSetting(
         _ name: String,
         to value: String,
@@ -100,9 +102,11 @@ extension KVClient {
         let query =
             "?name=" + HTTPAccess.percentEncoded(Array(name.utf8)) + "&value="
             + HTTPAccess.percentEncoded(Array(value.utf8))
+        let isClusterWide = name.hasPrefix("placement.") && name != "placement.capacity"
+        let endpoints = isClusterWide ? await status(within: limit).map(\.endpoint) : configuration.httpEndpoints
         let answers: [NodeAnswer<SettingsBody>] = await ask(
             "/admin/v1/config\(query)",
-            configuration.httpEndpoints,
+            endpoints,
             limit ?? configuration.requestTimeout,
             method: "PUT"
         )

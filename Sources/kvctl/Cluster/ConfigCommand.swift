@@ -51,6 +51,7 @@ private struct ConfigSet: AsyncParsableCommand {
         abstract: "Change a setting on all running nodes. The change lasts until a node restarts.",
         discussion:
             "To make the change permanent, also edit the configuration files. To change only some nodes, select them with --http-endpoints."
+            + " Placement settings other than placement.capacity always go to all members."
     )
     @OptionGroup var global: GlobalOptions
     @Argument(help: "Change this setting, such as logging.level.") var name: String
