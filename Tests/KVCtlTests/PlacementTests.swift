@@ -98,6 +98,7 @@ struct PlacementTests {
     @Test func `a step or a countdown is announced once`() {
         var (progress, placement) = (PlacementProgress(.rest), cluster(groupOn: []))
         placement.waiting = [.init(goal: "replicas", isBlocked: false, text: "repair in 9 s")]
+        for _ in 1..<PlacementProgress.idlePollsMin { #expect(progress.news(placement).isEmpty) }
         #expect(progress.news(placement) == "waiting: repair in 9 s\n")
         placement.waiting[0].text = "repair in 8 s"
         #expect(progress.news(placement).isEmpty)

@@ -28,6 +28,9 @@ struct GroupMoveCommand: AsyncParsableCommand {
                 waiting,
                 for: .moved(group: String(group), from: from, to: to)
             )
+            if !order.dryRun, order.global.output == .table {
+                write("the group is pinned; 'kvctl group unpin \(group)' lets balancing move it again\n")
+            }
         }
     }
 }

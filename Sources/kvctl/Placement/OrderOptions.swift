@@ -37,7 +37,7 @@ struct OrderOptions: ParsableArguments {
             let work = plan.steps.isEmpty ? "" : " (\(PlacementText.work(plan)))"
             let accepted = "\(subject): accepted\(work); 'kvctl placement status' shows the progress"
             let isDone = try? await target.verdict(session.client.placement()) == .reached
-            return try report(plan, !plan.isChanged && isDone == true ? unchanged : accepted)
+            return try report(plan, isDone != true ? accepted : plan.isChanged ? "\(subject): done" : unchanged)
         }
         let (placement, hasWaited) = try await PlacementWatch.wait(
             for: target,
@@ -53,7 +53,8 @@ struct OrderOptions: ParsableArguments {
     private func preview(_ change: PlacementChange, _ session: Session) async throws {
         let plan = try await session.client.changePlacement(change, isDryRun: true)
         guard global.output == .table else { return try writeJSON(plan) }
-        write(PlacementText.plan(plan, from: try? await session.client.placement()) + "dry run: nothing was changed\n")
+        write(PlacementText.plan(plan, from: try? await session.client.placement()))
+        write("dry run: \(plan.isChanged ? "the change is possible" : "already done"), nothing was changed\n")
     }
 
     private func report(_ plan: PlacementPlan, _ outcome: String) throws {

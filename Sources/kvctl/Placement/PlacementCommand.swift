@@ -87,7 +87,7 @@ private struct PlacementPause: AsyncParsableCommand {
 
     func run() async throws {
         try await order.perform { session in
-            try await order.give(.pause, session) { _ in "placement is paused until 'kvctl placement resume'" }
+            try await order.give(.pause, session) { _ in "pause placement: done" }
         }
     }
 }

@@ -55,9 +55,12 @@ enum PlacementTarget: Equatable {
 struct PlacementProgress {
     /// A step counts as this many bytes more than it sends, so that steps without data advance the bar too.
     private static let stepCostBytes = Double(1 << 20)
+    /// A wait is announced after this many polls without a step, because elections cause many brief waits.
+    static let idlePollsMin = 5
 
     private let target: PlacementTarget
     private var workBefore = 0.0
+    private var idlePolls = 0
     private var told: Set<String> = []
     /// The part of the work that is done, from 0 to 1.
     private(set) var share = 0.0
@@ -83,8 +86,9 @@ struct PlacementProgress {
     /// The steps and reasons that the previous call did not see.
     mutating func news(_ placement: ClusterPlacement) -> String {
         let steps = placement.steps.filter(target.needs).map { (key: Self.identity($0), line: $0.text + "\n") }
+        idlePolls = placement.steps.isEmpty ? idlePolls + 1 : 0
         // While steps run, it is normal that other steps wait. A countdown in a reason is not news.
-        let waits = placement.waiting.filter { $0.isBlocked || placement.steps.isEmpty }.map { wait in
+        let waits = placement.waiting.filter { $0.isBlocked || idlePolls >= Self.idlePollsMin }.map { wait in
             (key: wait.text.filter { !$0.isNumber }, line: PlacementText.waits([wait]))
         }
         defer { told = Set((steps + waits).map(\.key)) }

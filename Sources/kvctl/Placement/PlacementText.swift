@@ -17,7 +17,7 @@ enum PlacementText {
         let rows = plan.steps.enumerated().map { index, step in
             [String(index + 1), step.goal ?? "-", step.bytes > 0 ? sizeText(step.bytes) : "-", step.text]
         }
-        let summary = rows.isEmpty ? "no steps are planned\n" : work(plan) + "\n"
+        let summary = rows.isEmpty ? "no group needs to move\n" : work(plan) + "\n"
         return paragraphs([
             table(["STEP", "GOAL", "SENDS", "ACTION"], rows, right: ["STEP", "SENDS"]),
             rows.isEmpty ? "" : nodes(plan.result, from: before), summary + tolerance(plan) + remarks(plan),
@@ -85,7 +85,7 @@ enum PlacementText {
                 sizeText(node.bytes), bar,
             ]
         }
-        let titles = ["NODE", "ZONE", "STATE", "GROUPS", "LEADS", "SHARDS", "DISK", "DATA", ""]
+        let titles = ["NODE", "ZONE", "STATE", "GROUPS", "LEADS", "SHARDS", "FULL", "DATA", ""]
         return table(titles, rows, right: Set(titles).subtracting(["ZONE", "STATE", ""]))
     }
 
@@ -121,7 +121,11 @@ enum PlacementText {
     }
 
     private static func goals(_ placement: ClusterPlacement) -> String {
-        table(["GOAL", "MET", ""], placement.goals.map { [$0.goal, $0.isMet ? "yes" : "NO", $0.text] }, right: [])
+        table(
+            ["GOAL", "MET", "STATE"],
+            placement.goals.map { [$0.goal, $0.isMet ? "yes" : "NO", $0.text] },
+            right: []
+        )
     }
 
     private static func activity(_ placement: ClusterPlacement) -> String {
@@ -141,6 +145,13 @@ enum PlacementText {
         }
         if placement.isPaused { return "PAUSED: nothing is repaired or balanced until 'kvctl placement resume'\n" }
         guard placement.isAtRest else { return "working: 'kvctl placement status --wait' follows the progress\n" }
+        let down = placement.nodes.filter { !$0.isReachable }.map {
+            "node \($0.id) is down: start it, or run 'kvctl member remove \($0.id)' if it is gone for good\n"
+        }
+        return restText(placement) + (placement.nodes.count > placement.replicas ? down.joined() : "")
+    }
+
+    private static func restText(_ placement: ClusterPlacement) -> String {
         let unmet = placement.goals.filter { !$0.isMet }.map(\.goal)
         return unmet.isEmpty
             ? "at rest: all goals are met\n" : "at rest, with unmet goals: \(unmet.joined(separator: ", "))\n"

@@ -38,7 +38,7 @@ enum PlacementWatch {
                 if asked >= nextPlan, placement.driver != nil, let plan = try? await client.placementPlan() {
                     progress.update(running: placement.steps, planned: plan.steps)
                     // The plan of a large cluster is costly, and must take only a small part of the leader's time.
-                    nextPlan = .now + min(max(.milliseconds(500), (.now - asked) * 20), .seconds(10))
+                    nextPlan = .now + min((.now - asked) * 10, .seconds(10))
                 }
                 if !isQuiet {
                     line.insert(progress.news(placement))
