@@ -5,33 +5,22 @@ Delivery resumes when the link is restored.
 """
 
 import asyncio
+import contextlib
 import os
 import threading
 
 
-def owner_of_port(port, pids):
-    """Which of these processes owns the local end of a connection at this port."""
-    inode = None
-    with open("/proc/net/tcp", encoding="ascii") as table:
-        for line in table:
-            words = line.split()
-            if len(words) > 9 and words[1].endswith(f":{port:04X}"):
-                inode = words[9]
-                break
-    if inode is None:
-        return None
-    wanted = f"socket:[{inode}]"
+def connection_owners(pids):
+    """The node that owns the local end of each connection of these processes, by local and remote port."""
+    nodes = {}
     for number, pid in pids.items():
-        try:
+        with contextlib.suppress(OSError):
             for name in os.listdir(f"/proc/{pid}/fd"):
-                try:
-                    if os.readlink(f"/proc/{pid}/fd/{name}") == wanted:
-                        return number
-                except OSError:
-                    continue
-        except OSError:
-            continue
-    return None
+                with contextlib.suppress(OSError):
+                    nodes[os.readlink(f"/proc/{pid}/fd/{name}")] = number
+    with open("/proc/net/tcp", encoding="ascii") as table:
+        return {(int(words[1][-4:], 16), int(words[2][-4:], 16)): nodes[name] for words in map(str.split, table)
+                if (name := f"socket:[{words[9]}]") in nodes}
 
 
 class Links:
@@ -45,7 +34,7 @@ class Links:
         self.ports = {}
         self.passed = 0
         self.loop = asyncio.new_event_loop()
-        self.changed = None
+        self.owners = None
         thread = threading.Thread(target=self.run, daemon=True)
         thread.start()
 
@@ -74,8 +63,18 @@ class Links:
         self.cuts.clear()
         self.delays.clear()
 
+    async def caller(self, writer):
+        """The node that opened a connection.
+
+        Connections that arrive together share one search. Otherwise the handshakes of a large cluster would time out."""
+        self.owners = None
+        await asyncio.sleep(0)
+        if self.owners is None:
+            self.owners = connection_owners(self.pids())
+        return self.owners.get((writer.get_extra_info("peername")[1], writer.get_extra_info("sockname")[1]))
+
     async def accept(self, node, target, reader, writer):
-        source = owner_of_port(writer.get_extra_info("peername")[1], self.pids())
+        source = await self.caller(writer)
         try:
             far_reader, far_writer = await asyncio.open_connection("127.0.0.1", target)
         except OSError:
