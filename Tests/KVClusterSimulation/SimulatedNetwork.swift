@@ -62,6 +62,9 @@ final class SimulatedNetwork: @unchecked Sendable {
     var losesEntries = false
     /// Whether connected nodes compare their clocks.
     var comparesClocks = true
+    /// Whether a new connection waits until both nodes know that the old one is lost; kept seeds ran without this.
+    var reportsLossFirst = false
+    private var unreportedLosses: Set<Set<NodeID>> = []
     /// Sees every message that a replica sends, whatever becomes of it.
     var onSend: (NodeID, GroupID, Message) -> Void = { _, _, _ in }
     /// Sees every chunk of a snapshot, with its sender and its receiver.
@@ -161,6 +164,7 @@ final class SimulatedNetwork: @unchecked Sendable {
 
     private func establish(_ a: NodeID, _ one: End, _ b: NodeID, _ two: End) {
         guard receivers[a]?.life == one.life, receivers[b]?.life == two.life, !isConnected(a, b) else { return }
+        if reportsLossFirst, unreportedLosses.contains([a, b]) { return connectLater(a, b) }
         let (there, back) = (Connection(), Connection())
         connections[Direction(from: a, to: b)] = there
         connections[Direction(from: b, to: a)] = back
@@ -186,8 +190,10 @@ final class SimulatedNetwork: @unchecked Sendable {
         for direction in [Direction(from: a, to: b), Direction(from: b, to: a)] {
             connections.removeValue(forKey: direction)?.isOpen = false
         }
+        unreportedLosses.insert([a, b])
         let lives = (receivers[a]?.life, receivers[b]?.life)
         world.after(200_000 + UInt64(randomness.below(2_000_000))) { [self] in
+            unreportedLosses.remove([a, b])
             if let life = lives.0, let one = receivers[a], one.life == life {
                 one.home.execute { one.receiver.peerDisconnected(b, closedByPeer: closedByPeer) }
             }

@@ -102,8 +102,10 @@ extension PlacedCluster {
     package func stopClients() throws -> SimulationTotals {
         workload.end()
         try wait("each request that reached a node has an answer", seconds: 15) {
-            workload.isIdle && workload.isAnswered
+            workload.isAnswered
         }
+        // The last answers are still on their way to the clients.
+        try run(for: .milliseconds(1))
         try workload.checkHistory()
         return workload.totals
     }

@@ -32,10 +32,10 @@ final class PlacementFaults: @unchecked Sendable {
 
     func begin(killsHost: Bool) {
         cluster.network.callDisorderProbability = [0, 0.02, 0.1][randomness.below(3)]
-        if randomness.chance(0.3) { after(0..<8_000) { $0.loseZone() } }
+        if randomness.chance(0.3) { after(0..<6_000) { $0.loseZone() } }
         if randomness.chance(0.3) { after(0..<4_000) { $0.holdBackView() } }
-        if randomness.chance(0.3) { after(2_000..<6_000) { $0.beginExodus() } }
-        if killsHost { after(0..<10_000) { $0.killHost() } }
+        if randomness.chance(0.3) { after(1_000..<4_000) { $0.beginExodus() } }
+        if killsHost { after(0..<8_000) { $0.killHost() } }
     }
 
     /// Repairs everything except the dead host.
@@ -141,7 +141,8 @@ final class PlacementFaults: @unchecked Sendable {
     }
 
     private func killHost() {
-        guard let id = randomness.pick(placed.running) else { return }
+        // The upgrade in place needs every member.
+        guard placed.state.placement != nil, let id = randomness.pick(placed.running) else { return }
         count(.hostDied)
         stop([id])
         stopped.remove(id)

@@ -28,7 +28,7 @@ final class PlacementOperator: @unchecked Sendable {
     private var leader: Node? { placed.cluster.leader(of: .controller)?.node }
 
     func begin() {
-        placed.world.after(50_000_000 + UInt64(randomness.below(400_000_000))) { [self] in
+        placed.world.after(10_000_000 + UInt64(randomness.below(300_000_000))) { [self] in
             if isStopped { withdrawOrders() } else { act() }
             begin()
         }
@@ -76,7 +76,7 @@ final class PlacementOperator: @unchecked Sendable {
 
     private func moveShard(of group: GroupID) {
         guard let shard = randomness.pick(state.shardMap?.shards(of: group) ?? []),
-            let target = twin(of: group) ?? randomness.pick(state.dataGroups)
+            let target = (randomness.chance(0.6) ? twin(of: group) : nil) ?? randomness.pick(state.dataGroups)
         else { return }
         leader?.place(.move(shard, to: target), isDryRun: false) { _ in }
     }

@@ -24,19 +24,23 @@ struct PlacementRun {
     init(seed: UInt64, _ given: SimulationOptions) throws {
         let choice = SeededRandomness(seed: ~seed)
         var options = given
-        options.nodes = [4, 4, 5, 5, 6, 6, 6, 7, 8, 9, 10, 12][choice.below(12)]
+        options.nodes = choice.chance(0.8) ? 4 + choice.below(3) : 7 + choice.below(6)
         options.spareNodes = min(2, 12 - options.nodes)
-        options.clientPauseNanosecondsMax = 150_000_000
+        options.clientPauseNanosecondsMax = 120_000_000
         options.faultPauseNanosecondsMax = [1, 3, 8][choice.below(3)] * 1_000_000_000
         options.faults.formUnion([[], [], [], [], .diskFull, [.diskFull, .diskError]][choice.below(6)])
         if choice.chance(0.15) { options.serveByLease() }
         // A cluster that is founded with `all` is upgraded in place, under faults.
         let replicas = [PlacementSettings.Replicas.three, .three, .three, .auto, .all][choice.below(5)]
         let shardsPerGroup = [0, 0, 2][choice.below(3)]
+        let shardCount = [4, 4, 6][choice.below(3)]
+        // If the driver does not divide, the operator has room for groups of its own.
+        let divide: PlacementSettings.Divide = choice.chance(0.3) ? .never : .ask
         let repairSeconds = UInt64(2 + choice.below(3))
         killsHost = choice.chance(0.4)
         placed = try PlacedCluster(seed: seed, options) {
-            $0.shardCount = 6
+            $0.shardCount = shardCount
+            $0.placement.divide = divide
             $0.placement.replicas = replicas
             $0.placement.shardsPerGroup = shardsPerGroup
             $0.placement.repairAfterNanoseconds = repairSeconds * 1_000_000_000
@@ -54,6 +58,8 @@ struct PlacementRun {
             try disturb()
             try repair()
             try grow()
+            try placed.stopClients()
+            if let violation = scanner.violation { throw SimulationViolation("scans miss no key", violation) }
             try placed.verify(keys: Self.keyCount)
             try placed.checkReplicas()
         } catch let error as ServiceError {
@@ -78,19 +84,19 @@ struct PlacementRun {
         standardFaults.begin()
         faults.begin(killsHost: killsHost)
         // The clients need about this long for their operations if nothing fails.
-        try placed.run(for: .milliseconds(10 * placed.cluster.options.operations))
+        try placed.run(for: .milliseconds(8 * placed.cluster.options.operations))
         placed.watch.trace("the faults end")
         admin.end()
         faults.end()
         standardFaults.end()
         for host in placed.cluster.hosts where !host.disk.hasCrashed { host.disk.faults.crashAt = nil }
         scanner.isStopped = true
-        try placed.stopClients()
-        if let violation = scanner.violation { throw SimulationViolation("scans miss no key", violation) }
+        placed.workload.end()
     }
 
     private func repair() throws {
-        try placed.run(for: .seconds(placed.cluster.options.faults.contains(.diskFull) ? 3 : 0))
+        // Nodes that a disk has stopped are restarted within this time.
+        try placed.run(for: .seconds(placed.cluster.options.faults.contains(.diskFull) ? 1 : 0))
         for host in placed.cluster.hosts where host.isWanted && state.nodes[host.id] != nil {
             guard let refusal = host.refusal else { continue }
             throw SimulationViolation("a member starts from its own disk", "node \(host.id): \(refusal)")
@@ -111,7 +117,7 @@ struct PlacementRun {
         }
         let before = (state, placed.watch.invariants.elections)
         let plan = try placed.order { $0.placementPlan(completion: $1) }
-        try placed.run(for: .milliseconds(1_500))
+        try placed.run(for: .milliseconds(1_000))
         guard plan.steps.isEmpty, before == (state, placed.watch.invariants.elections) else {
             let details = "it planned \(plan.steps.map(\.text))\n\(placed.watch.summary)"
             throw SimulationViolation("a driver at rest changes nothing", details)

@@ -23,6 +23,7 @@ final class PlacementWatch {
     init(_ world: SimulatedWorld, _ options: SimulationOptions) {
         cluster = SimulatedCluster(world, options: options) { _, _, _ in }
         replicas = ReplicaInvariants(cluster)
+        cluster.network.reportsLossFirst = true
         cluster.onApply = { [unowned self] in applied($0, $1, $2) }
         cluster.onOpen = { [unowned self] in opened($1, on: $0.id) }
         cluster.onWipe = { [unowned self] host in
