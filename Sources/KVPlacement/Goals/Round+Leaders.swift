@@ -23,9 +23,7 @@ extension Round {
             if group.isPinned || chosenByHand.contains(group.id) {
                 remarks[.leaders] = "the leaders of pinned groups, and leaders chosen by hand in the last hour, stay"
             } else if !group.isBusy, !isSendingSnapshot(group.id) {
-                let able = group.fit.filter {
-                    hosts[$0].isHolder && !hosts[$0].isLogFull && !situation.wrongClocks.contains(hosts[$0].id)
-                }
+                let able = group.fit.filter { mayLead(hosts[$0]) }
                 assignment.items.append(Assignment.Item(weight: weight, chosen: [leader], candidates: able))
                 movable.append((group.id, leader))
             }
@@ -48,6 +46,12 @@ extension Round {
                 memory.handovers[group] = (target, situation.now + Self.handoverNanoseconds)
             }
         }
+    }
+
+    private func mayLead(_ host: Layout.Host) -> Bool {
+        // An operator who takes a leader off a node does not want another one there.
+        let wasRelieved = situation.observations.nodes[host.id]?.handedGroups.isEmpty == false
+        return host.isHolder && !host.isLogFull && !wasRelieved && !situation.wrongClocks.contains(host.id)
     }
 
     /// A new leader would start the snapshot again.
