@@ -90,9 +90,12 @@ final class ControllerStateMachine: GroupStateMachine {
         let command = try entry.payload.withUnsafeBytes { try ControllerCommand($0) }
         let level = command.raisedLevel
         if let level { try check(level) }
-        let outcome = state.apply(command, plantedBugs: plantedBugs)
-        let rows = outcome == .applied ? state.rows.map { (TabletRows.internalKey($0.rawValue), $1) } : []
+        // The entry is tried again if the memtables are full, so the state changes only after the write.
+        var next = state
+        let outcome = next.apply(command, plantedBugs: plantedBugs)
+        let rows = outcome == .applied ? next.rows.map { (TabletRows.internalKey($0.rawValue), $1) } : []
         try write(rows, entry)
+        state = next
         // In the tables soon, so that an older program refuses the directory when it is started, not when it comes to this entry.
         if level != nil, outcome == .applied { hosted.tablet.flush() }
         if case .refused(let reason) = outcome {
@@ -107,8 +110,10 @@ final class ControllerStateMachine: GroupStateMachine {
     /// A command about users.
     private func applyAccess(_ entry: Entry, _ reply: (Int, borrowing Reply) -> Void) throws {
         let command = try entry.payload.withUnsafeBytes { try AccessCommand($0) }
-        let outcome = access.apply(command)
-        try write(outcome == .applied ? [(Self.accessRow, access.encoded)] : [], entry)
+        var next = access
+        let outcome = next.apply(command)
+        try write(outcome == .applied ? [(Self.accessRow, next.encoded)] : [], entry)
+        access = next
         // Before the answer: whoever is told that a right is gone finds it gone here.
         if outcome == .applied { onAccessChange?() }
         if case .refused(let error) = outcome { reply(0, .failed(error)) } else { reply(0, Reply(.done)) }

@@ -87,6 +87,9 @@ extension GroupReplica {
                 block(load)
                 return false
             }
+        } catch StorageError.memtablesFull {
+            block(forNanoseconds: ShardGroupMachine.stallNanoseconds)
+            return false
         } catch {
             applyFailed(entry, error)
             return false
