@@ -243,8 +243,8 @@ let modules: [Module] = [
         .library,
         [
             "KVBase", "KVConfiguration", "KVController", "KVEnvironment", "KVFakeService", "KVHTTP", "KVLog", "KVNode",
-            "KVPeer", "KVRESP", "KVRaft", "KVReplication", "KVScript", "KVService", "KVSimulation", "KVStandalone",
-            "KVStorage", "KVTelemetry", "Logging", "NIOCore", "NIOEmbedded",
+            "KVPeer", "KVPlacement", "KVRESP", "KVRaft", "KVReplication", "KVScript", "KVService", "KVSimulation",
+            "KVStandalone", "KVStorage", "KVTelemetry", "Logging", "NIOCore", "NIOEmbedded",
         ],
         in: "Tests/KVFuzzing"
     ),
@@ -310,8 +310,8 @@ let modules: [Module] = [
         "KVNodeTests",
         .test,
         [
-            "KVBase", "KVController", "KVEnvironment", "KVLog", "KVNode", "KVRaft", "KVReplication", "KVService",
-            "KVStorage",
+            "KVBase", "KVController", "KVEnvironment", "KVLog", "KVNode", "KVPlacement", "KVRaft", "KVReplication",
+            "KVService", "KVStorage",
         ]
     ),
     Module(

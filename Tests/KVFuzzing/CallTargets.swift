@@ -1,4 +1,5 @@
 import KVBase
+import KVPlacement
 import KVService
 
 @testable import KVNode
@@ -12,6 +13,8 @@ enum CallTargets {
         roundTrip(payload, LeaderClaims.init(decoding:), \.encoded)
         roundTrip(payload, ShardQuery.init(decoding:), \.encoded)
         roundTrip(payload, ShardFindings.init(decoding:), \.encoded)
+        roundTrip(payload, NodeReport.init(decoding:), \.encoded)
+        roundTrip(payload, ClusterPlacement.init(decoding:), \.encoded)
         consume(try? LeadershipRequest(decoding: payload))
         consume(try? Introduction(decoding: payload))
     }
@@ -23,7 +26,20 @@ enum CallTargets {
             LeaderClaims([GroupID(1): 2, GroupID(3): 400]).encoded,
             ShardQuery(scan: ScanRequest(start: [1], end: [2]), consistency: .linearizable, shards: shards).encoded,
             ShardFindings(shards, page: ScanPage(rows: [row, row], hasMore: true)).encoded,
-        ]
+        ] + placementSeeds()
+    }
+
+    private static func placementSeeds() -> [[UInt8]] {
+        var (report, status) = (NodeReport(), ClusterPlacement())
+        report.groups = [GroupReport(id: GroupID(1), leader: NodeID(2), term: 3)]
+        report.groups[0].replicas = [.init(id: ReplicaID(4), node: NodeID(2), role: .voter)]
+        report.groups[0].shardBytes = [ShardID(5): 600]
+        status.nodes = [.init(id: NodeID(1))]
+        status.groups = [.init(id: GroupID(1))]
+        status.steps = [PlacementStep(.move, GroupID(1), from: NodeID(1), to: NodeID(2))]
+        status.goals = [.init(.zones, isMet: true, "ok")]
+        status.waiting = [.init(.bytes, isBlocked: false, "later")]
+        return [report.encoded, status.encoded]
     }
 
     /// If the payload decodes, the value must survive being encoded and decoded again.

@@ -1,0 +1,112 @@
+import KVBase
+import KVClusterSimulation
+import KVController
+import KVNode
+import KVService
+import Testing
+
+/// The placement driver inside real nodes; KVPlacementTests covers its decisions.
+@Suite struct DriverTests {
+    private func status(_ cluster: PlacedCluster, at node: NodeID? = nil) throws -> ClusterPlacement {
+        try cluster.ask(node ?? cluster.running[0]) { $0.placement(completion: $1) }.get()
+    }
+
+    /// Asks for the status until it says that the driver is at rest.
+    private func rest(_ cluster: PlacedCluster, seconds: Int = 20) throws -> ClusterPlacement {
+        for _ in 0..<(2 * seconds) where try !status(cluster).isAtRest { try cluster.run(for: .milliseconds(500)) }
+        let last = try status(cluster)
+        try #require(last.isAtRest, "\(last.steps.map(\.text) + last.waiting.map(\.text))")
+        return last
+    }
+
+    @discardableResult
+    private func change(
+        _ cluster: PlacedCluster,
+        _ change: PlacementChange,
+        isDryRun: Bool = false
+    ) throws -> PlacementPlan {
+        try cluster.order { $0.changePlacement(change, isDryRun: isDryRun, completion: $1) }
+    }
+
+    private func measure(_ cluster: PlacedCluster, _ node: NodeID) throws -> NodeMeasurements {
+        try cluster.ask(node) { $0.measure(completion: $1) }
+    }
+
+    @Test func `24 groups on six nodes are even within seconds, and every node says so`() throws {
+        let cluster = try PlacedCluster(seed: 1, nodes: 6, waitsForRest: false) {
+            $0.shardCount = 48
+            $0.placement.shardsPerGroup = 2
+        }
+        try cluster.run(for: .seconds(1))
+        let settled = try rest(cluster, seconds: 10)
+        #expect(settled.nodes.map { [$0.replicas, $0.leaders] } == Array(repeating: [12, 4], count: 6))
+        #expect(settled.controllers.count == 5)
+        for node in cluster.running {
+            #expect(try status(cluster, at: node).groups.map(\.nodes) == settled.groups.map(\.nodes))
+        }
+    }
+
+    @Test func `turning placement on sends no data, and a dry run changes nothing`() throws {
+        let cluster = try PlacedCluster(seed: 2, nodes: 5) { $0.placement.replicas = .all }
+        try cluster.write(keys: 50)
+        let plan = try change(cluster, .turnOn(replicas: 3), isDryRun: true)
+        #expect([plan.lossesSurvivedBefore, plan.lossesSurvivedAfter] == [2, 1])
+        #expect(cluster.state.featureLevel < 3)
+        #expect(try change(cluster, .turnOn(replicas: 3)).isChanged)
+        #expect(try Set(rest(cluster).groups.map(\.nodes.count)) == [3])
+        #expect(try !change(cluster, .turnOn(replicas: nil)).isChanged)
+        for node in cluster.running { #expect(try measure(cluster, node).snapshotBytes.sent == 0) }
+        try cluster.verify(keys: 50)
+    }
+
+    @Test func `a pause outlives the driver's node, whose replicas are repaired after the pause`() throws {
+        let cluster = try PlacedCluster(seed: 3, nodes: 4) { $0.placement.shardsPerGroup = 4 }
+        try cluster.write(keys: 50)
+        try change(cluster, .pause)
+        let dead = try cluster.leader(of: .controller)
+        cluster.crash(dead)
+        try cluster.run(for: .seconds(9))
+        #expect(try measure(cluster, cluster.leader(of: .controller)).alarms.contains(.underReplicated))
+        try change(cluster, .resume)
+        #expect(try rest(cluster).groups.allSatisfy { $0.nodes == cluster.running })
+        try cluster.run(for: .seconds(1))
+        #expect(try !measure(cluster, cluster.leader(of: .controller)).alarms.contains(.underReplicated))
+        try cluster.verify(keys: 50)
+    }
+
+    @Test func `a slow move goes on, and is cancelled when its target dies`() throws {
+        let cluster = try PlacedCluster(seed: 4, nodes: 3) { $0.placement.divide = .never }
+        try cluster.write(keys: 400, valueBytes: 1_000)
+        let target = NodeID(4)
+        try cluster.add(target)
+        _ = try rest(cluster)
+        cluster.slowTransfers(to: target, .seconds(1))
+        try change(cluster, .move(GroupID(1), from: NodeID(1), to: target))
+        try cluster.run(for: .seconds(8))
+        #expect(try status(cluster).steps.map(\.target) == [target])
+        cluster.crash(target)
+        #expect(try rest(cluster).groups.map(\.nodes) == [cluster.running])
+        try cluster.verify(keys: 400)
+    }
+
+    @Test func `a write over several slots keeps the group whole until the operator agrees`() throws {
+        let cluster = try PlacedCluster(seed: 5, nodes: 3) { $0.placement.divide = .ask }
+        var batch = RequestBatch()
+        for key: UInt8 in [0, 1] {
+            [key].withUnsafeBytes { batch.put($0, $0, tag: UInt64(key), joinsPrevious: key > 0) }
+        }
+        _ = try cluster.submit(batch, at: NodeID(2))
+        try cluster.add(NodeID(4))
+        #expect(try rest(cluster).waiting.map(\.isBlocked) == [true])
+        #expect(try cluster.ask(NodeID(3)) { $0.members(completion: $1) }.get().notes.count == 1)
+        try change(cluster, .agreeToDivide)
+        #expect(try rest(cluster).nodes.allSatisfy { $0.replicas > 0 })
+    }
+
+    @Test func `a leader that an operator chose stays`() throws {
+        let cluster = try PlacedCluster(seed: 6, nodes: 3) { $0.placement.shardsPerGroup = 2 }
+        _ = try cluster.ask(NodeID(1)) { $0.transferLeadership(of: nil, to: nil, completion: $1) }.get()
+        try cluster.run(for: .seconds(7))
+        #expect(try rest(cluster).nodes[0].leaders == 0)
+    }
+}
