@@ -49,6 +49,7 @@ struct ReplicaLifeTests {
 
     private func restart(_ survival: CrashSurvival) throws {
         placed.crash(source, survival)
+        try placed.run(for: .milliseconds(50))
         placed.start(source)
         try placed.run(for: .milliseconds(50))
         _ = try placed.node(source)
@@ -63,17 +64,28 @@ struct ReplicaLifeTests {
         var step = 0
         while !isPastEnd {
             step += 1
+            // The view on the disk now lists the replica.
+            let _: Bool = try placed.ask(source) { node, done in
+                node.hostedReplica(of: .controller)?.flush(through: .max)
+                done(true)
+            }
             try placed.node(source).onReplicaDeleted = { [disk] _, _ in disk.faults.crashAt = disk.operationCount + step
             }
             try orderMove(from: source, to: target)
             try placed.wait("the disk stops") { disk.hasCrashed || !disk.exists(Self.directory) }
             isPastEnd = !disk.hasCrashed
             // The node must decide by the view on its own disk.
-            placed.deafen(source, to: .controller, for: .milliseconds(100))
-            try restart(CrashSurvival.allCases[step % 3])
-            #expect(replica(on: source)?.lastIndex != 0, "step \(step)")
+            placed.deafen(source, to: .controller, for: .milliseconds(200))
+            placed.crash(source, CrashSurvival.allCases[step % 3])
+            try placed.run(for: .milliseconds(50))
+            let manifest = Self.directory + "/MANIFEST"
+            if !disk.exists(manifest) {
+                disk.observer = { _, _, path in #expect(!path.contains(manifest), "step \(step)") }
+            }
+            placed.start(source)
             try waitForDeletion()
             try placed.run(for: .seconds(1))
+            disk.observer = nil
             try move(from: target, to: source)
         }
         #expect(step > 10)
@@ -150,7 +162,7 @@ struct ReplicaResourceTests {
         // One shard takes most of the budget. The others then fill the rest, each staying below the average.
         for number in 0..<125 { try placed.put("{a}\(number)", value, at: leader) }
         for number in 0..<100 {
-            try placed.put("{\(["b", "c", "d", "e", "f"][number % 5])}\(number)", value, at: leader)
+            try placed.put("{\(["b", "c", "d", "1", "2"][number % 5])}\(number)", value, at: leader)
         }
     }
 
