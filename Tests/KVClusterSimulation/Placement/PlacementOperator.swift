@@ -1,6 +1,7 @@
 import KVBase
 import KVController
 import KVNode
+import KVReplication
 import KVService
 import KVSimulation
 
@@ -17,6 +18,8 @@ final class PlacementOperator: @unchecked Sendable {
     private var formerNodes: [GroupID: NodeID] = [:]
     /// Whether a member may still lose its disk; two losses could cost a group its majority.
     private var mayWipe: Bool
+    private var answers = OwedAnswers()
+    private var orderCount: UInt64 = 0
 
     init(_ placed: PlacedCluster, mayWipe: Bool) {
         self.placed = placed
@@ -25,7 +28,14 @@ final class PlacementOperator: @unchecked Sendable {
     }
 
     private var state: ControllerState { placed.state }
-    private var leader: Node? { placed.cluster.leader(of: .controller)?.node }
+
+    /// Whether no order can take effect any more, and none holds the driver back.
+    var isFinished: Bool {
+        guard let control = placed.cluster.leader(of: .controller)?.node?.hostedReplica(of: .controller) else {
+            return false
+        }
+        return answers.debtors.isEmpty && control.appliedIndex == control.lastIndex && withdrawals.isEmpty
+    }
 
     func begin() {
         placed.world.after(10_000_000 + UInt64(randomness.below(300_000_000))) { [self] in
@@ -78,14 +88,14 @@ final class PlacementOperator: @unchecked Sendable {
         guard let shard = randomness.pick(state.shardMap?.shards(of: group) ?? []),
             let target = (randomness.chance(0.6) ? twin(of: group) : nil) ?? randomness.pick(state.dataGroups)
         else { return }
-        leader?.place(.move(shard, to: target), isDryRun: false) { _ in }
+        ask { $0.place(.move(shard, to: target), isDryRun: false, completion: $1) }
     }
 
     /// Gives a group's shards to a twin, and tries to remove the group as early as possible.
     private func dissolve(_ group: GroupID) {
         if let twin = twin(of: group) {
             for shard in state.shardMap?.shards(of: group) ?? [] {
-                leader?.place(.move(shard, to: twin), isDryRun: false) { _ in }
+                ask { $0.place(.move(shard, to: twin), isDryRun: false, completion: $1) }
             }
         }
         for attempt in 0..<UInt64(5) {
@@ -111,11 +121,11 @@ final class PlacementOperator: @unchecked Sendable {
             let staying = state.nodes.values.count { $0.isVoter && !$0.isLeaving && $0.incarnation != nil }
             change = staying > 4 ? .remove(member) : .promote(member)
         }
-        leader?.change(change) { _ in }
+        ask { $0.change(change, completion: $1) }
     }
 
     /// The orders that let the driver pursue all of its goals.
-    var withdrawals: [PlacementChange] {
+    private var withdrawals: [PlacementChange] {
         guard let policy = state.placement else { return [.turnOn(replicas: 3)] }
         return (policy.isPaused ? [.resume] : []) + state.pinnedGroups.sorted().map { .unpin($0) }
             + state.nodes.filter { $1.isDraining && !$1.isLeaving }.keys.sorted().map { .cancelDrain($0) }
@@ -126,6 +136,16 @@ final class PlacementOperator: @unchecked Sendable {
     }
 
     private func order(_ change: PlacementChange) {
-        leader?.changePlacement(change, isDryRun: false) { _ in }
+        ask { $0.changePlacement(change, isDryRun: false, completion: $1) }
+    }
+
+    /// Sends a request to the leader of group 0, which owes exactly one answer.
+    private func ask<Value>(_ request: (Node, @escaping @Sendable (Value) -> Void) -> Void) {
+        guard let host = placed.cluster.leader(of: .controller), let node = host.node else { return }
+        orderCount += 1
+        answers.sent(orderCount, to: host)
+        request(node) { [self, tag = orderCount] _ in
+            if !answers.came(tag) { placed.watch.invariants.report("one answer for each request", "an order has two") }
+        }
     }
 }

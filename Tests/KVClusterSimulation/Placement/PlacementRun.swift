@@ -101,7 +101,7 @@ struct PlacementRun {
             guard let refusal = host.refusal else { continue }
             throw SimulationViolation("a member starts from its own disk", "node \(host.id): \(refusal)")
         }
-        try placed.wait("the operator's orders are withdrawn") { admin.withdrawals.isEmpty }
+        try placed.wait("the operator's orders are answered and withdrawn") { admin.isFinished }
         // The others cannot repair without a node to spare.
         if let dead = faults.dead, state.voters.count(where: { $0 != dead }) < replicas { placed.start(dead) }
         try rest()
