@@ -13,6 +13,7 @@ enum CallTargets {
         roundTrip(payload, LeaderClaims.init(decoding:), \.encoded)
         roundTrip(payload, ShardQuery.init(decoding:), \.encoded)
         roundTrip(payload, ShardFindings.init(decoding:), \.encoded)
+        roundTrip(payload, SurvivingReplica.init(decoding:), \.encoded)
         roundTrip(payload, NodeReport.init(decoding:), \.encoded)
         roundTrip(payload, ClusterPlacement.init(decoding:), \.encoded)
         consume(try? LeadershipRequest(decoding: payload))

@@ -16,7 +16,7 @@ private struct Disaster {
     let survivor: NodeID
 
     init(seed: UInt64) throws {
-        placed = try PlacedCluster(seed: seed, nodes: 6) { $0.shardCount = 2 }
+        placed = try PlacedCluster(seed: seed, nodes: 6) { ($0.shardCount, $0.placement.shardsPerGroup) = (4, 2) }
         try placed.write(keys: 24)
         try placed.put(Self.key, "old", at: NodeID(1))
         try placed.run(for: .milliseconds(500))
@@ -120,6 +120,30 @@ extension PlacedCluster {
         for id in lost { #expect((try? placed.get(Disaster.key, at: id, .stale)) != "lost") }
         try placed.order { $0.changePlacement(.resume, isDryRun: false, completion: $1) }
         try disaster.expectEverywhere("new")
+    }
+
+    @Test(arguments: [false, true])
+    func `twins that lose their majority during a shard move keep the shard`(hasChangedOwner: Bool) throws {
+        let disaster = try Disaster(seed: 8)
+        let (placed, source, target) = (disaster.placed, disaster.group, disaster.placed.state.nextGroup)
+        let shard = try #require(placed.state.shardMap?.shards(of: source).first)
+        try placed.order { $0.changePlacement(.addGroup(like: source), isDryRun: false, completion: $1) }
+        try placed.run(for: .seconds(2))
+        try placed.order { $0.place(.move(shard, to: target), isDryRun: false, completion: $1) }
+        let survivor = try placed.node(disaster.survivor)
+        try placed.wait("the move is under way") {
+            survivor.hostedReplica(of: source)?.tablet(of: shard)?.isFrozen == true
+                && (!hasChangedOwner || placed.state.moves.isEmpty)
+        }
+        for id in disaster.lost { placed.crash(id) }
+        try placed.run(for: .seconds(4))
+        #expect(placed.state.isMovingShards(source))
+        for group in [target, source] {
+            try placed.order { $0.recoverGroup(group, isDryRun: false, completion: $1) }
+            try placed.wait("the move ends") { !placed.state.isMovingShards(source) }
+        }
+        try placed.waitForTakeovers()
+        try disaster.expectEverywhere("old")
     }
 
     @Test func `a group that needs no recovery, or has no survivor, is refused`() throws {
