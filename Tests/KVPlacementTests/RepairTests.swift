@@ -69,6 +69,15 @@ import Testing
         #expect(cluster.last.problems[.stuck]?.contains("kvctl group recover 1") == true)
     }
 
+    @Test func `replicas that are being dropped do not hide the loss of the others`() throws {
+        var cluster = try ModelCluster("-----", shards: 1)
+        cluster.slowness = .max
+        cluster.round()
+        cluster.down = [NodeID(1), NodeID(2)]
+        for _ in 0..<2 { cluster.round(after: 10 * second) }
+        #expect(cluster.last.problems[.underReplicated] != nil)
+    }
+
     @Test func `a removed node is emptied and then leaves`() throws {
         var cluster = try ModelCluster.settled("----")
         cluster.apply(.nodeRemoved(NodeID(1)))

@@ -51,6 +51,8 @@ extension Round {
     private func mayLead(_ host: Layout.Host) -> Bool {
         // An operator who takes a leader off a node does not want another one there.
         let wasRelieved = situation.observations.nodes[host.id]?.handedGroups.isEmpty == false
+        // A leader that does not follow group 0 can neither adopt shards nor change its group.
+        guard situation.observations.failingSince(.controller, on: host.id) == nil else { return false }
         return host.isHolder && !host.isLogFull && !wasRelieved && !situation.wrongClocks.contains(host.id)
     }
 

@@ -84,7 +84,10 @@ extension Round {
         let members = situation.state.nodes.values.count { $0.isVoter && !$0.isLeaving && $0.incarnation != nil }
         let wanted = min(situation.replicas, members)
         let lacking = groups.map(\.id).filter { id in
-            let live = (situation.state.groups[id] ?? [:]).count { replica, placement in
+            let placements = situation.state.groups[id] ?? [:]
+            let live = placements.count { replica, placement in
+                // A dropped replica cannot be kept after all, so it does not make up for a failed one.
+                if placement.isLeaving, !placements.values.contains(where: { $0.replaces == replica }) { return false }
                 let since = situation.observations.failingSince(id, on: placement.node)
                 let hasData = !placement.isArriving || situation.observations.groups[id]?.isFit(replica) == true
                 return placement.isVoter && hasData && since.map { situation.now - $0 < patience } != false
