@@ -18,7 +18,7 @@ import Testing
 
     /// Every option that the parser shows for a command that has only the common ones may come first.
     @Test func `are all that every command takes`() throws {
-        let help = StatusCommand.helpMessage(columns: 200)
+        let help = MemberListCommand.helpMessage(columns: 200)
         let shown = help.matches(of: #/(?m)^  (?:(-\w), )?(--[\w-]+)( <[^>]+>)?/#).filter {
             !["--version", "--help"].contains($0.output.2)
         }
