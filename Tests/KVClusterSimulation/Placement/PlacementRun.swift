@@ -115,14 +115,24 @@ struct PlacementRun {
         } else if let id = placed.cluster.hosts.map(\.id).first(where: { state.nodes[$0] == nil }) {
             try fill(id)
         }
-        let before = (state, placed.watch.invariants.elections)
+        try checkStillness(attempts: 3)
+    }
+
+    private func checkStillness(attempts: Int) throws {
+        let (before, stepsAwayBefore) = ((state, placed.watch.invariants.elections), stepsAway)
         let plan = try placed.order { $0.placementPlan(completion: $1) }
-        try placed.run(for: .milliseconds(1_000))
-        guard plan.steps.isEmpty, before == (state, placed.watch.invariants.elections) else {
+        try placed.run(for: .seconds(1))
+        if plan.steps.isEmpty, before == (state, placed.watch.invariants.elections) { return }
+        // Wrong clocks are never repaired, and a leader that notices one resigns by itself. That must not keep recurring.
+        guard stepsAway > stepsAwayBefore, state == before.0, attempts > 1 else {
             let details = "it planned \(plan.steps.map(\.text))\n\(placed.watch.summary)"
             throw SimulationViolation("a driver at rest changes nothing", details)
         }
+        try rest()
+        try checkStillness(attempts: attempts - 1)
     }
+
+    private var stepsAway: Int { placed.cluster.live.reduce(0) { $0 + ($1.node?.stepsAway ?? 0) } }
 
     /// Adds a host to the calm cluster; the driver must send it nothing that it takes away again.
     private func fill(_ id: NodeID) throws {
