@@ -133,6 +133,11 @@ extension Node {
         return taken.map { ServiceError(.conflict, "\(address) is the address of node \($0.key)") }
     }
 
+    /// Whether a leaving member may be waiting for `node` to take its data, so that retiring `node` is the only way forward.
+    private func mayBlockDeparture(_ node: NodeID, of leaving: NodeID) -> Bool {
+        isPlaced && (isAway(node) || controller.state.nodes[node]?.replaces == leaving)
+    }
+
     /// Refuses a change while a shard moves, or a member other than `node` changes.
     ///
     /// With placement on, group 0 itself keeps shard moves and replica changes apart, and the driver's work blocks nothing.
@@ -145,6 +150,7 @@ extension Node {
             return ServiceError(.conflict, text)
         }
         for member in currentMembers.members where member.id != node && member.state != .steady {
+            if member.state == .leaving, let node, mayBlockDeparture(node, of: member.id) { continue }
             if hasSpareNode, member.state == .catchingUp, state.nodes[member.id]?.replaces == nil { continue }
             let what =
                 switch member.state {
