@@ -4,7 +4,7 @@ package import KVBase
 package struct LeadershipRequest: Equatable {
     let group: GroupID
     let target: NodeID
-    /// If not 0, the leader hands over only if it lacks this index of group 0, or cannot reach that group's leader.
+    /// If not 0, the leader hands over only if it lacks this index of group 0, or is cut off from that group.
     let viewIndex: LogIndex
 
     /// A request that `target` lead `group`.

@@ -159,6 +159,7 @@ extension Node {
             request.viewIndex == 0
             ? controller.state.voterNodes(of: request.group).contains(target)
             : controller.appliedIndex < request.viewIndex || !reachesController
+                || groups[request.group]?.mayBeReplaced == true
         guard isWanted, let group = groups[request.group], group.isLeader, !group.isTransferring,
             voterNodes(in: group).contains(target), couldLead(target, group),
             !group.isDiskFull(on: target), !host.wrongClocks.contains(target)

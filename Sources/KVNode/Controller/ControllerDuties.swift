@@ -10,7 +10,7 @@ struct ControllerDuties {
         let isRecovery: Bool
     }
 
-    /// How far a leader's view of group 0 may lag before a follower takes over a changing group.
+    /// How far a leader's view of group 0 may lag before a follower takes over a group that needs the view.
     private static let viewLagNanosecondsMax: UInt64 = 5_000_000_000
 
     private var notedView: (index: LogIndex, until: UInt64) = (0, 0)

@@ -29,13 +29,13 @@ extension Node {
         if isPlaced { relieveStaleLeaders() }
     }
 
-    /// Offers to lead the groups that are changing, because a leader that is cut off from group 0 would block them.
+    /// Offers to lead the groups that need group 0 now, because a leader that is cut off from it would block them.
     private func relieveStaleLeaders() {
         let now = clock.monotonicNanoseconds
         guard let index = duties.takeOverdueView(current: controller.appliedIndex, now: now), reachesController else {
             return
         }
-        for group in groups.data where controller.state.isChanging(group.id) {
+        for group in groups.data where needsController(group) && !group.mayBeReplaced {
             guard !group.isLeader, group.configuration.isVoter(group.replica), let leader = group.leaderNode else {
                 continue
             }
@@ -45,6 +45,12 @@ extension Node {
                 LeadershipRequest(group: group.id, target: settings.node, viewIndex: index).encoded
             )
         }
+    }
+
+    /// Whether a group's leader needs a current view to move replicas or shards, or a view lease to serve.
+    private func needsController(_ group: GroupReplica) -> Bool {
+        controller.state.isChanging(group.id) || moving.isBusy
+            || (host.viewLease.isRequired && group.shortfalls?.contains(where: \.isSilent) == true)
     }
 
     /// With placement on, takes the next steps without waiting for the periodic check.

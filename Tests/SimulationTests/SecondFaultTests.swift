@@ -1,0 +1,89 @@
+import KVBase
+import KVClusterSimulation
+import KVController
+import KVNode
+import KVService
+import Testing
+
+/// A node or a link fails while a change is under way, or while another node is down.
+struct SecondFaultTests {
+    enum Remedy: CaseIterable { case remove, replace }
+
+    private let group = GroupID(1)
+
+    private func retire(_ dead: NodeID, by remedy: Remedy, in placed: PlacedCluster) throws {
+        let spare = NodeID(5)
+        try placed.run(for: .seconds(4))
+        let change: MemberChange =
+            remedy == .remove ? .remove(dead) : .replace(dead, by: spare, peerAddress: PlacedCluster.address(spare))
+        try placed.order { $0.change(change, completion: $1) }
+        if remedy == .replace { placed.start(spare) }
+        try placed.wait("all departures finish") {
+            placed.state.nodes[dead] == nil && !placed.state.nodes.values.contains(where: \.isLeaving)
+        }
+        for id in placed.running where placed.state.nodes[id] == nil { placed.crash(id) }
+        try placed.waitForRest()
+        try placed.verify(keys: 12)
+    }
+
+    @Test(arguments: Remedy.allCases)
+    func `a replacement that dies after taking some groups can be retired`(remedy: Remedy) throws {
+        let placed = try PlacedCluster(seed: 1, nodes: 3) { $0.placement.shardsPerGroup = 4 }
+        let (old, new) = (NodeID(3), NodeID(4))
+        try placed.write(keys: 12)
+        placed.deafen(new, to: GroupID(2), for: .seconds(60))
+        try placed.order { $0.change(.replace(old, by: new, peerAddress: PlacedCluster.address(new)), completion: $1) }
+        placed.start(new)
+        try placed.wait("one group arrives") {
+            placed.state.nodes(of: group).contains(new) && !placed.state.isChanging(group)
+        }
+        placed.crash(new)
+        try retire(new, by: remedy, in: placed)
+        #expect(placed.state.dataGroups.allSatisfy { placed.state.voterNodes(of: $0).count == 3 })
+    }
+
+    @Test(arguments: Remedy.allCases)
+    func `a node that dies while it takes the data of a leaving node can be retired`(remedy: Remedy) throws {
+        let placed = try PlacedCluster(seed: 1, nodes: 4) { $0.zone = "" }
+        try placed.write(keys: 12)
+        try placed.order { $0.change(.remove(NodeID(4)), completion: $1) }
+        placed.crash(NodeID(3))
+        try retire(NodeID(3), by: remedy, in: placed)
+    }
+
+    /// Moves the leadership of group 0 away from a group's leader, which then hears nothing more from group 0.
+    private func cutOffLeader(of group: GroupID, in placed: PlacedCluster) throws -> NodeID {
+        let leader = try placed.leader(of: group)
+        if try placed.leader(of: .controller) == leader {
+            try placed.order { $0.transferLeadership(of: .controller, to: nil, completion: $1) }
+        }
+        placed.deafen(leader, to: .controller, for: .seconds(120))
+        return leader
+    }
+
+    @Test func `a leader without a view lease gives its group to a follower`() throws {
+        let placed = try PlacedCluster(seed: 1, nodes: 5) {
+            $0.placement.divide = .never
+            $0.placement.repairAfterNanoseconds = 600_000_000_000
+        }
+        let leader = try cutOffLeader(of: group, in: placed)
+        let followers = placed.state.nodes(of: group).filter { $0 != leader }
+        placed.crash(followers[0])
+        try placed.run(for: .seconds(22))
+        try placed.put("key", "value", at: followers[1])
+    }
+
+    @Test func `a shard arrives although the leader of its new group is cut off from group 0`() throws {
+        let (placed, target) = (try PlacedCluster(seed: 1, nodes: 3), GroupID(2))
+        try placed.order { $0.changePlacement(.addGroup(like: group), isDryRun: false, completion: $1) }
+        try placed.order { $0.changePlacement(.pause, isDryRun: false, completion: $1) }
+        try placed.run(for: .seconds(2))
+        let leader = try cutOffLeader(of: target, in: placed)
+        if try placed.leader(of: group) == leader {
+            _ = try placed.ask(leader) { $0.transferLeadership(of: group, to: nil, completion: $1) }.get()
+        }
+        try placed.order { $0.place(.move(ShardID(0), to: target), isDryRun: false, completion: $1) }
+        try placed.wait("the move settles", seconds: 20) { !placed.state.isMovingShards(target) }
+        #expect(placed.state.shardMap?.owner(of: ShardID(0)).group == target)
+    }
+}
