@@ -132,7 +132,7 @@ package final class Node: KeyValueService, @unchecked Sendable {
         )
         for group in sortedGroups { group.resumeQuarantine() }
         resumeSuperseded()
-        noteRecoveries()
+        startWatchingRecoveries()
         placementsChanged()
         syncPeers()
         syncGroups()

@@ -97,6 +97,23 @@ extension PlacedCluster {
         try disaster.expectEverywhere("new")
     }
 
+    @Test func `lost replicas that removed the survivor from their configuration serve nothing`() throws {
+        let disaster = try Disaster(seed: 9)
+        let (placed, group, survivor) = (disaster.placed, disaster.group, disaster.survivor)
+        try placed.order { $0.changePlacement(.drain(survivor), isDryRun: false, completion: $1) }
+        let leader = try placed.node(disaster.lost[0])
+        try placed.wait("all new members know of the move") {
+            placed.state.isChanging(group) && leader.controllerState.isChanging(group)
+                && placed.state.nodes(of: group).allSatisfy { (try? placed.node($0))?.hostedReplica(of: group) != nil }
+        }
+        let lost = placed.state.nodes(of: group)
+        placed.isolate(lost)
+        for id in lost { placed.deafen(id, to: .controller, for: .seconds(60)) }
+        try placed.run(for: .seconds(16))
+        #expect(leader.hostedReplica(of: group)?.replicaNodes.values.sorted() == lost)
+        disaster.expectNoService(at: [disaster.lost[0]])
+    }
+
     @Test func `a lost leader that reaches the restarted survivor overwrites nothing`() throws {
         let disaster = try Disaster(seed: 2)
         let (placed, lost, survivor) = (disaster.placed, disaster.lost, disaster.survivor)

@@ -1,5 +1,6 @@
 import KVBase
 import KVController
+import KVRaft
 import KVReplication
 
 // The survivor of a recovered group takes over once the view leases of the lost nodes have expired.
@@ -13,6 +14,15 @@ struct PendingTakeover {
 extension Node {
     /// The extra second covers clocks that run at different rates.
     private static let takeoverNanoseconds = ViewLease.nanoseconds + 1_000_000_000
+
+    func startWatchingRecoveries() {
+        // A removed replica can be chosen until group 0 forgets it. A view older than the configuration may not list it.
+        host.includesPossibleSurvivors = { [weak controller] group in
+            guard let controller, controller.appliedIndex >= group.membershipStamp?.viewIndex ?? 0 else { return false }
+            return controller.state.groups[group.id]?.keys.allSatisfy(group.configuration.contains) == true
+        }
+        noteRecoveries()
+    }
 
     /// Reads the recoveries from the state of group 0; called at the start and after each change of that state.
     func noteRecoveries() {

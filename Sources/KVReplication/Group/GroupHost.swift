@@ -39,6 +39,8 @@ package final class GroupHost: @unchecked Sendable {
 
     /// Whether this node's view of group 0 is recent enough for its replicas to serve.
     package var viewLease = ViewLease()
+    /// Whether a replica's configuration includes every replica that a recovery could choose as the survivor.
+    package var includesPossibleSurvivors: (GroupReplica) -> Bool = { _ in false }
 
     private var work: [NodeLogWork] = []
 

@@ -13,6 +13,7 @@ extension GroupReplica {
         return !host.viewLease.permits(
             now: host.clock.monotonicNanoseconds,
             isGroupComplete: core.hearsLeader && shortfalls?.contains(where: \.isSilent) == false
+                && host.includesPossibleSurvivors(self)
         )
     }
 
