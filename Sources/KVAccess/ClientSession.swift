@@ -1,3 +1,4 @@
+import KVBase
 package import KVService
 import Synchronization
 
@@ -263,6 +264,20 @@ package final class ClientSession: KeyValueService {
             return completion(.failure(ServiceError(.permissionDenied, "this user has no permission to write")))
         }
         service.submit(request.owned(by: name), completion: completion)
+    }
+
+    /// Opens a session only in the shard of a key, so that it does not depend on other groups.
+    package func openSession(
+        _ number: UInt64,
+        lifeMilliseconds: UInt64,
+        for key: UnsafeRawBufferPointer,
+        completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void
+    ) {
+        guard mayWrite(key) else { return completion(.failure(isLocked ? Self.lockedError : Self.deniedError)) }
+        var batch = RequestBatch()
+        let session = Ownership.session(number, of: name)
+        batch.openSession(session, lifeMilliseconds: lifeMilliseconds, Slot(key: key), tag: 0)
+        service.submit(batch, to: ShardReplies(count: 1, completion))
     }
 
     package func status(completion: @escaping @Sendable (NodeStatus) -> Void) { service.status(completion: completion) }

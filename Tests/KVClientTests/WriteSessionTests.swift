@@ -53,6 +53,44 @@ struct WriteSessionTests {
         try await server.stop()
     }
 
+    @Test func `if a group is down, writes use one session for each slot`() async throws {
+        let isLost = Atomic(true)
+        let server = try await FakeServer.start { words, _ in
+            if words[1] == "DO" { return isLost.exchange(false, ordering: .relaxed) ? .close : .reply(":1\r\n") }
+            return .reply(words.count == 3 ? "-CLUSTERDOWN no leader\r\n" : words[3] == "a" ? ":7\r\n" : ":8\r\n")
+        }
+        let client = client(server)
+        for key in ["a", "b", "{a}2"] { #expect(try await client.increment(key) == 1) }
+        let expected = [
+            "OPEN 600000 a", "DO 7 1 1 INCRBY a 1", "DO 7 1 1 INCRBY a 1", "OPEN 600000 b", "DO 8 1 1 INCRBY b 1",
+            "DO 7 2 2 INCRBY {a}2 1",
+        ]
+        #expect(server.requests.filter { $0.count > 3 }.map { $0.dropFirst().joined(separator: " ") } == expected)
+        await client.shutdown()
+        try await server.stop()
+    }
+
+    @Test func `a node without slot sessions is asked for a general session`() async throws {
+        let server = try await FakeServer.start { words, _ in
+            .reply(words.count == 4 ? "-ERR KV.SESSION takes OPEN [ms]\r\n" : ":7\r\n")
+        }
+        let client = client(server)
+        client.sessions.pauseGeneral(at: .now + .seconds(3_600))
+        for key in ["a", "b"] { #expect(try await client.increment(key) == 7) }
+        #expect(server.requests.map(\.count) == [4, 3, 8, 8])
+        await client.shutdown()
+        try await server.stop()
+    }
+
+    @Test func `after a pause, one write tries to open a general session`() {
+        let (sessions, start) = (WriteSessions(), ContinuousClock.now)
+        let end = start + WriteSessions.generalPause
+        sessions.pauseGeneral(at: start)
+        #expect([start, end, end].map { sessions.shouldOpenGeneral(at: $0) } == [false, true, false])
+        sessions.add(1, openedAt: end)
+        #expect(sessions.shouldOpenGeneral(at: end))
+    }
+
     @Test func `a refused write had no effect, and says so`() async throws {
         let server = try await FakeServer.start { words, _ in
             words[1] == "OPEN" ? .reply(":7\r\n") : .reply("-NOPERM no\r\n")

@@ -149,6 +149,9 @@ private final class HeldHasher: PasswordHashing {
         #expect(try send("KV.SESSION KEEP \(number)") == ":0\r\n")
         #expect(try send("KV.SESSION DO \(number) 1 1 SET app1 mine GET").hasPrefix("-UNKNOWN"))
         #expect(try send("GET app1") == "$6\r\nsecret\r\n")
+        let own = try send("KV.SESSION OPEN 60000 app1").filter(\.isNumber)
+        #expect(try send("KV.SESSION DO \(own) 1 1 SET app1 mine") == "+OK\r\n")
+        #expect(try send("KV.SESSION OPEN 60000 other").hasPrefix("-NOPERM"))
         var state = control.current
         _ = state.apply(.addUser("reader", isAdministrator: false, passwordHash: "readreader", grants: []))
         control.update(state)

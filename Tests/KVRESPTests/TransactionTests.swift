@@ -218,6 +218,14 @@ private func last(_ harness: RESPHarness, _ lines: String...) throws -> String {
         #expect(try last(harness, "KV.SESSION DO \(session) 3 1 INCR n").hasPrefix("-UNKNOWN"))
     }
 
+    @Test func `a session can be opened for one key`() throws {
+        let harness = try RESPHarness()
+        let session = try last(harness, "KV.SESSION OPEN 60000 n").filter(\.isNumber)
+        for _ in 0..<2 { #expect(try last(harness, "KV.SESSION DO \(session) 1 1 INCR n") == ":1\r\n") }
+        #expect(try last(harness, "KV.SESSION OPEN 0 n").hasPrefix("-ERR a session's time to live"))
+        #expect(try last(harness, "KV.SESSION OPEN 60000 n m").hasPrefix("-ERR KV.SESSION takes"))
+    }
+
     @Test func `commands of several keys and transactions are done once as well`() throws {
         let harness = try RESPHarness()
         let session = try open(harness)

@@ -196,9 +196,14 @@ public final class KVClient: Sendable {
         case once
     }
 
-    func execute(_ words: [[UInt8]], _ kind: Kind, key: [UInt8]? = nil) async throws(ClientError) -> RESPValue {
+    func execute(
+        _ words: [[UInt8]],
+        _ kind: Kind,
+        key: [UInt8]? = nil,
+        retryingUntil deadline: ContinuousClock.Instant? = nil
+    ) async throws(ClientError) -> RESPValue {
         guard !slots.isEmpty else { throw .invalidArgument("no endpoint was given") }
-        let deadline = ContinuousClock.now + configuration.requestTimeout
+        let deadline = deadline ?? ContinuousClock.now + configuration.requestTimeout
         var backOff = BackOff(from: configuration.backOffMin, to: configuration.backOffMax)
         let leader = key.flatMap { leaders.endpoint(for: Slot(key: $0)) }
         var index = leader ?? preferred.load(ordering: .relaxed)
@@ -231,6 +236,8 @@ public final class KVClient: Sendable {
             }
             let pause = backOff.next()
             guard ContinuousClock.now + pause < deadline else {
+                // The next request must not begin at the node that used up this one's time.
+                if leader == nil { preferred.store(index % slots.count, ordering: .relaxed) }
                 let text = refusals.joined(separator: "; ")
                 if mayHaveBeenDone { throw .unknownOutcome(text) }
                 throw connected ? .unavailable(text) : .cannotConnect(text)

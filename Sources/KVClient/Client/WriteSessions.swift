@@ -1,9 +1,12 @@
+import KVBase
 import Synchronization
 
 /// The sessions under which a client's writes are repeated without taking effect twice.
 ///
 /// Each write has a number in one of them, and a repetition has the same; the node answers it with the first result. A session
 /// that is old, or in which an outcome is not known, is left alone: nodes forget it by themselves.
+///
+/// A general session serves all keys, but opening it needs every group. A slot session needs only the group of its slot.
 final class WriteSessions: Sendable {
     /// One write's place.
     struct Stamp: Equatable {
@@ -11,6 +14,8 @@ final class WriteSessions: Sendable {
         let sequence: UInt64
         /// The lowest number whose result is still waited for.
         let lowest: UInt64
+        /// Nil in a general session.
+        var slot: Slot?
     }
 
     /// How long a shard keeps a session that is not used in it, in milliseconds.
@@ -23,6 +28,10 @@ final class WriteSessions: Sendable {
     static let outstandingMax = 128
     /// So far may the numbers go beyond the lowest that is waited for: past it nodes would take that one for answered.
     static let spanMax: UInt64 = 250
+    /// How long the client retries opening a general session.
+    static let generalPatience = Duration.milliseconds(500)
+    /// How long the client opens only slot sessions after a general session could not be opened.
+    static let generalPause = Duration.seconds(30)
 
     private struct Session {
         let number: Int64
@@ -31,11 +40,13 @@ final class WriteSessions: Sendable {
         let openedAt: ContinuousClock.Instant
     }
 
-    private let sessions = Mutex<[Session]>([])
+    /// The sessions by their slot; general sessions are under nil.
+    private let sessions = Mutex<[Slot?: [Session]]>([:])
+    private let generalPausedUntil = Mutex<ContinuousClock.Instant?>(nil)
 
-    /// A place in a session that is open and has room; nil where one must be opened first.
-    func take(at now: ContinuousClock.Instant = .now) -> Stamp? {
-        sessions.withLock { sessions in
+    /// A place in a session of this slot, or in a general session if `slot` is nil; nil if one must be opened first.
+    func take(in slot: Slot? = nil, at now: ContinuousClock.Instant = .now) -> Stamp? {
+        withSessions(of: slot) { sessions in
             sessions.removeAll { now - $0.openedAt > Self.ageMax }
             let open = sessions.firstIndex { session in
                 session.outstanding.count < Self.outstandingMax
@@ -46,32 +57,53 @@ final class WriteSessions: Sendable {
             sessions[index].next += 1
             sessions[index].outstanding.insert(sequence)
             let lowest = sessions[index].outstanding.min() ?? sequence
-            return Stamp(session: sessions[index].number, sequence: sequence, lowest: lowest)
+            return Stamp(session: sessions[index].number, sequence: sequence, lowest: lowest, slot: slot)
         }
     }
 
-    /// A session was opened, in all shards, no earlier than `openedAt`.
-    func add(_ number: Int64, openedAt: ContinuousClock.Instant) {
-        sessions.withLock { $0.append(Session(number: number, openedAt: openedAt)) }
+    /// Adds a session that was opened no earlier than `openedAt`; a general session makes all slot sessions needless.
+    func add(_ number: Int64, in slot: Slot? = nil, openedAt: ContinuousClock.Instant) {
+        withSessions(of: slot) { $0.append(Session(number: number, openedAt: openedAt)) }
+        guard slot == nil else { return }
+        sessions.withLock { all in all = all.filter { $0.key == nil } }
+        generalPausedUntil.withLock { $0 = nil }
     }
 
     /// A write's outcome is known, or nobody waits for it any more.
     ///
-    /// Where it is not known, the session ends with it: a result that came late would otherwise be taken for another's.
+    /// If it is not known, the session ends with it: a result that came late would otherwise be taken for another's.
     func finish(_ stamp: Stamp, isKnown: Bool) {
-        sessions.withLock { sessions in
+        withSessions(of: stamp.slot) { sessions in
             guard let index = sessions.firstIndex(where: { $0.number == stamp.session }) else { return }
             sessions[index].outstanding.remove(stamp.sequence)
             if !isKnown { sessions.remove(at: index) }
         }
     }
+
+    /// Notes that a general session could not be opened.
+    func pauseGeneral(at now: ContinuousClock.Instant = .now) {
+        generalPausedUntil.withLock { $0 = now + Self.generalPause }
+    }
+
+    /// Whether the caller should try to open a general session; after a pause, only one caller should.
+    func shouldOpenGeneral(at now: ContinuousClock.Instant = .now) -> Bool {
+        generalPausedUntil.withLock { until in
+            guard let end = until else { return true }
+            if now >= end { until = now + Self.generalPause }
+            return now >= end
+        }
+    }
+
+    private func withSessions<Value: Sendable>(of slot: Slot?, _ body: (inout [Session]) -> Value) -> Value {
+        sessions.withLock { body(&$0[slot, default: []]) }
+    }
 }
 
 extension KVClient {
     /// Sends a write; under a session where the configuration says so, and then repeated until its outcome is known.
-    func write(_ words: [[UInt8]], key: [UInt8]? = nil) async throws(ClientError) -> RESPValue {
+    func write(_ words: [[UInt8]], key: [UInt8]) async throws(ClientError) -> RESPValue {
         guard configuration.repeatsWrites else { return try await execute(words, .write, key: key) }
-        let stamp = try await stamp()
+        let stamp = try await stamp(for: key)
         let numbers = [String(stamp.session), String(stamp.sequence), String(stamp.lowest)].map { Array($0.utf8) }
         do throws(ClientError) {
             let reply = try await execute(
@@ -87,17 +119,47 @@ extension KVClient {
         }
     }
 
-    private func stamp() async throws(ClientError) -> WriteSessions.Stamp {
+    private func stamp(for key: [UInt8]) async throws(ClientError) -> WriteSessions.Stamp {
         while true {
-            if let stamp = sessions.take() { return stamp }
-            let life = Array(String(WriteSessions.lifeMilliseconds).utf8)
-            let openedAt = ContinuousClock.now
-            // Opening one more than is needed does no harm.
-            let reply = try await execute([Array("KV.SESSION".utf8), Array("OPEN".utf8), life], isRead: true)
-            guard case .integer(let number) = reply else {
-                throw .protocolViolation("KV.SESSION OPEN answered \(reply)")
-            }
-            sessions.add(number, openedAt: openedAt)
+            if let stamp = sessions.take() ?? sessions.take(in: Slot(key: key)) { return stamp }
+            try await openAnySession(for: key)
         }
+    }
+
+    /// Opens a general session or, if that takes long, a session for the key's slot.
+    private func openAnySession(for key: [UInt8]) async throws(ClientError) {
+        let deadline = ContinuousClock.now + configuration.requestTimeout
+        if sessions.shouldOpenGeneral() {
+            let patience = min(WriteSessions.generalPatience, configuration.requestTimeout / 2)
+            do throws(ClientError) {
+                return try await openSession(for: nil, retryingUntil: .now + patience)
+            } catch {
+                switch error {
+                case .unavailable: sessions.pauseGeneral()
+                case .cannotConnect where ContinuousClock.now < deadline: break
+                default: throw error
+                }
+            }
+        }
+        do throws(ClientError) {
+            try await openSession(for: key, retryingUntil: deadline)
+        } catch {
+            // Nodes of earlier releases have only general sessions.
+            guard case .rejected(code: "ERR", message: _) = error else { throw error }
+            try await openSession(for: nil, retryingUntil: deadline)
+        }
+    }
+
+    private func openSession(
+        for key: [UInt8]?,
+        retryingUntil deadline: ContinuousClock.Instant
+    ) async throws(ClientError) {
+        var words = ["KV.SESSION", "OPEN", String(WriteSessions.lifeMilliseconds)].map { Array($0.utf8) }
+        if let key { words.append(key) }
+        let openedAt = ContinuousClock.now
+        // Opening one more than is needed does no harm.
+        let reply = try await execute(words, .read, key: key, retryingUntil: deadline)
+        guard case .integer(let number) = reply else { throw .protocolViolation("KV.SESSION OPEN answered \(reply)") }
+        sessions.add(number, in: key.map { Slot(key: $0) }, openedAt: openedAt)
     }
 }

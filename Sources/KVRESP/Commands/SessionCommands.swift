@@ -5,7 +5,7 @@ import NIOCore
 
 // KV.SESSION: writes that take effect once however often they are sent.
 //
-//   KV.SESSION OPEN [milliseconds]                                    the session's number
+//   KV.SESSION OPEN [milliseconds [key]]                              the session's number; with a key, only for its slot
 //   KV.SESSION KEEP session                                           1, or 0 where it is unknown or has expired
 //   KV.SESSION CLOSE session                                          likewise
 //   KV.SESSION DO session sequence lowest command [argument …]        what the command answers; EXEC after MULTI as well
@@ -39,7 +39,7 @@ extension RESPConnection {
     fileprivate func session(_ arguments: Arguments) throws(RESPError) {
         if arguments.matches(1, "DO"), arguments.count >= 6 { return try doInSession(arguments) }
         guard queue == nil else { throw .line("ERR inside MULTI, KV.SESSION is only allowed as KV.SESSION DO … EXEC") }
-        if arguments.matches(1, "OPEN"), arguments.count <= 3 {
+        if arguments.matches(1, "OPEN"), arguments.count <= 4 {
             try openSession(arguments)
         } else if arguments.matches(1, "KEEP"), arguments.count == 3 {
             submit(.keepSession(try sessionNumber(arguments, 2)))
@@ -47,14 +47,14 @@ extension RESPConnection {
             submit(.endSession(try sessionNumber(arguments, 2)))
         } else {
             throw .line(
-                "ERR KV.SESSION takes OPEN [ms], KEEP session, CLOSE session, or DO session sequence lowest command …"
+                "ERR KV.SESSION takes OPEN [ms [key]], KEEP session, CLOSE session, or DO session sequence lowest command …"
             )
         }
     }
 
     private func openSession(_ arguments: Arguments) throws(RESPError) {
         var life = SessionLimits.lifeMillisecondsDefault
-        if arguments.count == 3 {
+        if arguments.count >= 3 {
             guard let asked = UInt64(arguments.text(2)), SessionLimits.lifeMilliseconds.contains(asked) else {
                 let bounds = SessionLimits.lifeMilliseconds
                 throw .line(
@@ -66,11 +66,16 @@ extension RESPConnection {
         // Redis's numbers are signed; 0 is no session.
         let session = UInt64.random(in: 1...UInt64(Int64.max))
         let sequence = expectCustom(.write)
-        service.submit(.openSession(session, lifeMilliseconds: life)) { [self] result in
+        let answer: @Sendable (Result<Bool, ServiceError>) -> Void = { [self] result in
             switch result {
             case .failure(let error): fail(sequence, error)
             case .success: finish(sequence) { output, _ in output.writeNumber(Int64(session)) }
             }
+        }
+        if arguments.count == 4 {
+            service.openSession(session, lifeMilliseconds: life, for: arguments[3], completion: answer)
+        } else {
+            service.submit(.openSession(session, lifeMilliseconds: life), completion: answer)
         }
     }
 
