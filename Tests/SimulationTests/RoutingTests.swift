@@ -119,6 +119,26 @@ import Testing
         #expect(error?.message.contains("voters of group \(layout.group)") == true)
     }
 
+    @Test func `the survivor of a group without a majority stays ready and opens sessions elsewhere`() throws {
+        let layout = try Layout(seed: 4)
+        let (placed, survivor) = (layout.placed, layout.leader)
+        for id in layout.followers { placed.crash(id) }
+        try placed.run(for: .seconds(5))
+        for id in placed.running { #expect(try placed.node(id).isReady) }
+
+        let map = try #require(placed.state.shardMap)
+        let healthy = (0..<100).map { Slot(key: Array("\($0)".utf8)) }.first { slot in
+            !layout.followers.allSatisfy(placed.state.nodes(of: map.owner(of: map.shard(of: slot)).group).contains)
+        }
+        var batch = RequestBatch()
+        batch.openSession(7, lifeMilliseconds: 60_000, try #require(healthy), tag: 0)
+        #expect(try placed.submit(batch, at: survivor)[0].get().outcome == .done)
+
+        placed.isolate([survivor])
+        try placed.run(for: .seconds(5))
+        #expect(try !placed.node(survivor).isReady)
+    }
+
     @Test func `a replica that is still empty serves nothing, and its node stays ready`() throws {
         let layout = try Layout(seed: 5)
         let (placed, group, from, to) = (layout.placed, layout.group, layout.followers[0], layout.outsiders[0])

@@ -18,7 +18,18 @@ extension Node {
     }
 
     /// The replicas that count for readiness; other nodes serve the keys of a replica that is arriving or leaving.
-    private var completeGroups: [GroupReplica] { sortedGroups.filter(isComplete) }
+    private var completeGroups: [GroupReplica] { sortedGroups.filter(countsForReadiness) }
+
+    /// A group without a majority is left out, or load balancers would drop nodes that can serve all other groups.
+    ///
+    /// Group 0 always counts, so a node that is cut off itself is not ready.
+    private func countsForReadiness(_ group: GroupReplica) -> Bool {
+        guard readiness.isLongLeaderless, remote.isScattered, group.id != .controller, isLeaderless(group) else {
+            return isComplete(group)
+        }
+        let voters = voterNodes(in: group)
+        return voters.count(where: isReachable) * 2 > voters.count
+    }
 
     /// Whether this node lacks what its groups have committed, or cannot know yet.
     var isBehind: Bool {
@@ -34,7 +45,7 @@ extension Node {
     func followReadiness(_ now: UInt64) {
         let isCutOff = readiness.note(isLeaderless: sortedGroups.contains(where: isLeaderless), at: now)
         if readiness.hasCaughtUp {
-            if isCutOff {
+            if isCutOff, completeGroups.contains(where: isLeaderless) {
                 loseTouch("a group had no leader for a while")
             } else if let (group, shortfall) = ownShortfalls.first {
                 loseTouch("it lacks \(Self.text(shortfall)) of group \(group.id)")
@@ -59,7 +70,8 @@ extension Node {
 
     /// What this node lacks, as its groups' leaders say.
     private var ownShortfalls: [(group: GroupReplica, shortfall: ReplicaStandings.Shortfall)] {
-        sortedGroups.compactMap { group in group.ownShortfall.flatMap { isComplete(group) ? (group, $0) : nil } }
+        sortedGroups.compactMap { group in group.ownShortfall.flatMap { countsForReadiness(group) ? (group, $0) : nil }
+        }
     }
 
     /// What this node lacks, for people.

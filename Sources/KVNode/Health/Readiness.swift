@@ -6,6 +6,8 @@ struct Readiness {
     /// Whether every group has applied what was committed when it was last asked.
     private(set) var hasCaughtUp = false
     private(set) var isAsking = false
+    /// Whether some group has had no leader for longer than an election takes.
+    private(set) var isLongLeaderless = false
     private var leaderlessSince: UInt64?
     /// Numbers the questions, so that an answer from before the node lost touch is ignored.
     private var question = 0
@@ -36,12 +38,8 @@ struct Readiness {
 
     /// Notes whether a group has no leader now; returns whether one has had none for long.
     mutating func note(isLeaderless: Bool, at now: UInt64) -> Bool {
-        guard isLeaderless else {
-            leaderlessSince = nil
-            return false
-        }
-        let since = leaderlessSince ?? now
-        leaderlessSince = since
-        return now > since + Self.leaderlessNanosecondsMax
+        leaderlessSince = isLeaderless ? leaderlessSince ?? now : nil
+        isLongLeaderless = now > (leaderlessSince ?? now) + Self.leaderlessNanosecondsMax
+        return isLongLeaderless
     }
 }
