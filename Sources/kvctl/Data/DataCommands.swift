@@ -9,7 +9,7 @@ struct GetCommand: AsyncParsableCommand {
     )
 
     @OptionGroup var global: GlobalOptions
-    @Option(help: "Set the read consistency. A stale read returns the local data of the first node that answers.")
+    @Option(help: "Set the read consistency. A stale read returns the data of any one replica.")
     var consistency = KVClient.Consistency.linearizable
     @Argument(help: "Give the key, encoded as set by --key-format.") var key: String
 
