@@ -42,6 +42,18 @@ struct PlacementTests {
         for server in [listed, unlisted] { try await server.stop() }
     }
 
+    @Test func `a leader that shares no group with the target is not asked to hand over`() async throws {
+        let view = Self.placement(driver: "\"1\"").replacing(#""controllers":[]"#, with: #""controllers":["1"]"#)
+        let page = #"{"node":"1","locations":[{"id":"2","nodes":["2"]}],"# + view.dropFirst()
+        let target = try await FakeHTTPServer.start { _ in (200, page) }
+        let leader = #"{"node":"2","groups":[{"id":"2","role":"leader"}]}"#
+        let stranger = try await FakeHTTPServer.start { _ in (200, leader) }
+        let client = client(target, stranger)
+        #expect(try await client.transferLeadership(to: "1").isEmpty)
+        await client.shutdown()
+        for server in [target, stranger] { try await server.stop() }
+    }
+
     @Test func `a new group skips the numbers of removed groups`() async throws {
         let server = try await FakeHTTPServer.start { _ in (200, #"{"groups":["1"],"nextGroup":"3","shards":[]}"#) }
         let client = client(server)

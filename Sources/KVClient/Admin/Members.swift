@@ -250,8 +250,10 @@ extension KVClient {
         }
         guard !statuses.isEmpty else { throw .cannotConnect("no node answers") }
         try Self.checkLeaders(of: group, statuses.map(\.1))
+        var wanted = group.map { [$0] }
+        if group == nil, let node { wanted = try await groups(leadableBy: node, statuses.map(\.1)) }
         for (endpoint, status) in statuses {
-            let leads = status.groups.contains { $0.role == "leader" && (group == nil || $0.id == group) }
+            let leads = status.groups.contains { $0.role == "leader" && wanted?.contains($0.id) != false }
             guard leads, status.node != node else { continue }
             let answer = try await http.send(
                 "POST",
@@ -264,6 +266,16 @@ extension KVClient {
             transfers += body.transfers
         }
         return transfers
+    }
+
+    /// The groups that a node could lead; nil if it has all groups, or none, in which case the leaders explain why.
+    private func groups(leadableBy node: String, _ statuses: [NodeStatus]) async throws(ClientError) -> [String]? {
+        let locations = statuses.first { $0.node == node }?.locations ?? []
+        guard locations.contains(where: { !$0.nodes.contains(node) }) else { return nil }
+        let placement = try await placement()
+        var held = placement.groups.filter { $0.nodes.contains(node) }.map(\.id)
+        if placement.controllers.contains(node) { held.append("0") }
+        return held.isEmpty ? nil : held
     }
 
     /// Refuses a group that does not exist, and one that has no leader who could hand over.

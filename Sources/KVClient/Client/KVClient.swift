@@ -86,7 +86,7 @@ public final class KVClient: Sendable {
         case linearizable
         /// The same by the leader's lease, where leases are enabled; elsewhere linearizable.
         case lease
-        /// What the node that is asked holds itself, however old.
+        /// Reads the nearest replica, however old its data is.
         case stale
     }
 

@@ -341,7 +341,7 @@ struct MemberTransferCommand: AsyncParsableCommand {
     )
 
     @OptionGroup var global: GlobalOptions
-    @Option(name: .long, help: "Transfer only this group. Default: all groups.") var group: String?
+    @Option(name: .long, help: "Transfer only this group. Default: all that the new leader has.") var group: String?
     @Option(name: .long, help: "Make this node the leader. Default: chosen automatically.") var to: String?
 
     func run() async throws {
