@@ -74,6 +74,9 @@ struct SnapshotCapture: Sendable {
             let text = from.map { "node \($0) does not answer" } ?? "no node answers"
             throw CtlFailure(.cannotConnect, "cannot_connect", text)
         }
+        guard !first.status.isRemoved else {
+            throw ClientError.unavailable("node \(first.status.node) was removed from the cluster; use another node")
+        }
         // A backup must never mix two clusters, such as those on both sides of a recovery.
         let others = answers.filter { $0.status.cluster == first.status.cluster && !$0.status.isRemoved }
         return Dictionary(([first] + others).map { ($0.status.node, $0) }) { one, _ in one }
