@@ -28,6 +28,12 @@ extension EndToEnd {
             #expect(run.text.contains("verdict: linearizable"), "\(run.everything)")
         }
 
+        @Test func `chaos while groups move between six nodes loses nothing`() throws {
+            let faults = ["--seed", "11", "--only", "move,drain,kill,cut,join-and-leave"]
+            let run = try script("chaos", ["--nodes", "6", "--placement", "--minutes", "0.35"] + faults, within: 300)
+            #expect(try run.successfulText().contains("verdict: linearizable"), "\(run.everything)")
+        }
+
         @Test func `a cluster's life from one node to a restored cluster loses nothing and reads as in the transcript`()
             throws
         {

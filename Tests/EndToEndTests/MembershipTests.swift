@@ -3,13 +3,6 @@ import Testing
 
 extension EndToEnd {
     @Suite struct `members that come and go` {
-        /// Starts a node without data and adds it; returns when it votes.
-        private func add(_ id: Int, _ cluster: TestCluster) throws {
-            let address = try cluster.join(id)
-            let added = try cluster.kvctl("member", "add", "\(id)", address, "--wait", "--wait-timeout", "50s")
-            try #require(added.code == 0, "\(added.everything)\n\(cluster.log(id))")
-        }
-
         /// Waits until a node's process has ended, or says that it was removed.
         private func expectRemoved(_ id: Int, _ cluster: TestCluster) throws {
             #expect(Poll.until(20) { cluster.log(id, bytes: 100_000).contains("was removed from the cluster") })
@@ -42,13 +35,14 @@ extension EndToEnd {
             return members.filter { $0.role == "voter" && $0.state == "steady" }.map(\.id)
         }
 
-        @Test func `a cluster grows from one to three to five and shrinks to three under load, and no request fails`()
-            throws
-        {
-            try TestCluster.run(nodes: 1) { cluster in
+        @Test(arguments: TestCluster.layouts)
+        func `a cluster grows from one to three to five and shrinks to three under load, and no request fails`(
+            _ layout: String
+        ) throws {
+            try TestCluster.run(nodes: 1, settings: [layout]) { cluster in
                 let ports = { (ids: [Int]) in try ids.map { try cluster.node($0).resp } }
                 let load = Load(ports: try ports([1]))
-                for id in 2...5 { try add(id, cluster) }
+                for id in 2...5 { try cluster.add(id) }
                 #expect(try voters(cluster) == ["1", "2", "3", "4", "5"])
                 load.move(to: try ports([2, 3, 5]))
                 // The first of all, which leads or did.
@@ -147,8 +141,10 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a killed node is replaced by another host, and one that lost its data by itself`() throws {
-            try TestCluster.run { cluster in
+        @Test(arguments: TestCluster.layouts)
+        func `a killed node is replaced by another host, and one that lost its data by itself`(_ layout: String) throws
+        {
+            try TestCluster.run(settings: [layout]) { cluster in
                 let load = Load(ports: [try cluster.node(1).resp])
                 try cluster.script("kill", "3")
                 let address = try cluster.join(4)
@@ -214,9 +210,11 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a node whose majority is lost for good goes on alone, and the cluster grows again from it`() throws
-        {
-            try TestCluster.run { cluster in
+        @Test(arguments: TestCluster.layouts)
+        func `a node whose majority is lost for good goes on alone, and the cluster grows again from it`(
+            _ layout: String
+        ) throws {
+            try TestCluster.run(settings: [layout]) { cluster in
                 let keys = (0..<100).map { "key-\($0)" }
                 let connection = try RESPConnection(port: cluster.node(1).resp)
                 for key in keys { try #require(try connection.ask("SET", key, "of \(key)") == .ok) }
@@ -254,14 +252,17 @@ extension EndToEnd {
                 let alarms = try cluster.kvctl("alarm", node: 1).everything
                 #expect(alarms.contains("cluster_diverged") && !alarms.contains("alone_among_others"), "\(alarms)")
                 try cluster.script("kill", "2")
-                try add(4, cluster)
+                try cluster.add(4)
                 #expect(try voters(cluster) == ["1", "4"])
                 #expect(try cluster.askUntilServed(4, ["GET", "alone"]) == .text("yes"))
             }
         }
 
-        @Test func `what is unknown, comes second or would lose a majority is refused with the numbers`() throws {
-            try TestCluster.run { cluster in
+        @Test(arguments: TestCluster.layouts)
+        func `what is unknown, comes second or would lose a majority is refused with the numbers`(
+            _ layout: String
+        ) throws {
+            try TestCluster.run(settings: [layout]) { cluster in
                 let unknown = try cluster.kvctl("member", "remove", "9")
                 #expect(unknown.code == 5)
                 #expect(unknown.everything.contains("members are 1, 2, 3"), "\(unknown.everything)")

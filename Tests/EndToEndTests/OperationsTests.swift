@@ -209,14 +209,6 @@ extension EndToEnd {
     }
 }
 
-/// A series' value in a node's metrics; nil where it is not there.
-private func metric(_ series: String, of node: TestCluster.Node) -> Double? {
-    // A node that does not answer shows no series.
-    guard let text = try? HTTPExchange.send("GET", "/metrics", port: node.http).text else { return nil }
-    let line = text.split(separator: "\n").first { $0.hasPrefix(series + " ") }
-    return line.flatMap { $0.split(separator: " ").last }.flatMap { Double($0) }
-}
-
 /// Clients that ask a node for its metrics again and again, each time over a new connection.
 private final class ScrapeStorm: Sendable {
     private struct State {

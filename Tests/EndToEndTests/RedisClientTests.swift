@@ -9,8 +9,8 @@ extension EndToEnd {
         )
         func `redis-py works unchanged, single and as a cluster client`() throws {
             let python = try #require(ForeignClients.python)
-            try TestCluster.run { cluster in
-                let ports = try cluster.addClusterListeners()
+            try TestCluster.run(options: ["--cluster-listeners"]) { cluster in
+                let ports = try cluster.clusterPorts()
                 let clusterPort = try #require(ports[2])
                 let script = Programs.root.appending(path: "scripts/lib/redis_py_transcript.py").path
                 let arguments = [script, "\(try cluster.node(2).resp)", "\(clusterPort)"]
@@ -104,8 +104,8 @@ extension EndToEnd {
         @Test(.enabled(if: ForeignClients.redisCLI != nil, "redis-cli is not installed"))
         func `redis-cli works, also as a cluster client`() throws {
             let program = try #require(ForeignClients.redisCLI)
-            try TestCluster.run { cluster in
-                let ports = try cluster.addClusterListeners()
+            try TestCluster.run(options: ["--cluster-listeners"]) { cluster in
+                let ports = try cluster.clusterPorts()
                 func cli(_ port: Int, _ words: String...) throws -> String {
                     let command = try Command.run(program, ["-p", "\(port)"] + words, within: 20)
                     try #require(command.code == 0, "\(words): \(command.everything)")

@@ -4,23 +4,6 @@ import Testing
 extension EndToEnd {
     /// Nodes that are restarted one after the other, as for an upgrade.
     @Suite struct `a rolling restart` {
-        private func roll(_ cluster: TestCluster, _ command: String, _ more: [String] = []) throws -> Command {
-            try Command.run(
-                Programs.root.appending(path: "scripts/rolling-restart").path,
-                ["--kvctl", Programs.kvctl, "--restart", command] + more,
-                environment: cluster.environment.merging(["KVNODE": Programs.kvnode]) { $1 },
-                within: 180
-            )
-        }
-
-        /// What stands for an operator's way to restart a node.
-        private func restart(_ cluster: TestCluster) -> String {
-            let call = { (action: String) in
-                "'\(Programs.cluster)' \(action) --dir '\(cluster.folder.url.path)' $KV_NODE > /dev/null"
-            }
-            return "\(call("stop")) && \(call("start"))"
-        }
-
         @Test func `of all nodes goes unnoticed by users of the client library`() throws {
             try TestCluster.run { cluster in
                 let load = ClientLoad(ports: cluster.nodes.map(\.resp), httpPorts: cluster.nodes.map(\.http))
@@ -28,7 +11,7 @@ extension EndToEnd {
                 let leader = try #require(
                     try cluster.kvctl("member", "list", "-o", "json").text.firstMatch(of: /"leader":"(\d)"/)
                 )
-                let rolled = try roll(cluster, restart(cluster))
+                let rolled = try cluster.roll(cluster.restartCommand)
                 let before = load.requests
                 #expect(Poll.until(20) { load.requests > before + 100 })
                 load.stop()
@@ -47,15 +30,15 @@ extension EndToEnd {
 
         @Test func `stops where a node does not come back, and touches nothing where one is down`() throws {
             try TestCluster.run { cluster in
-                let failed = try roll(cluster, "test $KV_NODE = 0", ["--only", "2"])
+                let failed = try cluster.roll("test $KV_NODE = 0", ["--only", "2"])
                 #expect(
                     failed.code == 1 && failed.errors.contains("node 2 exited with status 1"),
                     "\(failed.everything)"
                 )
-                let unknown = try roll(cluster, "false", ["--only", "9"])
+                let unknown = try cluster.roll("false", ["--only", "9"])
                 #expect(unknown.code == 1 && unknown.errors.contains("unknown member: 9"), "\(unknown.everything)")
                 try cluster.script("kill", "3")
-                let lost = try roll(cluster, "echo touched", ["--only", "1", "--timeout", "2"])
+                let lost = try cluster.roll("echo touched", ["--only", "1", "--timeout", "2"])
                 #expect(lost.code == 1 && lost.errors.contains("nothing was restarted"), "\(lost.everything)")
                 #expect(!lost.text.contains("touched"))
             }

@@ -47,9 +47,9 @@ extension EndToEnd {
             }
         }
 
-        @Test(.enabled(if: isOpen))
-        func `groups get their share and give it back under load, and no request fails`() throws {
-            try TestCluster.run(nodes: 3) { cluster in
+        @Test(.enabled(if: isOpen), arguments: TestCluster.layouts)
+        func `groups get their share and give it back under load, and no request fails`(_ layout: String) throws {
+            try TestCluster.run(nodes: 3, settings: [layout]) { cluster in
                 let load = Load(ports: try [1, 2, 3].map { try cluster.node($0).resp })
                 #expect(try change(cluster, "group", "add").contains("group 2 is added"))
                 let plan = try change(cluster, "shard", "join", "2", "--dry-run")
@@ -101,8 +101,8 @@ extension EndToEnd {
 
         @Test(.enabled(if: isOpen))
         func `clients of Redis Cluster are sent to the leader of the group that has the slot now`() throws {
-            try TestCluster.run(nodes: 3) { cluster in
-                let ports = try cluster.addClusterListeners()
+            try TestCluster.run(options: ["--cluster-listeners"]) { cluster in
+                let ports = try cluster.clusterPorts()
                 try change(cluster, "group", "add")
                 try change(cluster, "shard", "join", "2", "--wait", "--wait-timeout", "60s")
                 let connections = try ports.mapValues { try RESPConnection(port: $0) }

@@ -1,4 +1,5 @@
 import Foundation
+import KVClient
 import Testing
 
 extension EndToEnd {
@@ -41,19 +42,60 @@ extension EndToEnd {
             return try Command.run(Programs.kvctl, ["export"], environment: environment)
         }
 
-        @Test(
-            .enabled(
-                if: !archives.isEmpty && Programs.installed("zstd") != nil,
-                "no archive in ../shared/fixtures/stored, or no zstd to unpack it"
-            ),
-            arguments: archives
+        /// Unpacks an archive, and returns the export that its data must produce.
+        private static func unpack(_ archive: URL, into folder: TemporaryFolder) throws -> Data {
+            try Command.run("/bin/tar", ["--zstd", "-xf", archive.path, "-C", folder.url.path]).successfulText()
+            return try Data(contentsOf: folder.file("expected.jsonl"))
+        }
+
+        static let needsArchives = ConditionTrait.enabled(
+            if: !archives.isEmpty && Programs.installed("zstd") != nil,
+            "no archive in ../shared/fixtures/stored, or no zstd to unpack it"
         )
+
+        /// The archive of the last release without placement.
+        static let unplaced = archives.filter { $0.lastPathComponent.hasPrefix("9ff628d") }
+
+        @Test(needsArchives, arguments: unplaced, [3, 4])
+        func `is converted to placement without sending data`(_ archive: URL, nodes count: Int) throws {
+            let folder = try TemporaryFolder()
+            defer { folder.remove() }
+            let expected = try Self.unpack(archive, into: folder)
+            try TestCluster.run { cluster in
+                cluster.killAll()
+                for node in cluster.nodes {
+                    try FileManager.default.removeItem(atPath: node.data)
+                    try FileManager.default.moveItem(atPath: folder.file("n\(node.id)").path, toPath: node.data)
+                }
+                try cluster.script("start")
+                if count == 4 {
+                    try cluster.add(4)
+                    // The restart resets the counters, which include the snapshots for node 4.
+                    try cluster.script("stop")
+                    try cluster.script("start")
+                }
+                try cluster.kvctl("placement", "on", "--dry-run").successfulText()
+                let old = try cluster.waitForRest()
+                #expect(!old.isEnabled && old.groups.allSatisfy { $0.nodes.count == count })
+
+                try cluster.kvctl("placement", "on", "--replicas", "3", "--wait").successfulText()
+                #expect(try cluster.waitForRest().isEnabled)
+                try cluster.expectThreeReplicas(on: Array(1...count))
+                // A node collects its metrics once a second.
+                sleep(2)
+                for node in cluster.nodes { #expect(metric("kv_snapshot_sent_bytes_total", of: node) == 0) }
+                cluster.killAll()
+                try cluster.script("start")
+                #expect(Data(try cluster.kvctl("export", node: count).output) == expected)
+                try cluster.expectEqualReplicas(askingNode: count)
+            }
+        }
+
+        @Test(needsArchives, arguments: archives)
         func `opens with every key, and so does its backup`(_ archive: URL) throws {
             let folder = try TemporaryFolder()
             defer { folder.remove() }
-            let unpacked = try Command.run("/bin/tar", ["--zstd", "-xf", archive.path, "-C", folder.url.path])
-            try #require(unpacked.code == 0, "\(unpacked.everything)")
-            let expected = try Data(contentsOf: folder.file("expected.jsonl"))
+            let expected = try Self.unpack(archive, into: folder)
 
             // The files name the ports 7601 to 7603 (RESP), 770N (HTTP), 780N (peers) and 790N (gRPC).
             let ports = try TakenPort.free(12)

@@ -1,4 +1,5 @@
 import Foundation
+import Testing
 
 /// A program that ran to its end.
 struct Command {
@@ -11,6 +12,13 @@ struct Command {
 
     /// Both streams and the code, for a message.
     var everything: String { "exit \(code)\n\(text)\n\(errors)" }
+
+    /// Requires that the program succeeded, and returns its output.
+    @discardableResult
+    func successfulText(sourceLocation: SourceLocation = #_sourceLocation) throws -> String {
+        try #require(code == 0, "\(everything)", sourceLocation: sourceLocation)
+        return text
+    }
 
     struct TimedOut: Error, CustomStringConvertible {
         let description: String

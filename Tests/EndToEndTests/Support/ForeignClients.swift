@@ -38,19 +38,8 @@ enum ForeignClients {
 }
 
 extension TestCluster {
-    /// Starts all nodes anew with a listener for clients of Redis Cluster; returns its port by node.
-    func addClusterListeners() throws -> [Int: Int] {
-        try script("stop")
-        let ports = try TakenPort.free(nodes.count)
-        var found: [Int: Int] = [:]
-        for (node, port) in zip(nodes, ports) {
-            var text = try String(contentsOfFile: node.config, encoding: .utf8)
-            text += "\nresp_cluster:\n  listen: \"127.0.0.1:\(port)\"\n"
-            try Data(text.utf8).write(to: URL(filePath: node.config))
-            found[node.id] = port
-        }
-        try script("start")
-        // Only then does every node know where the others are, and can send clients there.
+    /// The ports of the cluster listeners by node, once every node can redirect clients to all other nodes.
+    func clusterPorts() throws -> [Int: Int] {
         let areConnected = Poll.until(30) {
             nodes.allSatisfy { node in
                 // A node that does not answer yet is not connected.
@@ -60,6 +49,6 @@ extension TestCluster {
             }
         }
         try #require(areConnected)
-        return found
+        return Dictionary(uniqueKeysWithValues: nodes.map { ($0.id, $0.respCluster) })
     }
 }

@@ -13,6 +13,8 @@ final class TestCluster: Sendable {
         let http: Int
         let grpc: Int
         let peer: Int
+        /// The port for clients of Redis Cluster; 0 without the option `--cluster-listeners`.
+        let respCluster: Int
     }
 
     let folder: TemporaryFolder
@@ -29,10 +31,11 @@ final class TestCluster: Sendable {
     /// Runs `body` with a cluster that is ready, and ends it whatever happens.
     ///
     /// Where `body` fails, the ends of the nodes' logs are attached to the failure. With `diskBytes`, each node's data has a
-    /// disk of that size of its own (see `SmallDisk`).
+    /// disk of that size of its own (see `SmallDisk`). `options` are passed to `scripts/cluster start`.
     static func run(
         nodes count: Int = 3,
         settings: [String] = [],
+        options: [String] = [],
         diskBytes: Int? = nil,
         _ body: (TestCluster) throws -> Void
     ) throws {
@@ -42,7 +45,7 @@ final class TestCluster: Sendable {
             try (1...count).map { try SmallDisk(at: folder.file("n\($0)"), bytes: bytes) }
         }
         defer { for disk in disks ?? [] { disk.remove() } }
-        let flags = settings.flatMap { ["--config-set", $0] }
+        let flags = options + settings.flatMap { ["--config-set", $0] }
         let started = try script(
             folder,
             ["start", "--nodes", "\(count)", "--base-port", "auto", "--timeout", "60"] + flags,
@@ -64,7 +67,9 @@ final class TestCluster: Sendable {
             let nodes: [Node]
         }
         let text = try Data(contentsOf: folder.file("cluster.json"))
-        return try JSONDecoder().decode(Description.self, from: text).nodes
+        let decoder = JSONDecoder()
+        decoder.keyDecodingStrategy = .convertFromSnakeCase
+        return try decoder.decode(Description.self, from: text).nodes
     }
 
     /// Starts a further node, or a present one without its data, which waits to be added; returns its peer address.
