@@ -279,6 +279,7 @@ struct SnapshotRestoreCommand: ParsableCommand {
         try local.perform {
             let plan = try RestorePlan(parsing: readText(plan))
             let chosen = member.map { [NodeID($0)] } ?? plan.members.keys.sorted()
+            if !dryRun { try plan.checkDirectories(of: chosen) }
             let environment = ToolEnvironment(
                 fileSystem: PosixFileSystem(),
                 clock: PosixClock(),
@@ -293,7 +294,6 @@ struct SnapshotRestoreCommand: ParsableCommand {
                 )
             }
             guard !dryRun else { return try show(shares) }
-            try plan.checkDirectories(of: chosen)
             let total = shares.reduce(0) { $0 + $1.bytes }
             var line = ProgressLine(unit: "bytes", total: total)
             var done: UInt64 = 0
