@@ -131,6 +131,7 @@ package final class PlacedCluster: @unchecked Sendable {
     package func wipe(_ id: NodeID) {
         cluster.wipe(cluster.host(id))
         cluster.host(id).isFounder = false
+        cluster.host(id).refusal = nil
     }
 
     /// Changes a node's settings from its next start on.
