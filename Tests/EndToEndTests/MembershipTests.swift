@@ -43,7 +43,8 @@ extension EndToEnd {
                 let ports = { (ids: [Int]) in try ids.map { try cluster.node($0).resp } }
                 let load = Load(ports: try ports([1]))
                 for id in 2...5 { try cluster.add(id) }
-                #expect(try voters(cluster) == ["1", "2", "3", "4", "5"])
+                // The driver may be giving nodes 4 and 5 their votes in group 0.
+                #expect(try Poll.until(30) { try voters(cluster) == ["1", "2", "3", "4", "5"] })
                 load.move(to: try ports([2, 3, 5]))
                 // The first of all, which leads or did.
                 for id in [1, 4] {
