@@ -378,7 +378,7 @@ class LocalCluster:
                 "peer": {"listen": f'127.0.0.1:{record["peer"]}'},
             }
             if self.zones:
-                tree["node"]["zone"] = "zone-" + chr(ord("a") + (record["id"] - 1) % self.zones)
+                tree["node"]["zone"] = "rack-" + chr(ord("a") + (record["id"] - 1) % self.zones)
             if record.get("resp_cluster"):
                 tree["resp_cluster"] = {"listen": f'127.0.0.1:{record["resp_cluster"]}'}
             for path, value in settings.items():

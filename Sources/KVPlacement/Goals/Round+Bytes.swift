@@ -127,7 +127,7 @@ extension Round {
         } else if let move = bestMove(where: { _ in true }) {
             let (source, target) = (hosts[move.source], hosts[move.target])
             remarks[.bytes] =
-                "node \(target.id) holds \(Words.percent(target.load, of: source.load)) as much as node \(source.id),"
+                "node \(target.id) has \(Words.percent(target.load, of: source.load)) of the share of node \(source.id),"
                 + " because zone \(target.zoneName) has more nodes: zones win over bytes"
         } else if let worst = layout.holders.max(by: { deviation($0) < deviation($1) }),
             deviation(worst) > Shares.tolerance

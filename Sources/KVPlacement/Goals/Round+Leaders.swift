@@ -38,7 +38,8 @@ extension Round {
         for ((group, leader), item) in zip(movable, assignment.items) where item.chosen != [leader] {
             let (source, target) = (hosts[leader].id, hosts[item.chosen[0]].id)
             let step = PlacementStep(.lead, group, from: source, to: target)
-            let reason = "they lead \(Int(before[leader])) and \(Int(before[item.chosen[0]])) shards"
+            let (more, fewer) = (Words.count(Int(before[leader]), "shard"), Int(before[item.chosen[0]]))
+            let reason = "node \(source) leads \(more), and node \(target) leads \(fewer)"
             if let delay = memory.delay(of: .lead(group, target), now: situation.now) {
                 wait(.leaders, "\(step.action): the last attempt did not last; the next is in \(Words.time(delay))")
             } else if begin(step, nil, .leaders, reason) {

@@ -134,7 +134,8 @@ enum MemberChanges {
         isQuiet: Bool
     ) async throws -> Bool {
         var (told, toldKind) = ("", "")
-        var toldAt = ContinuousClock.now
+        let begun = ContinuousClock.now
+        var toldAt = begun
         var last = "no node answers"
         var hasWaited = false
         while ContinuousClock.now < deadline {
@@ -146,7 +147,9 @@ enum MemberChanges {
                 last = progress.line
                 // What moves all the time is told now and then, anything new at once.
                 let now = ContinuousClock.now
-                if !isQuiet, last != told, progress.kind != toldKind || now > toldAt + .seconds(2) {
+                // A new host needs a moment to connect. Advice on starting it would mislead until then.
+                let isEarly = now < begun + .seconds(3) && members.members.contains { !$0.isSteady && !$0.isReachable }
+                if !isQuiet, !isEarly, last != told, progress.kind != toldKind || now > toldAt + .seconds(2) {
                     write("\(what): \(last)\n", to: .standardError)
                     (told, toldKind, toldAt) = (last, progress.kind, now)
                 }

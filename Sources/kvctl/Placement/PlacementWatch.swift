@@ -38,7 +38,8 @@ enum PlacementWatch {
                 if asked >= nextPlan, placement.driver != nil, let plan = try? await client.placementPlan() {
                     progress.update(running: placement.steps, planned: plan.steps)
                     // The plan of a large cluster is costly, and must take only a small part of the leader's time.
-                    nextPlan = .now + min((.now - asked) * 10, .seconds(10))
+                    let pauseMax = Duration.milliseconds(min(placement.groups.count * 20, 10_000))
+                    nextPlan = .now + min((.now - asked) * 10, pauseMax)
                 }
                 if !isQuiet {
                     line.insert(progress.news(placement))
