@@ -51,6 +51,14 @@ import Testing
         #expect(Set(cluster.replicaCounts) == [1])
     }
 
+    @Test func `a refusal names a full disk`() throws {
+        var cluster = try ModelCluster.settled("----")
+        for node: UInt64 in 1...3 { cluster[node].capacityBytes = 1 }
+        cluster.observe()
+        let reason = try #require(cluster.situation.refusalOfEmptying(NodeID(4), isRemoval: true))
+        #expect(reason.contains("has no free space") && !reason.contains("of 1 B"))
+    }
+
     @Test func `a node is not removed if the others have no room`() throws {
         var cluster = try ModelCluster.settled("----")
         for node: UInt64 in 1...4 { cluster[node].capacityBytes = 50 * gibibyte }

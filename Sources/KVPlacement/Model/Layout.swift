@@ -42,7 +42,12 @@ struct Layout {
 
         func hasRoom(for more: UInt64, upTo part: Double) -> Bool { !isLogFull && !isFilled(above: part, adding: more) }
 
-        var fillText: String { "node \(id) holds \(Words.size(bytes)) of \(Words.size(capacityBytes))" }
+        var fillText: String {
+            if isLogFull { return "the log disk of node \(id) is full" }
+            // An empty node with a full disk reports one byte, because 0 means that the capacity is unknown.
+            if capacityBytes == 1 { return "node \(id) has no free space" }
+            return "node \(id) holds \(Words.size(bytes)) of \(Words.size(capacityBytes))"
+        }
     }
 
     /// A group that can own shards.
@@ -125,7 +130,7 @@ struct Layout {
         guard !spare.isEmpty else {
             return "every other node has the group already, is unreachable or is being drained. Start or add a node"
         }
-        let fills = spare.prefix(4).map { $0.isLogFull ? "the log disk of node \($0.id) is full" : $0.fillText }
+        let fills = spare.prefix(4).map(\.fillText)
         return "no node can take \(Words.size(groups[group].bytes)) more and stay below \(Words.percent(fill))"
             + " of its capacity (\(fills.joined(separator: ", "))). Add a node or free up space"
     }
