@@ -79,6 +79,9 @@ final class Operations: OperationsService {
         case .unknown(let nearest):
             let hint = nearest.map { "; nearest: \($0)" } ?? ""
             return ServiceError(.notFound, "there is no setting '\(name)'\(hint)")
+        case .isFixed where name == "placement.replicas":
+            let remedy = "run 'kvctl placement on --replicas N' instead"
+            return ServiceError(.conflict, "\(name) is read only when the cluster is created; \(remedy)")
         case .isFixed:
             let live = LoadedConfiguration.livePaths.sorted().joined(separator: ", ")
             return ServiceError(.conflict, "\(name) cannot change without a restart; these settings can: \(live)")

@@ -77,6 +77,7 @@ extension EndToEnd {
                 #expect(try cluster.kvctl("config", "set", "logging.level", "debug").code == 0)
                 #expect(try cluster.kvctl("log-level").text.contains("debug"))
                 #expect(try cluster.kvctl("config", "set", "raft.heartbeat", "60ms").code == 5)
+                #expect(try cluster.kvctl("config", "set", "placement.replicas", "5").errors.contains("placement on"))
                 #expect(
                     try cluster.kvctl("config", "set", "limits.conections", "5").errors.contains("limits.connections")
                 )
