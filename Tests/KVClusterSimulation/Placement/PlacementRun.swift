@@ -102,8 +102,11 @@ struct PlacementRun {
             throw SimulationViolation("a member starts from its own disk", "node \(host.id): \(refusal)")
         }
         try placed.wait("the operator's orders are answered and withdrawn") { admin.isFinished }
-        // The others cannot repair without a node to spare.
-        if let dead = faults.dead, state.voters.count(where: { $0 != dead }) < replicas { placed.start(dead) }
+        if let dead = faults.dead {
+            // The driver needs a node to spare, and never cancels a replacement that the operator has ordered.
+            let needsOperator = state.voters.count { $0 != dead } < replicas || state.nodes[dead]?.replaces != nil
+            if needsOperator { placed.start(dead) }
+        }
         try rest()
     }
 
