@@ -22,7 +22,9 @@ extension Round {
             assignment.loads[leader] += weight
             if group.isPinned || chosenByHand.contains(group.id) {
                 remarks[.leaders] = "the leaders of pinned groups, and leaders chosen by hand in the last hour, stay"
-            } else if !group.isBusy, !isSendingSnapshot(group.id) {
+            } else if !group.isBusy, isSendingSnapshot(group.id) {
+                wait(.leaders, "group \(group.id) keeps its leader until a replica has received its snapshot")
+            } else if !group.isBusy {
                 let able = group.fit.filter { mayLead(hosts[$0]) }
                 assignment.items.append(Assignment.Item(weight: weight, chosen: [leader], candidates: able))
                 movable.append((group.id, leader))
