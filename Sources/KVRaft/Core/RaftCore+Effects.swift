@@ -3,14 +3,22 @@ package import KVBase
 extension RaftCore {
     /// Whether `takeEffects` has anything to hand over.
     package var hasEffects: Bool {
-        log.given < log.lastIndex || hardStateChanged || !output.messagesNow.isEmpty
+        // A comparison with nil would copy the offer.
+        if case .some = output.snapshotToInstall { return true }
+        return log.given < log.lastIndex || hardStateChanged || !output.messagesNow.isEmpty
             || !output.messagesAfterPersist.isEmpty
-            || (mayApply && log.applying < log.applicable && !isReadingToApply) || !output.readsReady.isEmpty
+            || (log.applying < log.applicable && mayApply && !isReadingToApply) || !output.readsReady.isEmpty
             || !output.readsFailed.isEmpty || currentRole != reportedRole || !output.snapshotsToSend.isEmpty
-            || output.snapshotToInstall != nil || !output.entriesNeeded.isEmpty
+            || !output.entriesNeeded.isEmpty
             || (wantsToLeaveJoint && !askedToLeaveJoint) || owesCommit
             || !output.events.isEmpty
     }
+
+    /// Returns `hasEffects`, for a class that stores the core and asks in every turn.
+    ///
+    /// The compiler copies the whole core out of a class before it calls a getter, but not before a mutating method.
+    @inline(never)
+    package mutating func checkForEffects() -> Bool { hasEffects }
 
     /// Hands over what is to be done, in `effects`, whose arrays are emptied and reused; returns whether there is anything.
     @discardableResult

@@ -12,7 +12,7 @@ extension GroupReplica {
         applyCommitted()
         serveReads()
         // The core may now hand over the next page of entries, or leave a joint configuration.
-        if core.hasEffects { host.turnEnd.ask() }
+        if core.checkForEffects() { host.turnEnd.ask() }
     }
 
     /// Applies entries in order, up to `applyBytesMax` in one turn so that replies and messages are not delayed.

@@ -59,6 +59,7 @@ extension GroupReplica {
     }
 
     func proposeWrites() {
+        guard !proposals.filling.isEmpty else { return }
         // Flushes are behind: writes wait here, bounded, and not in the memtables.
         guard !isStorageBehind, !isQuarantined, !host.log.takesNoEntries(proposals.bytes) else { return }
         // During a transfer, writes wait: they go to the new leader, or are proposed here if the transfer fails.

@@ -64,7 +64,7 @@ extension GroupReplica {
     ///
     /// Home scheduler only.
     package func logCommit() {
-        guard stopReason == nil, !core.hasEffects,
+        guard stopReason == nil, !core.checkForEffects(),
             durability.beginRecording(commit: core.log.commit, logged: host.log.commit(id))
         else { return }
         host.queue(NodeLogWork(group: id, hardState: core.hardState) {})
