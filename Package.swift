@@ -408,7 +408,7 @@ let needed: Set<String> = {
 /// Tests compute with these modules for minutes, so debug builds optimize them too, and keep their assertions.
 let computing: Set<String> = [
     "KVBase", "KVEnvironment", "KVLog", "KVStorage", "KVRaft", "KVController", "KVService", "KVReplication", "KVNode",
-    "KVScript", "KVStandalone", "KVSimulation", "KVLinearizability", "KVClusterSimulation",
+    "KVPlacement", "KVScript", "KVStandalone", "KVSimulation", "KVLinearizability", "KVClusterSimulation",
 ]
 
 /// These modules are on no hot path, so they are optimized for size.
