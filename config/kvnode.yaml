@@ -21,7 +21,7 @@ node:
   # The rack or availability zone of this host. The cluster spreads the replicas of each group over the zones.
   # Takes text of 1 to 64 bytes. Environment: KVNODE_NODE_ZONE.
   # Default: The node shares a zone with no other node.
-  # zone: "/fast-disk/log"
+  # zone: "rack-a"
 
 # The initial cluster. These settings are read when the data directory is created. Make later changes with kvctl.
 cluster:
