@@ -129,6 +129,8 @@ package final class PlacedCluster: @unchecked Sendable {
 
     /// Stops a node and empties its disk, so that it asks to join at its next start.
     package func wipe(_ id: NodeID) {
+        // A planned power failure would interrupt the erasing and leave the old data behind.
+        cluster.host(id).disk.faults.crashAt = nil
         cluster.wipe(cluster.host(id))
         cluster.host(id).isFounder = false
         cluster.host(id).refusal = nil
