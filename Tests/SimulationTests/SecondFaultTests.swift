@@ -3,6 +3,7 @@ import KVClusterSimulation
 import KVController
 import KVNode
 import KVService
+import KVSimulation
 import Testing
 
 /// A node or a link fails while a change is under way, or while another node is down.
@@ -59,6 +60,20 @@ struct SecondFaultTests {
         }
         placed.deafen(leader, to: .controller, for: .seconds(120))
         return leader
+    }
+
+    @Test func `a follower refers the replacement of a wiped host to the leader without waiting`() throws {
+        let placed = try PlacedCluster(seed: 1, nodes: 3)
+        let leader = try placed.leader(of: .controller)
+        let followers = placed.running.filter { $0 != leader }
+        let lost = followers[0]
+        placed.crash(lost)
+        try placed.run(for: .seconds(3))
+        let change = MemberChange.replace(lost, by: lost, peerAddress: PlacedCluster.address(lost), isKnownLost: false)
+        let begun = placed.world.now
+        let answer = try placed.ask(followers[1]) { $0.change(change, completion: $1) }
+        #expect(throws: ServiceError.self) { try answer.get() }
+        #expect(placed.world.now - begun < 1_000_000_000)
     }
 
     @Test func `a leader without a view lease gives its group to a follower`() throws {

@@ -14,9 +14,10 @@ extension Node: AdminService {
             guard case .replace(let node, let new, _, isKnownLost: false) = change, new == node, isAway(node) else {
                 return checkAndCarryOut(change, completion)
             }
-            // The host may have been started a moment ago, and calls again within a second.
+            // The host may have been started a moment ago, and calls again within a second. Only the leader notes
+            // such calls, so any other node would wait in vain and use up the caller's time.
             wait(until: clock.monotonicNanoseconds + Self.callNanosecondsMax) { [self] in
-                hasNewIncarnation(node) || !isAway(node)
+                hasNewIncarnation(node) || !isAway(node) || groups[.controller]?.isLeader != true
             } then: { [self] in
                 checkAndCarryOut(change, completion)
             }
