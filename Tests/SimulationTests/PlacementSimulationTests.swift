@@ -49,6 +49,11 @@ struct PlacementSimulationTests {
         #expect(totals.snapshots >= 40)
     }
 
+    @Test func `a leader that crashed after a change of members can send the snapshot that its majority needs`() throws
+    {
+        #expect(try SimulationTests.run([1_516], Self.options).snapshots > 0)
+    }
+
     @Test func `a seed repeats its run exactly`() throws {
         #expect(try Simulation.run(seed: 3, Self.options).table == Simulation.run(seed: 3, Self.options).table)
     }

@@ -58,7 +58,9 @@ extension NodeOpener {
         }
         // Every entry that a tablet holds durably was committed.
         let held = machine.tablets.map(\.tablet.mark.appliedIndex).max() ?? 0
-        hard.commit = max(hard.commit, held)
+        // So was the stored membership. A leader that forgot this could send no snapshot until it commits again, and it may
+        // need the snapshot's receiver for that.
+        hard.commit = max(hard.commit, held, min(store.state.membershipIndex, found?.lastIndex ?? 0))
         var tail = RecoveredTail(cut: cut, bytesMax: settings.group.logBytesInMemoryMax)
         try nodeLog.forEachEntry(id, from: cut.index + 1) { entry in
             tail.take(entry)
