@@ -81,13 +81,14 @@ extension Node {
         guard !silent.contains(target) else {
             return .failure(ServiceError(.conflict, "node \(target) does not answer, so it cannot lead"))
         }
-        guard couldLead(target, group) else {
-            let text = "node \(target) cannot lead group \(group.id) before it has caught up"
-            return .failure(ServiceError(.conflict, text + shortfallText(of: [target], in: group, silent: silent)))
-        }
+        // A full node also falls behind, so the disk is the cause to name.
         if node != nil, group.isDiskFull(on: target) {
             let text = "the disk of node \(target) is full: as leader of group \(group.id) it would refuse writes"
             return .failure(ServiceError(.conflict, text))
+        }
+        guard couldLead(target, group) else {
+            let text = "node \(target) cannot lead group \(group.id) before it has caught up"
+            return .failure(ServiceError(.conflict, text + shortfallText(of: [target], in: group, silent: silent)))
         }
         do throws(ServiceError) {
             try group.transferLeadership(to: target)

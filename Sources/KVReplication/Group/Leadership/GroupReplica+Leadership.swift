@@ -37,7 +37,7 @@ extension GroupReplica {
     package func successor(where isFit: (NodeID) -> Bool) -> NodeID? {
         let voters = Set(core.configuration.voters)
         let candidates = core.progress.compactMap { progress -> Leadership.Candidate? in
-            guard voters.contains(progress.replica), progress.replica != replica, progress.isRecentlyActive,
+            guard voters.contains(progress.replica), progress.replica != replica, isActive(progress),
                 let node = membership.node(of: progress.replica), isFit(node)
             else { return nil }
             return Leadership.Candidate(
@@ -48,6 +48,12 @@ extension GroupReplica {
             )
         }
         return leadership.successor(among: candidates)
+    }
+
+    /// Raft clears its flags at each quorum check, and a full leader would refuse writes until the next answer.
+    private func isActive(_ progress: ReplicaProgress) -> Bool {
+        progress.isRecentlyActive
+            || (isOwnDiskFull && !standings.isSilent(progress.replica, at: host.clock.monotonicNanoseconds))
     }
 
     /// Whether the wall clock of this node is wrong, as far as a majority can tell.

@@ -61,6 +61,10 @@ package struct ReplicaStandings: Sendable {
     /// A replica answered.
     package mutating func heard(from replica: ReplicaID, at now: UInt64) { heardAt[replica] = now }
 
+    func isSilent(_ replica: ReplicaID, at now: UInt64) -> Bool {
+        heardAt[replica].map { now > $0 + silenceNanoseconds } ?? true
+    }
+
     /// Judges all replicas but `own` anew by what the leader knows of each.
     package mutating func judge(_ progress: [ReplicaProgress], own: ReplicaID, commit: LogIndex, now: UInt64) {
         guard let began = samples.first?.at else { return }
@@ -78,7 +82,7 @@ package struct ReplicaStandings: Sendable {
             } else if let old, other.match < old.commit {
                 close.remove(other.replica)
             }
-            let isSilent = heardAt[other.replica].map { now > $0 + silenceNanoseconds } ?? true
+            let isSilent = isSilent(other.replica, at: now)
             guard isSilent || !close.contains(other.replica) else { continue }
             // A new leader has not heard from all yet.
             if !needsSnapshot, shortfalls == nil, now < began + Self.closeNanoseconds { isKnown = false }

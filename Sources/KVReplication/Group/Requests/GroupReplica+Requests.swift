@@ -12,6 +12,8 @@ extension GroupReplica {
         } else if let quarantineError {
             origin.fail(quarantineError)
         } else if request.item.isWrite {
+            // A failed flush shows a full disk between two ticks; the write can then wait for the next leader.
+            if isOwnDiskFull { leaveLeadershipToFitterNode(host.clock.monotonicNanoseconds) }
             let fits = !hasNoRoom(for: request) && proposals.bytes + request.bytes.count <= settings.uncommittedBytesMax
             guard pressure.admitWrite(fits: fits, joinsPrevious: request.item.joinsPrevious) else {
                 return origin.fail(writeRefusal)
