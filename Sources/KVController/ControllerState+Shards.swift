@@ -49,7 +49,7 @@ extension ControllerState {
         moves.min { $0.key < $1.key }.map { ($0.key, $0.value) }
     }
 
-    /// Who is to own which shard once all moves are carried out; nil before initialization.
+    /// The owner of each shard once all moves are carried out; nil before initialization.
     package var aimedMap: ShardMap? {
         guard var map = shardMap else { return nil }
         for (shard, move) in moves {
@@ -73,7 +73,8 @@ extension ControllerState {
         }
     }
 
-    func refusalWhileShardsMove(on node: NodeID) -> String? {
+    /// Why the replicas on a node cannot change now; nil if they can.
+    package func refusalWhileShardsMove(on node: NodeID) -> String? {
         guard placement != nil else { return nil }
         return dataGroups.first { replica(of: $0, on: node) != nil && isMovingShards($0) }.flatMap(
             refusalWhileShardsMove(_:)

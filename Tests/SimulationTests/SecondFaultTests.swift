@@ -52,6 +52,16 @@ struct SecondFaultTests {
         try retire(NodeID(3), by: remedy, in: placed)
     }
 
+    @Test func `a replacement waits for the shard moves that the driver began`() throws {
+        let placed = try PlacedCluster(seed: 1, nodes: 3) { $0.zone = "" }
+        let (old, new) = (NodeID(3), NodeID(5))
+        try placed.write(keys: 12)
+        try placed.add(NodeID(4))
+        try placed.wait("shards move") { placed.state.refusalWhileShardsMove(on: old) != nil }
+        let change = MemberChange.replace(old, by: new, peerAddress: PlacedCluster.address(new))
+        #expect(try placed.ask(placed.leader(of: .controller)) { $0.change(change, completion: $1) }.get())
+    }
+
     /// Moves the leadership of group 0 away from a group's leader, which then hears nothing more from group 0.
     private func cutOffLeader(of group: GroupID, in placed: PlacedCluster) throws -> NodeID {
         let leader = try placed.leader(of: group)

@@ -26,13 +26,34 @@ extension Node: AdminService {
 
     /// The longest pause between two join requests of a host.
     private static let callNanosecondsMax: UInt64 = 4_000_000_000
+    /// Long enough for an election and a few moves, and shorter than kvctl's timeout.
+    private static let shardMovesNanosecondsMax: UInt64 = 3_000_000_000
 
     private func checkAndCarryOut(
         _ change: MemberChange,
         _ completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void
     ) {
         guard groups[.controller]?.isLeader == true else { return callRollAndCarryOut(change, completion) }
-        refreshReports { [self] in callRollAndCarryOut(change, completion) }
+        afterShardMoves(blocking: change) { [self] in
+            refreshReports { [self] in callRollAndCarryOut(change, completion) }
+        }
+    }
+
+    /// Waits a bounded time for shard moves that would get a change refused, and keeps the driver from starting more.
+    private func afterShardMoves(blocking change: MemberChange, _ next: @escaping @Sendable () -> Void) {
+        let node: NodeID
+        switch change {
+        case .promote(let id), .replace(let id, _, _, _): node = id
+        case .add, .remove: return next()
+        }
+        guard controller.state.refusalWhileShardsMove(on: node) != nil else { return next() }
+        let deadline = clock.monotonicNanoseconds + Self.shardMovesNanosecondsMax
+        placing.pace.pause(until: deadline + Self.shardMovesNanosecondsMax)
+        wait(until: deadline) { [self] in
+            controller.state.refusalWhileShardsMove(on: node) == nil || groups[.controller]?.isLeader != true
+        } then: {
+            next()
+        }
     }
 
     private func callRollAndCarryOut(

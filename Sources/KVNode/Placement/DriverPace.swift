@@ -21,10 +21,11 @@ struct DriverPace {
     private var changedAt: UInt64 = 0
     private var earliest: UInt64 = 0
     private var latest: UInt64 = 0
+    private var pausedUntil: UInt64 = 0
 
     /// Whether a run begins now; if so, `finish` must follow.
     mutating func begin(_ trigger: Trigger, now: UInt64) -> Bool {
-        guard !isRunning, now >= earliest, now >= latest || trigger != seen else { return false }
+        guard !isRunning, now >= max(earliest, pausedUntil), now >= latest || trigger != seen else { return false }
         if trigger != seen { (seen, changedAt) = (trigger, now) }
         isRunning = true
         return true
@@ -36,6 +37,9 @@ struct DriverPace {
         let isAlert = now - changedAt < Self.alertNanoseconds
         latest = now + (isAtRest ? Self.restingNanoseconds : isAlert ? 0 : Self.waitingNanoseconds)
     }
+
+    /// Lets an operator's order go first.
+    mutating func pause(until time: UInt64) { pausedUntil = time }
 
     /// Makes the next run begin as soon as possible.
     mutating func hurry() { seen = Trigger() }
