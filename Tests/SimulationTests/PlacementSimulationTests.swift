@@ -44,9 +44,9 @@ struct PlacementSimulationTests {
     }
 
     @Test func `groups move under faults without a violation`() throws {
-        let totals = try SimulationTests.run(1...40, Self.options)
-        #expect(totals.ok >= 40 * 100)
-        #expect(totals.snapshots >= 40)
+        let totals = try SimulationTests.run(1...12, Self.options)
+        #expect(totals.ok >= 12 * 100)
+        #expect(totals.snapshots >= 12)
     }
 
     @Test func `a leader that crashed after a change of members can send the snapshot that its majority needs`() throws

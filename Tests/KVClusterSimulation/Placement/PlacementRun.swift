@@ -53,6 +53,11 @@ struct PlacementRun {
     }
 
     func run() throws -> SimulationTotals {
+        // The jobs and callbacks form cycles, which would keep every seed's cluster in memory.
+        defer {
+            placed.watch.onEvent = nil
+            placed.cluster.end()
+        }
         do {
             try placed.write(keys: Self.keyCount)
             try disturb()
