@@ -2,7 +2,7 @@ package import KVBase
 
 /// A command to group 0.
 package enum ControllerCommand: Sendable, Equatable {
-    /// What a cluster starts with.
+    /// The initial state of a cluster.
     package struct Plan: Sendable, Equatable {
         /// The cluster's id.
         package var cluster: ClusterID
@@ -12,7 +12,7 @@ package enum ControllerCommand: Sendable, Equatable {
         package var nodes: [NodeID: [String: String]]
         /// The groups' replicas; the controller's group and every owner of a shard must be among them.
         package var groups: [GroupID: [ReplicaID: NodeID]]
-        /// Who owns which shard.
+        /// The owner of each shard.
         package var shardMap: ShardMap
         /// The number of replicas of each group, if placement is on from the start.
         package var placedReplicas: Int?

@@ -84,7 +84,7 @@ struct Invariants {
         let options = cluster.options
         for host in cluster.live {
             let isDiskAtFault = !options.faults.isDisjoint(with: .disk)
-            // What a disk did is found by the replica itself, and a shard that moved while a node was away is fetched; what differs from the
+            // Disk damage is found by the replica itself, and a shard that moved while a node was away is fetched; what differs from the
             // others was done by a bug.
             if !options.expectsRebuild,
                 let found = host.node?.quarantines.first(where: {

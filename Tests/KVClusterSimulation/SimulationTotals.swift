@@ -1,7 +1,7 @@
 import KVNode
 import KVSimulation
 
-/// What happened in a run, or in many.
+/// The counts of one run, or of many.
 package struct SimulationTotals: Sendable {
     /// Runs summed up.
     package var runs = 0

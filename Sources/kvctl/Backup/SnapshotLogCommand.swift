@@ -130,7 +130,7 @@ struct SnapshotLogCommand: AsyncParsableCommand {
         let limit = max(global.timeout.duration, .seconds(60))
         var last = before
         var goal: UInt64?
-        // What the node hands out has every write that was answered before it was asked.
+        // The backup has every write that was answered before it was asked.
         let asked = UInt64(Date().timeIntervalSince1970 * 1_000)
         var isWhole = true
         while goal.map({ last < $0 }) ?? true {
