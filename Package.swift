@@ -116,11 +116,12 @@ let modules: [Module] = [
     Module("KVRaft", .library, ["KVBase", "DequeModule"]),
     Module("KVController", .library, ["KVBase"]),
     Module("KVService", .library, ["KVBase"]),
+    Module("KVCollections", .library, ["KVBase", "KVService"]),
     Module("KVPlacement", .library, ["KVBase", "KVController", "KVService"]),
     Module(
         "KVReplication",
         .library,
-        ["KVBase", "KVEnvironment", "KVLog", "KVRaft", "KVService", "KVStorage", "DequeModule"]
+        ["KVBase", "KVCollections", "KVEnvironment", "KVLog", "KVRaft", "KVService", "KVStorage", "DequeModule"]
     ),
     Module("KVTelemetry", .library, ["KVBase", "CoreMetrics", "Logging"]),
     Module(
@@ -225,7 +226,7 @@ let modules: [Module] = [
     ),
     Module("KVLinearizability", .library, in: "Tests/KVLinearizability"),
     // A dictionary behind the service's interface, for the tests of the protocols.
-    Module("KVFakeService", .library, ["KVBase", "KVService"], in: "Tests/KVFakeService"),
+    Module("KVFakeService", .library, ["KVBase", "KVCollections", "KVService"], in: "Tests/KVFakeService"),
     Module(
         "KVClusterSimulation",
         .library,
@@ -408,7 +409,7 @@ let needed: Set<String> = {
 /// Tests compute with these modules for minutes, so debug builds optimize them too, and keep their assertions.
 let computing: Set<String> = [
     "KVBase", "KVEnvironment", "KVLog", "KVStorage", "KVRaft", "KVController", "KVService", "KVReplication", "KVNode",
-    "KVPlacement", "KVScript", "KVStandalone", "KVSimulation", "KVLinearizability", "KVClusterSimulation",
+    "KVCollections", "KVPlacement", "KVScript", "KVStandalone", "KVSimulation", "KVLinearizability", "KVClusterSimulation",
 ]
 
 /// These modules are on no hot path, so they are optimized for size.

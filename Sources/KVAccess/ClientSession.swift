@@ -73,6 +73,12 @@ package final class ClientSession: KeyValueService {
         }
     }
 
+    /// Whether the client may read or write a key: a script holds up its group, so it needs a reason to run there.
+    package func mayUse(_ key: UnsafeRawBufferPointer) -> Bool {
+        guard case .limited(let principal) = standing, principal.mayDo(.read, with: key) else { return mayWrite(key) }
+        return true
+    }
+
     /// Whether there are keys that the client may write: a session takes room on every node.
     private var mayWriteSomething: Bool {
         switch standing {
@@ -93,6 +99,9 @@ package final class ClientSession: KeyValueService {
         guard let control, control.isRequired else { return true }
         return currentPrincipal(control)?.isAdministrator == true
     }
+
+    /// The user that the client has proved to be; nil if nobody is asked, or the proof is no longer valid.
+    package var principal: Principal? { control.flatMap(currentPrincipal) }
 
     /// Who the client is, for logs; `default` where nobody asked.
     package var name: String {
@@ -126,6 +135,15 @@ package final class ClientSession: KeyValueService {
         case .free: true
         case .locked: false
         case .limited(let principal): Self.allowed(batch, to: principal).allSatisfy { $0 }
+        }
+    }
+
+    /// Whether the client may have one request done.
+    package func mayDo(_ request: Request) -> Bool {
+        switch standing {
+        case .free: true
+        case .locked: false
+        case .limited(let principal): request.isAllowed(to: principal)
         }
     }
 
@@ -293,4 +311,5 @@ package final class ClientSession: KeyValueService {
     }
 
     package var requestLimits: RequestLimits { service.requestLimits }
+    package var hasCollections: Bool { service.hasCollections }
 }

@@ -19,6 +19,8 @@ package enum Limits {
     package static let entryBytesMax = batchBytesMax + (2 << 20)
     /// How many bytes of rows one entry writes to one tablet, at most: its own, and those that short commands make anew from long values.
     package static let stagedBytesMax = 3 * batchBytesMax
+    /// How many further bytes one entry writes to one tablet for commands on collections, at most.
+    package static let stagedCollectionBytesMax = 64 << 20
     /// How many shards a cluster is created with unless told otherwise.
     package static let shardCountDefault = 16
 }

@@ -85,4 +85,15 @@ package struct PlantedBugs: OptionSet, Sendable {
     package static let reusesGroupNumber = PlantedBugs(rawValue: 1 << 28)
     /// A shard move counts as settled before a majority of the target has stored the shard.
     package static let settlesTooEarly = PlantedBugs(rawValue: 1 << 29)
+
+    // MARK: Collections
+
+    /// A transaction that is rolled back restores a collection's counter, but not its pages.
+    package static let rollbackKeepsPages = PlantedBugs(rawValue: 1 << 30)
+    /// RENAME does not tell the collector the new name of a collection.
+    package static let collectorOverlooksRename = PlantedBugs(rawValue: 1 << 31)
+    /// Other writes are logged between a program's run and its own entry.
+    package static let releasesLaneEarly = PlantedBugs(rawValue: 1 << 32)
+    /// Collections are logged before all members have confirmed that they know them.
+    package static let logsCollectionsEarly = PlantedBugs(rawValue: 1 << 33)
 }

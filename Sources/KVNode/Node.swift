@@ -7,6 +7,7 @@ package import KVReplication
 package import KVService
 import KVStorage
 import Logging
+import Synchronization
 
 /// One node of a cluster: its identity, log, groups and router.
 ///
@@ -33,6 +34,9 @@ package final class Node: KeyValueService, @unchecked Sendable {
     var placing: PlacementWork
     var peers: Peers
     var parked: ParkedRequests
+    var gate = CollectionGate()
+    /// Whether the cluster's feature level allows collections, for other threads.
+    let allowsCollections = Atomic(false)
     var proxies: OutgoingProxies
     var remote: RemoteGroups
     var repliesReady: [IncomingProxy] = []
@@ -101,6 +105,7 @@ package final class Node: KeyValueService, @unchecked Sendable {
         parked = ParkedRequests(countMax: settings.leaderWaitersMax)
         peers = Peers(idleNanoseconds: settings.peerIdleNanoseconds)
         access = AccessControl(isDemanded: settings.demandsAuthentication)
+        noteFeatureLevel()
         if let position = parts.recovered.tornTail {
             log.warning("truncated a torn write at the end of the log", metadata: ["at": "\(position)"])
         }

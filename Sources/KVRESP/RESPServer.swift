@@ -7,7 +7,7 @@ package import NIOCore
 import NIOPosix
 import Synchronization
 
-/// Serves the Redis protocol on one address: RESP2 and RESP3, pipelined or not, commands on strings.
+/// Serves the Redis protocol on one address: RESP2 and RESP3, pipelined or not.
 ///
 /// It decodes, calls the service and encodes; it holds no data. A connection stays on the event loop that accepted it. Bounds are in
 /// `RESPSettings`. Any thread may call it.
@@ -32,6 +32,9 @@ package final class RESPServer: Sendable {
         shared = RESPShared(service, authenticator, settings, metrics, logger)
         unexpectedTLS = UnexpectedTLS.Notice(logger, "resp.tls")
     }
+
+    /// A runner for the scripts that any node's listener sends to this node's leaders; it never uses the event loop's thread.
+    package func makeScriptRunner(_ eventLoop: any EventLoop) -> any ProgramRunner { ScriptRunner(shared, eventLoop) }
 
     /// Listens.
     ///

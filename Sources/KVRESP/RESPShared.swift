@@ -92,6 +92,7 @@ final class RESPShared: Sendable {
     let errors = ErrorCounts()
     let scripts = ScriptCache()
     let scriptGate = ScriptGate()
+    let packing = PackingLimits()
     private let state = Mutex(State())
 
     init(

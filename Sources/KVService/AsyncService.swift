@@ -15,6 +15,8 @@ package struct OwnedReply: Sendable, Equatable {
     package var integer: Int64
     /// Bytes where the outcome has some; nil is "no value", not "empty".
     package var value: [UInt8]?
+    /// The type of the key's value, for `found` and `result`.
+    package var type: ValueType
 
     /// An answer with these parts.
     package init(
@@ -22,13 +24,15 @@ package struct OwnedReply: Sendable, Equatable {
         version: UInt64 = 0,
         expiresAt: UInt64 = 0,
         integer: Int64 = 0,
-        value: [UInt8]? = nil
+        value: [UInt8]? = nil,
+        type: ValueType = .string
     ) {
         self.outcome = outcome
         self.version = version
         self.expiresAt = expiresAt
         self.integer = integer
         self.value = value
+        self.type = type
     }
 
     /// A copy of `reply`.
@@ -38,8 +42,17 @@ package struct OwnedReply: Sendable, Equatable {
             version: reply.version,
             expiresAt: reply.expiresAt,
             integer: reply.integer,
-            value: reply.value.map { [UInt8]($0) }
+            value: reply.value.map { [UInt8]($0) },
+            type: reply.type
         )
+    }
+
+    /// Hands it over as a borrowed reply.
+    package func lend(_ body: (borrowing Reply) -> Void) {
+        (value ?? []).withUnsafeBytes { bytes in
+            let lent = value == nil ? nil : bytes
+            body(Reply(outcome, version: version, expiresAt: expiresAt, integer: integer, value: lent, type: type))
+        }
     }
 }
 

@@ -47,9 +47,14 @@ package protocol KeyValueService: AnyObject, Sendable {
 
     /// The limits that edges enforce while they read, before a whole request is there.
     var requestLimits: RequestLimits { get }
+
+    /// Whether all members are known to understand collections; until then, no key holds one.
+    var hasCollections: Bool { get }
 }
 
 extension KeyValueService {
+    package var hasCollections: Bool { true }
+
     /// Counts the keys of all shards.
     package func count(
         _ consistency: Consistency,
@@ -181,15 +186,17 @@ package struct ScanPage: Sendable, Equatable {
     package struct Row: Sendable, Equatable {
         /// The user's key.
         package var key: [UInt8]
-        /// The value; empty where only keys were asked for.
+        /// The value; empty for a collection, and if only keys were asked for.
         package var value: [UInt8]
         /// The key's version.
         package var version: UInt64
         /// When it expires, in milliseconds since 1970; 0 for never.
         package var expiresAt: UInt64
+        package var type: ValueType
 
         /// A row with these parts.
-        package init(key: [UInt8], value: [UInt8], version: UInt64, expiresAt: UInt64) {
+        package init(key: [UInt8], value: [UInt8], version: UInt64, expiresAt: UInt64, type: ValueType = .string) {
+            self.type = type
             self.key = key
             self.value = value
             self.version = version

@@ -21,6 +21,8 @@ package struct ServiceError: Error, Equatable, Sendable {
         package static let notANumber = Code(rawValue: "not_a_number")
         /// A number would leave 64 bits, or a value its limit.
         package static let outOfRange = Code(rawValue: "out_of_range")
+        /// The key holds a value of another type; nothing was done.
+        package static let wrongType = Code(rawValue: "wrong_type")
         /// No leader was found in time; nothing was done.
         package static let noLeader = Code(rawValue: "no_leader")
         /// This replica is not the leader and was told not to proxy.
@@ -90,7 +92,6 @@ extension ServiceError.Code {
     package static let all: [ServiceError.Code] = [
         .badRequest, .tooLarge, .notAnInteger, .notANumber, .outOfRange, .noLeader, .notLeader, .moving, .overloaded,
         .diskFull, .unknownOutcome, .timeout, .corruption, .unavailable, .cursorExpired, .notFound, .conflict,
-        .internalError, .unauthenticated,
-        .permissionDenied, .accessConflict, .accessNotFound,
+        .internalError, .unauthenticated, .permissionDenied, .accessConflict, .accessNotFound, .wrongType,
     ]
 }

@@ -58,7 +58,7 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
     )
     try await consensus.start()
     security.start()
-    let resp = makeRESPServices(configuration, node, security, metrics, log)
+    let resp = makeRESPServices(configuration, node, machine.home, security, metrics, log)
     do {
         for service in resp { try await service.start(on: group) }
     } catch {
@@ -145,6 +145,7 @@ private func makeMetricsServer(
 private func makeRESPServices(
     _ configuration: NodeConfiguration,
     _ node: Node,
+    _ loop: any EventLoop,
     _ security: Security,
     _ metrics: MetricRegistry,
     _ log: Logger
@@ -161,6 +162,7 @@ private func makeRESPServices(
         )
     }
     let plain = makeServer(settings)
+    node.setProgramRunner(plain.makeScriptRunner(loop))
     var services = [RESPService(configuration.resp.listen, plain)]
     if let listener = configuration.respCluster.listener {
         settings.isRedirecting = true

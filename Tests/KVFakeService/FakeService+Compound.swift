@@ -1,4 +1,5 @@
 import KVBase
+import KVCollections
 import KVService
 
 // Requests that hold others, done on a copy of the state where they may have to be taken back.
@@ -19,7 +20,9 @@ extension FakeService.State {
                 try Request.requests(ofTransaction: bytes),
                 isAllOrNothing: request.flags.contains(.allOrNothing)
             )
-        case .rename(let destination, let options): return rename(Array(request.key), Array(destination), options)
+        case .rename(let destination, let options): return try rename(Array(request.key), Array(destination), options)
+        case .collection(let collection): return try serve(collection, request)
+        case .program(let program): return run(Array(program))
         case .clear:
             rows = [:]
             return FakeReply(outcome: .done)
@@ -69,9 +72,23 @@ extension FakeService.State {
         return FakeReply(outcome: .done, version: revision, value: bytes)
     }
 
-    private mutating func rename(_ key: [UInt8], _ destination: [UInt8], _ options: RenameOptions) -> FakeReply {
+    private mutating func rename(_ key: [UInt8], _ destination: [UInt8], _ options: RenameOptions) throws -> FakeReply {
         guard var row = rows[key], row.expiresAt == 0 || row.expiresAt > now else { return FakeReply(outcome: .absent) }
         if options.contains(.onlyIfAbsent), rows[destination] != nil { return FakeReply(outcome: .conditionFailed) }
+        if row.kind.isSpread, key != destination, let spread = self.row(of: key[...]) {
+            let keepsSource = options.contains(.keepsSource)
+            _ = store(
+                try CollectionEngine.move(
+                    spread,
+                    from: key[...],
+                    to: destination[...],
+                    keepsSource: keepsSource,
+                    on: self,
+                    context
+                )
+            )
+            return FakeReply(outcome: .done, version: revision)
+        }
         revision += 1
         row.version = revision
         if !options.contains(.keepsSource) { rows[key] = nil }
@@ -81,20 +98,5 @@ extension FakeService.State {
 }
 
 extension FakeReply {
-    func append(to bytes: inout [UInt8], tag: UInt64) {
-        (value ?? []).withUnsafeBytes { view in
-            ReplyFormat.append(
-                Reply(
-                    outcome,
-                    version: version,
-                    expiresAt: expiresAt,
-                    integer: integer,
-                    value: value == nil ? nil : view,
-                    error: error
-                ),
-                tag: tag,
-                to: &bytes
-            )
-        }
-    }
+    func append(to bytes: inout [UInt8], tag: UInt64) { lend { ReplyFormat.append($0, tag: tag, to: &bytes) } }
 }

@@ -8,39 +8,45 @@ struct FakeReply: Sendable {
     var expiresAt: UInt64 = 0
     var integer: Int64 = 0
     var value: [UInt8]?
+    var type = ValueType.string
     var error: ServiceError?
 
-    func hand(to sink: any ReplySink, _ tag: UInt64) {
-        guard let value else {
-            return sink.complete(
-                tag,
-                Reply(outcome, version: version, expiresAt: expiresAt, integer: integer, error: error)
-            )
-        }
-        value.withUnsafeBytes { bytes in
-            sink.complete(
-                tag,
-                Reply(outcome, version: version, expiresAt: expiresAt, integer: integer, value: bytes, error: error)
-            )
+    func hand(to sink: any ReplySink, _ tag: UInt64) { lend { sink.complete(tag, $0) } }
+
+    func lend(_ body: (borrowing Reply) -> Void) {
+        OwnedReply(outcome, version: version, expiresAt: expiresAt, integer: integer, value: value, type: type).lend {
+            var reply = copy $0
+            reply.error = error
+            body(reply)
         }
     }
 }
 
 extension FakeService.State {
-    mutating func serve(_ bytes: UnsafeRawBufferPointer) -> FakeReply {
+    mutating func serve(_ bytes: UnsafeRawBufferPointer, isInParts: Bool = true) -> FakeReply {
         if let error { return FakeReply(outcome: .failed, error: error) }
         do {
-            return try serve(Request(bytes))
+            let request = try Request(bytes)
+            switch request.body {
+            case .collection(let collection):
+                return try serve(collection, request, isInParts: isInParts && !collection.command.isWrite)
+            case .readOn(let number): return try readOn(number)
+            default: return serve(request)
+            }
         } catch {
             return failure(.internalError, "\(error)")
         }
     }
 
     mutating func serve(_ request: Request) -> FakeReply {
-        if request.operation.isCompound { return serveCompound(request) }
+        if request.operation.isCompound || request.operation == .collectionRead { return serveCompound(request) }
         let key = Array(request.key)
-        if let row = rows[key], row.expiresAt != 0, row.expiresAt <= now { rows[key] = nil }
+        if self.row(of: key[...]) == nil { rows[key] = nil }
         let row = rows[key]
+        let takesAnyType = [.head, .put, .delete, .expire].contains(request.operation)
+        if let row, row.kind.type != .string, !takesAnyType || request.flags.contains(.returnPrevious) {
+            return FakeReply(outcome: .failed, error: .wrongType)
+        }
         switch request.body {
         case .get:
             guard let row else { return FakeReply(outcome: .absent) }
@@ -57,7 +63,8 @@ extension FakeService.State {
                 outcome: .found,
                 version: row.version,
                 expiresAt: row.expiresAt,
-                integer: Int64(row.value.count)
+                integer: Int64(row.value.count),
+                type: row.kind.type
             )
         case .put(let value, let condition, let expiry):
             if let refusal = check(condition, row, request.flags) { return refusal }
@@ -190,9 +197,10 @@ extension FakeService.State {
             rows[key].map {
                 ScanPage.Row(
                     key: key,
-                    value: request.keysOnly ? [] : $0.value,
+                    value: request.keysOnly || $0.kind.type != .string ? [] : $0.value,
                     version: $0.version,
-                    expiresAt: $0.expiresAt
+                    expiresAt: $0.expiresAt,
+                    type: $0.kind.type
                 )
             }
         }

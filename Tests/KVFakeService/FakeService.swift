@@ -1,4 +1,5 @@
 package import KVBase
+import KVCollections
 package import KVService
 import Synchronization
 
@@ -11,6 +12,7 @@ package final class FakeService: KeyValueService {
         var value: [UInt8]
         var version: UInt64
         var expiresAt: UInt64
+        var kind = ValueKind.string
     }
 
     struct Held {
@@ -21,6 +23,11 @@ package final class FakeService: KeyValueService {
 
     struct State {
         var rows: [[UInt8]: Stored] = [:]
+        var pages: [PageKey: [UInt8]] = [:]
+        var listings: [Int64: Listing] = [:]
+        var lastListing: Int64 = 0
+        var partBytes = 1 << 20
+        var runner: (any ProgramRunner)?
         var revision: UInt64 = 0
         var now: UInt64 = 1_700_000_000_000
         var isHolding = false

@@ -23,15 +23,17 @@ extension Node {
         )
         plan.placedReplicas = replicasAtFounding()
         if plan.placedReplicas != nil { plan.featureLevel = max(plan.featureLevel, PlacementPolicy.featureLevel) }
+        // Placement already rules out the earlier releases, so collections need not wait for their first use.
+        if plan.placedReplicas != nil, unconfirmedFounders(Self.levelOfCollections).isEmpty {
+            plan.featureLevel = Self.levelOfCollections
+        }
         group.proposeControl(ControllerCommand.initialize(plan).encoded)
     }
 
     /// The number of replicas for a new cluster; nil if it starts with placement off.
     private func replicasAtFounding() -> Int? {
         guard let replicas = settings.placement.replicas.count(nodes: settings.members.count) else { return nil }
-        var levels = peers.seenLevels
-        levels[settings.node] = settings.featureLevel
-        let unconfirmed = settings.members.map(\.id).filter { levels[$0, default: 0] < PlacementPolicy.featureLevel }
+        let unconfirmed = unconfirmedFounders(PlacementPolicy.featureLevel)
         guard !unconfirmed.isEmpty else { return replicas }
         log.warning(
             "placement stays off, because some nodes are down or too old; run 'kvctl placement on' when all support it",
@@ -40,11 +42,20 @@ extension Node {
         return nil
     }
 
+    /// The founders that have not said that they support this feature level.
+    private func unconfirmedFounders(_ level: UInt32) -> [NodeID] {
+        var levels = peers.seenLevels
+        levels[settings.node] = settings.featureLevel
+        return settings.members.map(\.id).filter { levels[$0, default: 0] < level }
+    }
+
     func controllerChanged() {
+        noteFeatureLevel()
         // This may close connections, which must not happen while entries are being applied.
         home.execute { [weak self] in
             self?.syncPeers()
             self?.syncGroups()
+            self?.retryGate()
         }
         pursueMembershipSoon()
         noteRecoveries()

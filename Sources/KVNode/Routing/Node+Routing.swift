@@ -25,10 +25,15 @@ extension Node {
     }
 
     private func route(_ batch: borrowing RequestBatch, to sink: any ReplySink) {
+        if batch.usesCollections || !gate.isEmpty, stopsAtGate(batch, to: sink) { return }
+        routePastGate(batch, to: sink)
+    }
+
+    func routePastGate(_ batch: borrowing RequestBatch, to sink: any ReplySink) {
         if let rest = batch.withoutOutgrown({ sink.complete($0, .failed(RequestBatch.outgrownError(bytes: $1))) }) {
-            return route(rest, to: sink)
+            return routePastGate(rest, to: sink)
         }
-        if let undivided = withoutDivided(batch, to: sink) { return route(undivided, to: sink) }
+        if let undivided = withoutDivided(batch, to: sink) { return routePastGate(undivided, to: sink) }
         let deadline = clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds
         if batch.joins { countMultiSlotRequests(in: batch.items) }
         var items = batch.items

@@ -42,6 +42,9 @@ extension Node {
             for cause in ParkedRequests.Cause.allCases {
                 for request in parked.takeAll(cause) { request.origin.fail(stoppingError) }
             }
+            for (batch, sink, _) in exchange(&gate.waiting, with: []) {
+                for item in batch.items { sink.complete(item.tag, .failed(stoppingError)) }
+            }
             drain(until: clock.monotonicNanoseconds + Self.drainNanosecondsMax, completion)
         }
     }

@@ -34,7 +34,7 @@ extension Node {
     /// How many ticks after the last one the next work is due.
     private var ticksUntilDue: Int {
         guard isFormed, readiness.hasCaughtUp, parked.count(.leader) == 0, parked.count(.shard) == 0,
-            proxies.count == 0,
+            proxies.count == 0, gate.isEmpty,
             snapshots.transferCount == 0,
             !moving.isBusy
         else { return 1 }
@@ -75,6 +75,7 @@ extension Node {
         if span.isDue(every: 5) { drivePlacement(now: now) }
         retryWaiting()
         retryHeld()
+        retryGate()
         turnEnd.ask()
     }
 }

@@ -78,6 +78,7 @@ extension ShardFindings {
             bytes.append(lengthPrefixed: row.value)
             bytes.append(varint: row.version)
             bytes.append(varint: row.expiresAt)
+            bytes.append(row.type.rawValue)
         }
         return bytes
     }
@@ -100,11 +101,20 @@ extension ShardFindings {
                 key: Array(try reader.readLengthPrefixed()),
                 value: Array(try reader.readLengthPrefixed()),
                 version: try reader.readVarint(),
-                expiresAt: try reader.readVarint()
+                expiresAt: try reader.readVarint(),
+                type: try reader.readValueType()
             )
             findings.page.rows.append(row)
         }
         return findings
+    }
+}
+
+extension ByteReader {
+    fileprivate mutating func readValueType() throws(DecodingError) -> ValueType {
+        let number = try readByte()
+        guard let type = ValueType(rawValue: number) else { throw .invalid(offset: offset - 1, what: "type \(number)") }
+        return type
     }
 }
 

@@ -25,6 +25,8 @@ struct Command: Sendable {
         static let script = Flags(rawValue: 1 << 12)
         /// Scripts may call it although it has no keys.
         static let allowedInScripts = Flags(rawValue: 1 << 13)
+        /// A read whose reply can be too long for a transaction.
+        static let mayBeLong = Flags(rawValue: 1 << 14)
     }
 
     /// Parses the arguments, then either replies or adds requests to the connection's batch.
@@ -75,7 +77,8 @@ struct Command: Sendable {
         var command = self
         command.group = group
         if categories.isEmpty, let category { command.categories = [category] }
-        let worksOnNamedKeys = keys.first > 0 && flags.isDisjoint(with: [.transaction, .container])
+        let worksOnNamedKeys =
+            (keys.first > 0 || keys.movable != nil) && flags.isDisjoint(with: [.transaction, .container])
         if worksOnNamedKeys || flags.contains(.allowedInScripts) { return command }
         let worksOnAllKeys = keys.first == 0 && command.categories.contains(.keyspace)
         command.reasonAgainstScripts =
@@ -109,7 +112,7 @@ struct Command: Sendable {
         if flags.contains(.admin) { names.append("admin") }
         if flags.contains(.loading) { names.append("loading") }
         if flags.contains(.alone) { names.append("no_multi") }
-        if flags.contains(.script) { names.append("movablekeys") }
+        if flags.contains(.script) || keys.movable != nil { names.append("movablekeys") }
         return names
     }
 }

@@ -4,7 +4,8 @@
 /// To add a command, add its entry and its handler to that file. To add a group, also list it in `all`.
 struct CommandGroup: Sendable {
     static let all: [CommandGroup] = [
-        .string, .generic, .connection, .server, .transactions, .session, .cluster, .scripting,
+        .string, .hash, .list, .set, .sortedSet, .bitmap, .generic, .connection, .server, .transactions, .session,
+        .cluster, .scripting,
     ]
 
     let commands: [Command]

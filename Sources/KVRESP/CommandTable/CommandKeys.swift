@@ -1,3 +1,5 @@
+import KVService
+
 /// Which arguments of a command are keys, and what the command does with them.
 struct CommandKeys: Sendable {
     /// What a command does with a key; the raw value holds the flags of Redis's key specification.
@@ -25,6 +27,8 @@ struct CommandKeys: Sendable {
     let uses: [Use]
     /// An option after the key and the value that makes a write return the old value.
     var readingOption: StaticString?
+    /// The command that finds the keys, if their positions depend on the arguments.
+    var movable: CollectionCommand?
 
     static let none = CommandKeys(first: 0, last: 0, step: 0, uses: [])
 

@@ -84,8 +84,7 @@ final class CommandTable: Sendable {
     func unsupportedLine(_ name: String) -> String? {
         if !name.contains("|"), let line = refusalLine(name) { return line }
         guard let group = unsupportedGroups.first(where: { $0.commands.contains(name) }) else { return nil }
-        return
-            "ERR '\(name)' is not supported: this server stores only strings and has no \(group.about); see COMMAND LIST"
+        return "ERR '\(name)' is not supported: this server has no \(group.about); see COMMAND LIST"
     }
 
     /// The error for a command or subcommand that its group lists as refused.

@@ -1,3 +1,4 @@
+import KVService
 import NIOCore
 
 // Clients read these descriptions to find a command's keys and the nodes to send it to. The format is that of Redis 7.
@@ -76,20 +77,28 @@ enum DescribedCommand {
         /// Relative to the first key; a negative number counts from the end.
         var last = 0
         var step = 1
+        /// Whether the argument at `index` is the number of keys that follow it.
+        var isCounted = false
     }
 
     private var keySpecifications: [KeySpecification] {
         if command.flags.contains(.script) {
-            return [KeySpecification(flags: CommandKeys.Use.readAndUpdate.flags, index: 2)]
+            return [KeySpecification(flags: CommandKeys.Use.readAndUpdate.flags, index: 2, isCounted: true)]
         }
         let keys = keys
         if case .whole = self, !command.subcommands.isEmpty { return [] }
+        if let layout = keys.movable?.keyLayout, layout != .sort {
+            let counted = KeySpecification(flags: keys.uses[keys.first].flags, index: keys.first + 1, isCounted: true)
+            return (keys.first > 0 ? [KeySpecification(flags: keys.uses[0].flags, index: 1)] : []) + [counted]
+        }
         guard keys.first > 0 else { return [] }
         let flags =
             keys.readingOption == nil
             ? keys.uses.map(\.flags) : [CommandKeys.Use.readAndUpdate.flags + ["variable_flags"]]
         guard flags.count == 1 else {
-            return flags.enumerated().map { KeySpecification(flags: $0.element, index: keys.first + $0.offset) }
+            var found = flags.enumerated().map { KeySpecification(flags: $0.element, index: keys.first + $0.offset) }
+            if keys.last < 0 { found[found.count - 1].last = keys.last }
+            return keys.last == keys.first ? [found[0]] : found
         }
         let last = keys.last < 0 ? keys.last : keys.last - keys.first
         return [KeySpecification(flags: flags[0], index: keys.first, last: last, step: keys.step)]
@@ -134,7 +143,7 @@ enum DescribedCommand {
         output.writeBulk("flags")
         output.writeWords(keys.flags, isRESP3: isRESP3)
         write("begin_search", "index", [("index", keys.index)])
-        if command.flags.contains(.script) {
+        if keys.isCounted {
             write("find_keys", "keynum", [("keynumidx", 0), ("firstkey", 1), ("keystep", 1)])
         } else {
             write("find_keys", "range", [("lastkey", keys.last), ("keystep", keys.step), ("limit", 0)])

@@ -1,3 +1,4 @@
+import KVService
 import NIOCore
 
 // The replies of COMMAND and HELP, which are derived from the command table.
@@ -37,7 +38,7 @@ extension RESPConnection {
             } else if arguments.matches(3, "ACLCAT") {
                 accepts = { $0.categories.contains(asked.lowercased()) }
             } else if arguments.matches(3, "PATTERN") {
-                let pattern = try GlobPattern(Array(asked.lowercased().utf8))
+                let pattern = try GlobPattern(argument: Array(asked.lowercased().utf8))
                 accepts = { pattern.matches(Array($0.name.utf8)) }
             } else {
                 throw .syntax
@@ -85,6 +86,12 @@ extension RESPConnection {
             guard found.accepts(argumentCount: arguments.count) else { throw .badCount }
             guard found.keys.first > 0 else { throw .keyless }
             return [found.keys.first]
+        }
+        if let movable = command.keys.movable {
+            guard command.accepts(argumentCount: arguments.count) else { throw .badCount }
+            let indices = movable.keyIndices(count: arguments.count - 1) { arguments[$0 + 1] }
+            guard !indices.isEmpty else { throw .line("ERR Invalid arguments specified for command") }
+            return indices.map { $0 + 1 }
         }
         guard command.keys.first > 0 else { throw .keyless }
         guard command.accepts(argumentCount: arguments.count) else { throw .badCount }

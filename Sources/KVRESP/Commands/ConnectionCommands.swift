@@ -161,7 +161,7 @@ extension RESPConnection {
         var name: String?
         var credentials: (name: String, password: [UInt8])?
         if arguments.count > 1 {
-            guard let number = parseInteger(arguments[1]) else {
+            guard let number = decimal(arguments[1]) else {
                 throw .line("ERR Protocol version is not an integer or out of range")
             }
             guard number == 2 || number == 3 else { throw .line("NOPROTO unsupported protocol version") }
@@ -296,7 +296,7 @@ extension RESPConnection {
         guard arguments.count > 3, arguments.matches(2, "ID") else { throw .syntax }
         var asked: Set<UInt64> = []
         for index in 3..<arguments.count {
-            guard let id = parseInteger(arguments[index]), id > 0 else { throw .line("ERR Invalid client ID") }
+            guard let id = decimal(arguments[index]), id > 0 else { throw .line("ERR Invalid client ID") }
             asked.insert(UInt64(id))
         }
         tell(of: shared.clients.filter { asked.contains($0.id) })
@@ -334,7 +334,7 @@ extension RESPConnection {
         for index in stride(from: 2, to: arguments.count, by: 2) {
             guard index + 1 < arguments.count else { throw .syntax }
             if arguments.matches(index, "ID") {
-                guard let id = parseInteger(arguments[index + 1]), id > 0 else {
+                guard let id = decimal(arguments[index + 1]), id > 0 else {
                     throw .line("ERR client-id should be greater than 0")
                 }
                 chosen.id = UInt64(id)

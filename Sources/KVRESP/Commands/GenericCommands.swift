@@ -37,7 +37,7 @@ private let entries: [Command] = [
     ) { (client, arguments) throws(RESPError) in
         try client.exists(arguments)
     },
-    Command("type", 2, [.readOnly, .fast], keys: .first(.inspect), "Returns the type of a value: string or none.") {
+    Command("type", 2, [.readOnly, .fast], keys: .first(.inspect), "Returns the type of a value, or none.") {
         (client, arguments) throws(RESPError) in
         try client.head(arguments, .type)
     },
@@ -125,6 +125,8 @@ private let entries: [Command] = [
     ) { (client, arguments) throws(RESPError) in
         try client.object(arguments)
     },
+    Command(.sort, "Sorts a list, set or sorted set, and can store the result."),
+    Command(.sortRO, "Sorts a list, set or sorted set."),
     Command("scan", -2, [.readOnly, .waitsForWrites, .alone], routing: .special, "Goes through the keys page by page.")
     { (client, arguments) throws(RESPError) in
         try client.scan(arguments)
@@ -161,7 +163,7 @@ private let objectSubcommands: [Subcommand] = [
         3,
         keys: .second(.inspect),
         "ENCODING key",
-        "Returns the encoding that Redis would use after SET."
+        "Returns the encoding that Redis would use for the value."
     ),
     Subcommand("freq", 3, keys: .second(.inspect), "FREQ key", "Refused: no access times are kept."),
     Subcommand("idletime", 3, keys: .second(.inspect), "IDLETIME key", "Refused: no access times are kept."),
@@ -183,7 +185,6 @@ private let refusals: [RefusedCommands] = [
     ),
     RefusedCommands("migrate", "use kvctl export and kvctl import to copy keys to another cluster"),
     RefusedCommands("move", "only database 0 exists"),
-    RefusedCommands("sort sort_ro", "there are no lists or sets to sort"),
     RefusedCommands(
         "waitaof",
         "every acknowledged write is already on a majority's disks"
@@ -321,7 +322,9 @@ extension RESPConnection {
     fileprivate func object(_ arguments: Arguments) throws(RESPError) {
         if isHelp(arguments) { return }
         let key = try key(arguments, 2)
-        if arguments.matches(1, "ENCODING") {
+        if arguments.matches(1, "ENCODING"), shared.service.hasCollections {
+            batch.collection(.encoding, count: 1, tag: expect(.result, .read), consistency: consistency) { _ in key }
+        } else if arguments.matches(1, "ENCODING") {
             batch.get(key, tag: expect(.encoding, .read), consistency: consistency)
         } else if arguments.matches(1, "REFCOUNT") {
             batch.get(key, tag: expect(.references, .read), consistency: consistency)
@@ -333,7 +336,7 @@ extension RESPConnection {
 
     /// SCAN cursor [MATCH pattern] [COUNT n] [TYPE type].
     fileprivate func scan(_ arguments: Arguments) throws(RESPError) {
-        guard let cursor = Self.cursor(arguments[1]) else { throw .line("ERR invalid cursor") }
+        guard let cursor = scanCursor(arguments[1]) else { throw .line("ERR invalid cursor") }
         let options = try ScanOptions(arguments)
         let sequence = expectCustom(.read)
         let scan = { @Sendable [self, consistency] (position: ScanPosition) in
@@ -356,16 +359,6 @@ extension RESPConnection {
         }
     }
 
-    /// Parses a cursor with the rules of `strtoul`, as Redis does: −1 is the largest cursor, and an empty one is 0.
-    private static func cursor(_ bytes: UnsafeRawBufferPointer) -> UInt64? {
-        guard let first = bytes.first else { return 0 }
-        let isNegative = first == UInt8(ascii: "-")
-        let digits = isNegative || first == UInt8(ascii: "+") ? bytes.dropFirst() : bytes[...]
-        guard digits.allSatisfy({ $0 >= UInt8(ascii: "0") && $0 <= UInt8(ascii: "9") }) else { return nil }
-        guard let number = UInt64(String(decoding: digits, as: UTF8.self)) else { return nil }
-        return isNegative ? 0 &- number : number
-    }
-
     /// Reads a page and answers with it and the cursor of the next.
     private func scanPage(_ request: ScanRequest, _ options: ScanOptions, _ sequence: UInt64, after cursor: UInt64) {
         service.scan(request) { [self] result in
@@ -375,7 +368,7 @@ extension RESPConnection {
                 // A page can be empty although more keys follow; the scan then resumes at the same key.
                 let position = ScanPosition(page.rows.last.map { $0.key + [0] } ?? request.start, request.slots)
                 let next = page.hasMore ? service.keepScanPosition(position.bytes, after: cursor) : 0
-                let rows = page.rows.filter { options.accepts($0.key) }
+                let rows = page.rows.filter { options.accepts($0) }
                 finish(sequence) { output, _ in
                     output.writeArrayHead(2)
                     output.writeBulk(String(next))
@@ -388,7 +381,7 @@ extension RESPConnection {
 
     /// KEYS pattern: page after page, up to a bound.
     fileprivate func keys(_ arguments: Arguments) throws(RESPError) {
-        let pattern = try GlobPattern(Array(arguments[1]))
+        let pattern = try GlobPattern(argument: Array(arguments[1]))
         let sequence = expectCustom(.read)
         shared.findScope { [self, consistency] slots in
             let request = ScanRequest(
@@ -415,7 +408,7 @@ extension RESPConnection {
     /// WAIT replicas timeout: every acknowledged write is on a majority of its group, the leader's storage not counted.
     fileprivate func wait(_ arguments: Arguments) throws(RESPError) {
         _ = try arguments.integer(1)
-        guard let timeout = parseInteger(arguments[2]) else {
+        guard let timeout = decimal(arguments[2]) else {
             throw .line("ERR timeout is not an integer or out of range")
         }
         guard timeout >= 0 else { throw .line("ERR timeout is negative") }

@@ -35,6 +35,10 @@ private let entries: [Command] = [
         (client, arguments) throws(RESPError) in
         try client.script(arguments)
     },
+    Command("function", -2, [], subcommands: functionSubcommands, "Manages functions, of which there are none.") {
+        (client, arguments) throws(RESPError) in
+        if !client.isHelp(arguments) { client.replyOK() }
+    },
 ]
 
 private let scriptSubcommands: [Subcommand] = [
@@ -63,8 +67,16 @@ private let scriptSubcommands: [Subcommand] = [
     .help,
 ]
 
+private let functionSubcommands: [Subcommand] = [
+    Subcommand("flush", -2, routing: .allShards(.allSucceeded), "FLUSH [ASYNC|SYNC]", "Has no effect."),
+    .help,
+]
+
+private let noFunctions = "functions are not supported: send the script with EVAL"
+
 private let refusals: [RefusedCommands] = [
-    RefusedCommands("fcall fcall_ro function", "functions are not supported: send the script with EVAL"),
+    RefusedCommands("fcall fcall_ro", noFunctions),
+    RefusedCommands(of: "function", "delete dump kill list load restore stats", noFunctions),
     RefusedCommands(of: "script", "debug", "there is no debugger"),
 ]
 
@@ -77,9 +89,7 @@ extension RESPConnection {
     /// EVAL: script, count, keys, arguments.
     fileprivate func evaluate(_ arguments: Arguments, isReadOnly: Bool) throws(RESPError) {
         let keyCount = try scriptKeyCount(arguments)
-        let source = [UInt8](arguments[1])
-        let digest = ScriptCache.digest(source)
-        try start(try compile(source, digest), digest, arguments, keyCount, isReadOnly)
+        try start(try shared.scripts.compile([UInt8](arguments[1])), arguments, keyCount, isReadOnly)
     }
 
     /// EVALSHA: digest, count, keys, arguments.
@@ -89,7 +99,7 @@ extension RESPConnection {
         guard let script = shared.scripts.find(digest) else {
             throw .line("NOSCRIPT No matching script. Please use EVAL.")
         }
-        try start(script, digest, arguments, keyCount, isReadOnly)
+        try start(script, arguments, keyCount, isReadOnly)
     }
 
     /// The number of keys that follow the second argument.
@@ -102,36 +112,22 @@ extension RESPConnection {
         return Int(count)
     }
 
-    private func compile(_ source: [UInt8], _ digest: String) throws(RESPError) -> Script {
-        guard source.count <= ScriptCache.scriptBytesMax else {
-            throw .line("ERR the script is over the limit of \(ScriptCache.scriptBytesMax) bytes")
-        }
-        let header = try ScriptHeader(source)
-        do throws(ScriptSyntaxError) {
-            return try shared.scripts.add(header, digest)
-        } catch {
-            throw .line("ERR Error compiling script (new function): \(error.message)")
-        }
-    }
-
     private func start(
-        _ script: Script,
-        _ digest: String,
+        _ script: CachedScript,
         _ arguments: Arguments,
         _ keyCount: Int,
         _ isReadOnly: Bool
     ) throws(RESPError) {
-        guard !script.refusesCluster || !shared.settings.isRedirecting else {
+        guard !script.code.refusesCluster || !shared.settings.isRedirecting else {
             throw .line("ERR Can not run script on cluster, 'no-cluster' flag is set.")
         }
         var keys: [[UInt8]] = []
         for index in 3..<(3 + keyCount) { keys.append([UInt8](try key(arguments, index))) }
-        let order = ScriptCall.Order(
+        let order = ScriptOrder(
             script: script,
-            digest: digest,
             keys: keys,
             arguments: (3 + keyCount..<arguments.count).map { [UInt8](arguments[$0]) },
-            isReadOnly: isReadOnly || script.isReadOnly
+            isReadOnly: isReadOnly || script.code.isReadOnly
         )
         let call = ScriptCall(order, self, expectCustom(.write))
         isScripting = true
@@ -143,9 +139,7 @@ extension RESPConnection {
     fileprivate func script(_ arguments: Arguments) throws(RESPError) {
         if isHelp(arguments) { return }
         if arguments.matches(1, "LOAD") {
-            let source = [UInt8](arguments[2])
-            let digest = ScriptCache.digest(source)
-            _ = try compile(source, digest)
+            let digest = try shared.scripts.compile([UInt8](arguments[2])).digest
             reply { output, _ in output.writeBulk(digest) }
         } else if arguments.matches(1, "EXISTS") {
             let known = (2..<arguments.count).map { shared.scripts.find(arguments.text($0).lowercased()) != nil }

@@ -287,6 +287,9 @@ extension RESPConnection {
             }
         }
         let key = try key(arguments, 2)
+        if shared.service.hasCollections {
+            return batch.collection(.size, count: 1, tag: expect(.result, .read), consistency: consistency) { _ in key }
+        }
         let detail = Aggregate(parts: 1, keepsValues: false)
         detail.range = (Int64(key.count), 0)
         batch.head(key, tag: expect(.memory, .read, detail), consistency: consistency)
@@ -305,7 +308,7 @@ extension RESPConnection {
         } else if arguments.matches(1, "GET"), arguments.count <= 3 {
             var limit = 10
             if arguments.count == 3 {
-                guard let asked = parseInteger(arguments[2]), asked >= -1 else {
+                guard let asked = decimal(arguments[2]), asked >= -1 else {
                     throw .line("ERR count should be greater than or equal to -1")
                 }
                 limit = asked == -1 ? .max : Int(asked)
@@ -332,7 +335,7 @@ extension RESPConnection {
         }
         let values = configuration
         let patterns = try (2..<arguments.count).map { (index) throws(RESPError) in
-            try GlobPattern(Array(arguments.text(index).lowercased().utf8))
+            try GlobPattern(argument: Array(arguments.text(index).lowercased().utf8))
         }
         let found = values.filter { row in patterns.contains { $0.matches(Array(row.0.utf8)) } }
         reply { output, isRESP3 in
@@ -356,7 +359,7 @@ extension RESPConnection {
             ("slowlog-log-slower-than", String(shared.slowLog.thresholdMicroseconds)),
             ("slowlog-max-len", String(shared.slowLog.lengthMax)),
             ("timeout", String(shared.settings.idleTimeout.components.seconds)),
-        ]
+        ] + shared.packing.values
     }
 
     /// CONFIG SET: changes settings of this node until it restarts; a fixed setting accepts only its current value.
@@ -384,6 +387,10 @@ extension RESPConnection {
             case "maxclients":
                 changes.append({ [number = try number(value, 1...Int64(shared.settings.connectionsMax), name)] in
                     connectionsMax(Int(number))
+                })
+            case _ where PackingLimits.isSetting(name):
+                changes.append({ [packing = shared.packing, number = try number(value, -5...Int64.max, name)] in
+                    packing.set(name, to: number)
                 })
             default:
                 guard let fixed = present[name] else {

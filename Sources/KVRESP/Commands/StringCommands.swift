@@ -113,10 +113,10 @@ private let entries: [Command] = [
     ) { (client, arguments) throws(RESPError) in
         try client.incrementByDecimal(arguments)
     },
+    Command(.lcs, "Finds the longest common subsequence of two strings in one slot."),
 ]
 
 private let refusals: [RefusedCommands] = [
-    RefusedCommands("lcs", "it is not supported: read both values and compare them"),
     RefusedCommands("delex", "it is not supported: use WATCH, or HTTP's If-Match"),
     RefusedCommands("digest", "it is not supported: use GET, or the ETag over HTTP"),
     RefusedCommands("msetex", "it is not supported: use MULTI with SET … EX"),

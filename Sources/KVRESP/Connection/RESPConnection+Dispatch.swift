@@ -1,4 +1,5 @@
 import KVBase
+import KVService
 import Synchronization
 
 // From a parsed command to its handler, and the checks of keys that handlers share.

@@ -15,7 +15,7 @@ extension RESPConnection {
 
     /// A client that asks and does not read is let go before its replies take all memory.
     func checkOutput() {
-        let waiting = unreadBytes + output.readableBytes + pending.stash.readableBytes
+        let waiting = unreadBytes + output.readableBytes + pending.stash.readableBytes + longReplies.heldBytes
         guard waiting > shared.settings.outputBytesMax, !hasOverflowed else { return }
         hasOverflowed = true
         isClosing = true

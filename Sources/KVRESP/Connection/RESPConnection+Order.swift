@@ -46,7 +46,7 @@ extension RESPConnection {
 
     /// Whether the command reads one key that a batched write sets, so that no replica has to read the disk.
     private func follows(_ entry: CommandTable.Entry, _ arguments: Arguments) -> Bool {
-        guard entry.flags.contains(.readOnly), !entry.flags.contains(.alone), entry.firstKey == 1,
+        guard entry.flags.contains(.readOnly), entry.flags.isDisjoint(with: [.alone, .mayBeLong]), entry.firstKey == 1,
             entry.lastKey == 1 || arguments.count == 2, entry.accepts(argumentCount: arguments.count),
             batch.items.count <= Self.lookedAtMax,
             // The largest value must fit a transaction's reply, including the framing.

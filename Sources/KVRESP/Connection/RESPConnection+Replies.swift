@@ -146,6 +146,7 @@ extension RESPConnection {
                         expiresAt: letter.expiresAt,
                         integer: letter.integer,
                         value: value,
+                        type: letter.type,
                         error: letter.error
                     )
                 )
@@ -173,6 +174,7 @@ extension RESPConnection {
             emit(sequence, slot, outcome) { $0.write(aggregate, as: slot.shape, isRESP3: slot.isRESP3, now: now) }
             return
         }
+        if reply.outcome == .result, reply.integer != 0 { return holdPart(sequence, reply) }
         let outcome = reply.operationOutcome
         if sequence == pending.head {
             let start = output.writerIndex
@@ -213,7 +215,7 @@ extension RESPConnection {
         }
     }
 
-    private func emit(
+    func emit(
         _ sequence: UInt64,
         _ slot: PendingReply,
         _ outcome: OperationOutcome,

@@ -70,6 +70,7 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
 
     // Output.
     var output = ByteBuffer()
+    var longReplies = LongReplies()
     private var isDirty = false
     /// Bytes written while the socket was not writable.
     var unreadBytes = 0
@@ -141,7 +142,7 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
         guard isWritable else { return }
         forgetUnread()
         activity.stalledSince = nil
-        if isPaused { markDirty() }
+        if isPaused || !longReplies.isEmpty { markDirty() }
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
@@ -161,6 +162,7 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
         input = ByteBuffer()
         output = ByteBuffer()
         batch.removeAll()
+        longReplies = LongReplies()
         queue = nil
         watch.removeAll()
         countInput()
@@ -285,6 +287,7 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
             if output.capacity > 256 * 1024 { output = ByteBuffer() } else { output.clear() }
             if !isWritable { leaveUnread(count) }
         }
+        if !longReplies.isEmpty { continueLongReply() }
         if isPaused, !isClosing, requestsInFlight <= shared.settings.requestsInFlightMax / 2 || pending.isEmpty {
             resume(context)
         }

@@ -1,22 +1,24 @@
+import KVService
+
 /// What follows the cursor in SCAN.
 struct ScanOptions: Sendable {
     var pattern: GlobPattern?
     var limit = 10
-    /// False if TYPE names a type other than `string`.
-    var isForStrings = true
+    /// The types that TYPE allows; none if it names a type that this server lacks.
+    var types = ValueType.allCases
 
     init(_ arguments: Arguments) throws(RESPError) {
         var index = 2
         while index < arguments.count {
             guard index + 1 < arguments.count else { throw .syntax }
             if arguments.matches(index, "MATCH") {
-                pattern = try GlobPattern(Array(arguments[index + 1]))
+                pattern = try GlobPattern(argument: Array(arguments[index + 1]))
             } else if arguments.matches(index, "COUNT") {
                 let count = try arguments.integer(index + 1)
                 guard count > 0 else { throw .syntax }
                 limit = Int(min(count, 10_000))
             } else if arguments.matches(index, "TYPE") {
-                isForStrings = arguments.matches(index + 1, "STRING")
+                types = ValueType(name: arguments.shown(index + 1, bytesMax: 16)).map { [$0] } ?? []
             } else {
                 throw .syntax
             }
@@ -24,7 +26,13 @@ struct ScanOptions: Sendable {
         }
     }
 
-    func accepts(_ key: [UInt8]) -> Bool {
-        isForStrings && (pattern?.matches(key) ?? true)
+    func accepts(_ row: ScanPage.Row) -> Bool {
+        types.contains(row.type) && (pattern?.matches(row.key) ?? true)
+    }
+}
+
+extension GlobPattern {
+    init(argument: [UInt8]) throws(RESPError) {
+        do { try self.init(argument) } catch { throw .line(error.respLine) }
     }
 }

@@ -1,3 +1,5 @@
+import KVBase
+import KVService
 import NIOCore
 
 /// How a reply of the service becomes a reply of the command that asked.
@@ -12,7 +14,11 @@ enum ReplyShape: UInt8 {
     case number
     /// The length of the value; 0 where there is none.
     case length
-    /// `+string` or `+none`.
+    /// The tokens of a command on collections; the four shapes of expiries also take them.
+    case result
+    /// With a closure: whatever that closure writes (DUMP, RESTORE).
+    case converted
+    /// The type's name, or `+none`.
     case type
     /// Seconds to live, rounded; −1 without expiry, −2 without key.
     case secondsToLive
@@ -50,7 +56,9 @@ enum ReplyShape: UInt8 {
     case custom
 
     /// Whether it is written from the one reply and an `Aggregate`.
-    var isWhole: Bool { self == .range || self == .memory || self == .transaction || self == .errorWherePresent }
+    var isWhole: Bool {
+        self == .range || self == .memory || self == .transaction || self == .errorWherePresent || self == .converted
+    }
 }
 
 /// The replies to the parts of one command that have come so far.
@@ -71,6 +79,8 @@ final class Aggregate {
     var versions: [UInt64] = []
     /// EXEC and KV.SESSION: the commands.
     var capture: Capture?
+    /// Writes a reply that is not a failure.
+    var convert: ((_ reply: OwnedReply, _ output: inout ByteBuffer, _ isRESP3: Bool) -> Void)?
 
     init(parts: Int, keepsValues: Bool) {
         remaining = parts
@@ -100,6 +110,8 @@ struct PendingReply {
     var stashOffset = 0
     var stashCount = 0
     var aggregate: Aggregate?
+    /// Where to ask for the further parts, if the reply turns out to be long.
+    var source: (slot: Slot, consistency: Consistency)?
 }
 
 /// The unanswered commands of a connection in their order: a ring, so that a reply finds its place by number.

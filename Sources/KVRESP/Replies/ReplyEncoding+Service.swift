@@ -6,7 +6,7 @@ extension Reply {
     /// How it counts in the metrics.
     var operationOutcome: OperationOutcome {
         switch outcome {
-        case .done, .found, .number: .ok
+        case .done, .found, .number, .result: .ok
         case .absent: .notFound
         case .conditionFailed: .conditionFailed
         case .failed: error?.code == .unknownOutcome ? .unknown : .failed
@@ -20,7 +20,11 @@ extension Reply {
 extension ByteBuffer {
     /// Writes the service's reply in the form that the command answers with.
     mutating func write(_ reply: borrowing Reply, as shape: ReplyShape, isRESP3: Bool, now: @Sendable () -> UInt64) {
-        if reply.outcome == .failed { return writeError(reply.errorLine) }
+        if reply.outcome == .failed {
+            let isCollection = shape == .references && reply.error?.code == .wrongType
+            return isCollection ? writeNumber(1) : writeError(reply.errorLine)
+        }
+        if reply.outcome == .result { return writeResult(reply.value ?? .empty, as: shape, isRESP3: isRESP3, now: now) }
         switch shape {
         case .ok:
             if reply.outcome == .conditionFailed { writeNull(isRESP3: isRESP3) } else { writeStaticString("+OK\r\n") }
@@ -28,12 +32,19 @@ extension ByteBuffer {
             if let value = reply.value { writeBulk(value) } else { writeNull(isRESP3: isRESP3) }
         case .flag:
             writeNumber(reply.outcome == .conditionFailed || reply.outcome == .absent ? 0 : 1)
+        case .length where reply.type != .string: writeError(ServiceError.wrongType.respLine)
         case .number, .length:
             writeNumber(reply.outcome == .absent ? 0 : reply.integer)
         case .type:
-            if reply.outcome == .absent { writeStaticString("+none\r\n") } else { writeStaticString("+string\r\n") }
+            if reply.outcome == .absent {
+                writeStaticString("+none\r\n")
+            } else {
+                writeString("+\(reply.type.name)\r\n")
+            }
         case .secondsToLive, .millisecondsToLive, .expiryInSeconds, .expiryInMilliseconds:
-            writeNumber(reply.expiry(as: shape, now: now))
+            writeNumber(
+                reply.outcome == .absent ? -2 : reply.expiresAt == 0 ? -1 : shape.show(reply.expiresAt, now: now)
+            )
         case .renamed:
             if reply.outcome == .absent { writeError(noSuchKey) } else { writeStaticString("+OK\r\n") }
         case .renamedIfAbsent:
@@ -43,10 +54,15 @@ extension ByteBuffer {
                 writeNumber(reply.outcome == .conditionFailed ? 0 : 1)
             }
         case .encoding:
-            if let value = reply.value { writeBulk(encodingName(value)) } else { writeNull(isRESP3: isRESP3) }
+            if let value = reply.value {
+                writeBulk(StoredValue.encodingName(ofString: value))
+            } else {
+                writeNull(isRESP3: isRESP3)
+            }
         case .references:
             if let value = reply.value { writeNumber(references(value)) } else { writeNull(isRESP3: isRESP3) }
-        case .sum, .values, .allOK, .watched, .range, .memory, .transaction, .chain, .errorWherePresent, .custom:
+        case .sum, .values, .allOK, .watched, .range, .memory, .transaction, .chain, .errorWherePresent, .result,
+            .converted, .custom:
             writeError("ERR internal: a reply of the wrong kind")
         }
     }
@@ -61,7 +77,9 @@ extension ByteBuffer {
     ) {
         if let capture = detail.capture { return write(reply, capture, isRESP3: isRESP3, now: now) }
         if reply.outcome == .failed { return writeError(reply.errorLine) }
+        if let convert = detail.convert { return convert(OwnedReply(copying: reply), &self, isRESP3) }
         if shape == .errorWherePresent {
+            guard reply.type == .string else { return writeError(ServiceError.wrongType.respLine) }
             guard reply.outcome != .absent else { return writeNull(isRESP3: isRESP3) }
             return writeError(detail.errorLine ?? RESPError.syntax.text)
         }
@@ -120,32 +138,23 @@ extension ByteBuffer {
     }
 }
 
-extension Reply {
-    fileprivate func expiry(as shape: ReplyShape, now: @Sendable () -> UInt64) -> Int64 {
-        if outcome == .absent { return -2 }
-        if expiresAt == 0 { return -1 }
-        let at = Int64(clamping: expiresAt)
-        switch shape {
-        case .expiryInSeconds: return at / 1_000 + (at % 1_000 >= 500 ? 1 : 0)
-        case .expiryInMilliseconds: return at
-        default:
-            let left = max(0, at - Int64(clamping: now()))
-            return shape == .secondsToLive ? (left + 500) / 1_000 : left
+extension ReplyShape {
+    /// The number that this shape shows for an expiry; seconds are rounded up from `halfway` milliseconds on.
+    func show(_ expiresAt: UInt64, now: @Sendable () -> UInt64, halfway: Int64 = 500) -> Int64 {
+        var milliseconds = Int64(clamping: expiresAt)
+        if self == .secondsToLive || self == .millisecondsToLive {
+            milliseconds = max(0, milliseconds - Int64(clamping: now()))
         }
+        guard self == .secondsToLive || self == .expiryInSeconds else { return milliseconds }
+        return milliseconds / 1_000 + (milliseconds % 1_000 >= halfway ? 1 : 0)
     }
 }
 
 private let noSuchKey = "ERR no such key"
 
-/// What Redis would call the encoding of these bytes.
-private func encodingName(_ value: UnsafeRawBufferPointer) -> String {
-    if parseInteger(value) != nil { return "int" }
-    return value.count <= 44 ? "embstr" : "raw"
-}
-
 /// What Redis would count: small numbers are shared by all keys for ever.
 private func references(_ value: UnsafeRawBufferPointer) -> Int64 {
-    parseInteger(value).map { (0..<10_000).contains($0) } == true ? Int64(Int32.max) : 1
+    decimal(value).map { (0..<10_000).contains($0) } == true ? Int64(Int32.max) : 1
 }
 
 extension Aggregate {
@@ -165,6 +174,8 @@ extension Aggregate {
     func take(part: Int, _ reply: borrowing Reply, bytesMax: Int) {
         remaining -= 1
         if reply.outcome == .failed {
+            // MGET takes a collection for no value.
+            if reply.error?.code == .wrongType, part < values.count { return }
             // That something may have been done matters more than what certainly was not.
             if errorLine == nil || reply.error?.code == .unknownOutcome { errorLine = reply.errorLine }
             return

@@ -12,6 +12,7 @@ struct ReplyMailbox: ~Copyable {
         var integer: Int64
         /// A negative count is "no value".
         var value: ArgumentRange
+        var type: ValueType
         var error: ServiceError?
     }
 
@@ -29,7 +30,7 @@ struct ReplyMailbox: ~Copyable {
         let value = reply.value
         let letter = (
             outcome: reply.outcome, version: reply.version, expiresAt: reply.expiresAt, integer: reply.integer,
-            error: reply.error
+            type: reply.type, error: reply.error
         )
         return state.withLock { state in
             var range = ArgumentRange(offset: state.bytes.count, count: -1)
@@ -45,6 +46,7 @@ struct ReplyMailbox: ~Copyable {
                     expiresAt: letter.expiresAt,
                     integer: letter.integer,
                     value: range,
+                    type: letter.type,
                     error: letter.error
                 )
             )

@@ -1,9 +1,24 @@
 import KVBase
 import KVService
 
-/// A key that a script asks for, that has not been read, and that cannot be taken for absent.
-struct UnknownKey: Error {
-    let key: [UInt8]
+/// Why a script cannot go on with the keys that it has.
+enum ScriptInterruption: Error {
+    /// The key has not been read, and cannot be taken for absent.
+    case unknownKey([UInt8])
+    /// The command works on collections, which only the leader has.
+    case collection
+}
+
+/// The keys on which a script's commands take effect while it runs.
+protocol ScriptKeys {
+    /// The moment at which all of the script runs.
+    var time: UInt64 { get }
+    /// How many bytes were looked at and made, for the script's bounds.
+    var handledBytes: Int { get }
+    /// Does an encoded request, and appends its reply to `replies` in the form of `ReplyFormat`.
+    ///
+    /// - Throws: a `ScriptInterruption`, or a `DecodingError` if the bytes are not a request.
+    mutating func serve(_ request: UnsafeRawBufferPointer, tag: UInt64, _ replies: inout [UInt8]) throws
 }
 
 /// Keys as a script sees them: as they were read, with what it has made of them since.
@@ -12,7 +27,7 @@ struct UnknownKey: Error {
 /// right, and else the script begins again with what is there.
 ///
 /// Nothing is sent before the script has ended. What commands do and answer is decided as every replica decides it.
-struct KeyView {
+struct KeyView: ScriptKeys {
     struct Row {
         var bytes: [UInt8]
         /// In milliseconds since 1970; 0 for never.
@@ -27,9 +42,7 @@ struct KeyView {
     }
 
     private var entries: [[UInt8]: Entry] = [:]
-    /// The moment at which all of the script runs.
     let time: UInt64
-    /// How many bytes were looked at and made, for the script's bounds.
     private(set) var handledBytes = 0
 
     /// Whether a key was taken for absent.
@@ -82,9 +95,10 @@ struct KeyView {
 
     // MARK: Requests
 
-    /// Does a request and appends its reply to `replies`, in the form of `ReplyFormat`.
-    mutating func serve(_ request: Request, tag: UInt64, _ replies: inout [UInt8]) throws(UnknownKey) {
+    mutating func serve(_ bytes: UnsafeRawBufferPointer, tag: UInt64, _ replies: inout [UInt8]) throws {
+        let request = try Request(bytes, from: .logged)
         switch request.body {
+        case .collection: throw ScriptInterruption.collection
         case .get, .head: append(try read(request), tag, &replies, withValue: request.operation == .get)
         case .rename(let destination, let options):
             let outcome = try rename(Array(request.key), Array(destination), options)
@@ -97,16 +111,18 @@ struct KeyView {
         }
     }
 
-    private mutating func entry(_ key: [UInt8]) throws(UnknownKey) -> Entry {
+    private mutating func entry(_ key: [UInt8]) throws(ScriptInterruption) -> Entry {
         if let entry = entries[key] { return entry }
-        guard entries.count < countMax, let slot, Slot(key: key) == slot else { throw UnknownKey(key: key) }
+        guard entries.count < countMax, let slot, Slot(key: key) == slot else { throw .unknownKey(key) }
         hasGuessed = true
         let absent = Entry(version: 0)
         entries[key] = absent
         return absent
     }
 
-    private mutating func read(_ request: Request) throws(UnknownKey) -> Row? { try entry(Array(request.key)).row }
+    private mutating func read(_ request: Request) throws(ScriptInterruption) -> Row? {
+        try entry(Array(request.key)).row
+    }
 
     private mutating func append(_ row: Row?, _ tag: UInt64, _ replies: inout [UInt8], withValue: Bool) {
         guard let row else { return ReplyFormat.append(Reply(.absent), tag: tag, to: &replies) }
@@ -122,7 +138,8 @@ struct KeyView {
         }
     }
 
-    private mutating func write(_ request: Request, _ tag: UInt64, _ replies: inout [UInt8]) throws(UnknownKey) {
+    private mutating func write(_ request: Request, _ tag: UInt64, _ replies: inout [UInt8]) throws(ScriptInterruption)
+    {
         let key = Array(request.key)
         var entry = try entry(key)
         let before = entry.row
@@ -154,7 +171,7 @@ struct KeyView {
         _ source: [UInt8],
         _ destination: [UInt8],
         _ options: RenameOptions
-    ) throws(UnknownKey) -> Reply.Outcome {
+    ) throws(ScriptInterruption) -> Reply.Outcome {
         var (from, to) = (try entry(source), try entry(destination))
         guard let row = from.row else { return .absent }
         if options.contains(.onlyIfAbsent), to.row != nil { return .conditionFailed }
@@ -171,7 +188,7 @@ struct KeyView {
     }
 
     /// Conditions first, then writes: MSETNX.
-    private mutating func transact(_ requests: [Request]) throws(UnknownKey) -> Reply.Outcome {
+    private mutating func transact(_ requests: [Request]) throws(ScriptInterruption) -> Reply.Outcome {
         for request in requests {
             guard case .check(.absent) = request.body else { continue }
             if try read(request) != nil { return .conditionFailed }

@@ -3,12 +3,36 @@ import KVBase
 import KVScript
 import Synchronization
 
+/// A script that has been compiled.
+final class CachedScript: Sendable {
+    let source: [UInt8]
+    let digest: String
+    let code: Script
+    /// Whether a run has met a collection, so that later runs go straight to the leader.
+    let usesCollections = Atomic(false)
+
+    init(_ source: [UInt8], _ digest: String) throws(RESPError) {
+        let header = try ScriptHeader(source)
+        var code: Script
+        do throws(ScriptSyntaxError) {
+            code = try Script(header.text)
+        } catch {
+            throw .line("ERR Error compiling script (new function): \(error.message)")
+        }
+        code.isReadOnly = header.writesNothing
+        code.refusesCluster = header.refusesCluster
+        self.source = source
+        self.digest = digest
+        self.code = code
+    }
+}
+
 /// The scripts that clients of a listener sent, by their digests: EVALSHA names one instead of sending it.
 ///
 /// Bounded: the oldest go. A client that finds its script gone sends it again, as after a restart of Redis.
 final class ScriptCache: Sendable {
     private struct State {
-        var scripts: [String: (script: Script, byteCount: Int)] = [:]
+        var scripts: [String: CachedScript] = [:]
         /// The digests, oldest first.
         var order: [String] = []
         var byteCount = 0
@@ -37,22 +61,24 @@ final class ScriptCache: Sendable {
     }
 
     /// The script of a digest.
-    func find(_ digest: String) -> Script? { state.withLock { $0.scripts[digest]?.script } }
+    func find(_ digest: String) -> CachedScript? { state.withLock { $0.scripts[digest] } }
 
     /// Reads a script, unless it is known, and keeps it.
-    func add(_ source: ScriptHeader, _ digest: String) throws(ScriptSyntaxError) -> Script {
+    func compile(_ source: [UInt8]) throws(RESPError) -> CachedScript {
+        guard source.count <= Self.scriptBytesMax else {
+            throw .line("ERR the script is over the limit of \(Self.scriptBytesMax) bytes")
+        }
+        let digest = Self.digest(source)
         if let known = find(digest) { return known }
-        var script = try Script(source.text)
-        script.isReadOnly = source.writesNothing
-        script.refusesCluster = source.refusesCluster
+        let script = try CachedScript(source, digest)
         state.withLock { state in
             guard state.scripts[digest] == nil else { return }
-            state.scripts[digest] = (script, source.text.count)
+            state.scripts[digest] = script
             state.order.append(digest)
-            state.byteCount += source.text.count
+            state.byteCount += source.count
             while state.order.count > scriptsMax || state.byteCount > bytesMax {
                 let oldest = state.scripts.removeValue(forKey: state.order.removeFirst())
-                state.byteCount -= oldest?.byteCount ?? 0
+                state.byteCount -= oldest?.source.count ?? 0
             }
         }
         return script

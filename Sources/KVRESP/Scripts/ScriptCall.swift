@@ -1,8 +1,10 @@
+import KVAccess
 import KVBase
 import KVScript
 import KVService
 import KVTelemetry
 import NIOCore
+import Synchronization
 
 /// One EVAL that is under way.
 ///
@@ -11,26 +13,18 @@ import NIOCore
 /// 3. What it changed becomes one transaction, which takes effect only where every key is still as it was read. Otherwise it begins
 ///    again at 1: nobody saw anything of the try before.
 ///
+/// A collection cannot be fetched whole, so a script that meets one is sent to the leader instead (`ScriptRunner`).
+///
 /// A script is therefore atomic, even if it fails. See docs/design.md, "Requests and transactions".
 ///
 /// SENDABLE: touched on its connection's event loop only, after `begin`.
 final class ScriptCall: @unchecked Sendable {
-    /// What was asked for.
-    struct Order: Sendable {
-        let script: Script
-        let digest: String
-        let keys: [[UInt8]]
-        let arguments: [[UInt8]]
-        /// EVAL_RO.
-        let isReadOnly: Bool
-    }
-
     /// How often it begins again before it gives up.
     private static let triesMax = 1_000
     /// How many keys it may use.
     private static let keysMax = 1_024
 
-    let order: Order
+    let order: ScriptOrder
     let connection: RESPConnection
     /// What `math.random` draws by: a script that begins again draws the same, and so uses the same keys.
     let seed = UInt64.random(in: .min ... .max)
@@ -38,8 +32,9 @@ final class ScriptCall: @unchecked Sendable {
     private let slot: Slot?
     private var view: KeyView
     private var tries = 0
+    private var isInGate = false
 
-    init(_ order: Order, _ connection: RESPConnection, _ sequence: UInt64) {
+    init(_ order: ScriptOrder, _ connection: RESPConnection, _ sequence: UInt64) {
         self.order = order
         self.connection = connection
         self.sequence = sequence
@@ -54,6 +49,8 @@ final class ScriptCall: @unchecked Sendable {
     /// Starts; the connection's next commands wait until it has ended.
     func begin() {
         guard let slot else { return runInTurn() }
+        guard !order.script.usesCollections.load(ordering: .relaxed) else { return sendToLeader() }
+        isInGate = true
         // Never inside `enter`, which the script before calls at its end: many that fail at once would nest.
         connection.shared.scriptGate.enter(slot) { [self] in
             connection.loop.eventLoop.execute { [self] in read(order.keys) }
@@ -63,7 +60,11 @@ final class ScriptCall: @unchecked Sendable {
     private func end(_ outcome: OperationOutcome, _ write: @escaping @Sendable (inout ByteBuffer, Bool) -> Void) {
         connection.isScripting = false
         connection.finish(sequence, outcome, write)
-        if let slot { connection.shared.scriptGate.leave(slot) }
+        leaveGate()
+    }
+
+    private func leaveGate() {
+        if let slot, exchange(&isInGate, with: false) { connection.shared.scriptGate.leave(slot) }
     }
 
     private func fail(_ line: String) { end(.failed) { output, _ in output.writeError(line) } }
@@ -79,7 +80,7 @@ final class ScriptCall: @unchecked Sendable {
                 for result in results {
                     switch result {
                     case .success(let reply): replies.append(reply)
-                    case .failure(let error): return fail(error)
+                    case .failure(let error): return error.code == .wrongType ? sendToLeader() : fail(error)
                     }
                 }
                 next(replies)
@@ -109,18 +110,42 @@ final class ScriptCall: @unchecked Sendable {
     private func runInTurn() { connection.loop.scripts.run { [self] in run() } }
 
     private func run() {
-        let host = ScriptHost(self, view)
-        switch host.run() {
+        let host = ScriptHost(order, connection, view, seed: seed)
+        let outcome = host.run()
+        guard let after = host.keys as? KeyView else { preconditionFailure("the host was given a view") }
+        switch outcome {
         case .answer(let answer):
-            view = host.view
+            view = after
             commit(answer)
         // What it stumbled over may be a key that is there after all.
-        case .failure where host.view.hasGuessed: again(with: host.view.keys)
+        case .failure where after.hasGuessed: again(with: after.keys)
         case .failure(let line): fail(line)
-        case .unknown(let key):
-            // What it did so far is done again, now with that key.
-            guard slot != nil else { return fail("ERR a script that uses keys must declare at least one in KEYS") }
-            read([key])
+        case .interrupted where slot == nil: fail("ERR a script that uses keys must declare at least one in KEYS")
+        // What it did so far is done again, now with that key.
+        case .interrupted(.unknownKey(let key)): read([key])
+        case .interrupted(.collection): sendToLeader()
+        }
+    }
+
+    private func sendToLeader() {
+        order.script.usesCollections.store(true, ordering: .relaxed)
+        leaveGate()
+        guard order.keys.allSatisfy({ Slot(key: $0) == slot }) else { return fail(RESPError.crossSlot.text) }
+        let program = ScriptProgram(order, isRESP3: connection.isRESP3, user: connection.service.principal).encoded
+        guard program.count <= Limits.valueBytesMax else {
+            return fail(
+                "ERR a script that uses collections may have at most \(Limits.valueBytesMax) bytes of arguments"
+            )
+        }
+        guard order.keys.allSatisfy({ $0.withUnsafeBytes(connection.service.mayUse) }) else {
+            return fail(ClientSession.deniedError)
+        }
+        var batch = RequestBatch()
+        batch.redirects = connection.shared.settings.isRedirecting
+        order.keys[0].withUnsafeBytes { batch.program(program, key: $0, tag: 0) }
+        submit(batch) { [self] replies in
+            let answer = replies[0].value ?? []
+            end(answer.first == UInt8(ascii: "-") ? .failed : .ok) { output, _ in output.writeBytes(answer) }
         }
     }
 

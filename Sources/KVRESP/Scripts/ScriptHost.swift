@@ -6,7 +6,7 @@ import NIOCore
 
 /// What a script finds beside its language: KEYS, ARGV and `redis`.
 ///
-/// SENDABLE: it lives for one run, on its connection's event loop.
+/// SENDABLE: it lives for one run, on one thread.
 final class ScriptHost: @unchecked Sendable {
     /// How a run ended.
     enum Outcome {
@@ -14,41 +14,46 @@ final class ScriptHost: @unchecked Sendable {
         case answer(ByteBuffer)
         /// An error's line.
         case failure(String)
-        /// It needs a key that was not read.
-        case unknown([UInt8])
+        case interrupted(ScriptInterruption)
     }
 
     /// What a command costs beside the bytes that it handles: it takes as long as that many steps of the script.
     private static let callSteps = 250
 
-    private let call: ScriptCall
-    private(set) var view: KeyView
-    private var missing: [UInt8]?
+    private let order: ScriptOrder
+    /// Turns commands into requests and their replies into RESP; nothing is sent through it.
+    private let connection: RESPConnection
+    private let seed: UInt64
+    private(set) var keys: any ScriptKeys
+    private var interruption: ScriptInterruption?
     /// Whether `redis.call` gives back what RESP3 answers: a script says so by `redis.setresp`.
     private var isRESP3 = false
 
-    init(_ call: ScriptCall, _ view: KeyView) {
-        self.call = call
-        self.view = view
+    init(_ order: ScriptOrder, _ connection: RESPConnection, _ keys: any ScriptKeys, seed: UInt64) {
+        self.order = order
+        self.connection = connection
+        self.keys = keys
+        self.seed = seed
     }
 
     func run() -> Outcome {
-        let order = call.order
         let globals: [String: ScriptValue] = [
             "KEYS": .table(ScriptTable(order.keys.map { .string($0) })),
             "ARGV": .table(ScriptTable(order.arguments.map { .string($0) })),
             "redis": .table(library()),
         ]
-        let run = ScriptRun(order.script, globals: globals, seed: call.seed)
+        let run = ScriptRun(order.script.code, globals: globals, seed: seed)
         // Tables are empty once their run is gone.
         return withExtendedLifetime(run) {
             do throws(ScriptError) {
                 var answer = ByteBuffer()
-                answer.write(try run.run().first ?? .null, isRESP3: call.connection.isRESP3)
+                answer.write(try run.run().first ?? .null, isRESP3: connection.isRESP3)
                 return answer.isScriptReplyTooLong ? .failure(Self.longReplyLine) : .answer(answer)
             } catch {
-                if let missing { return .unknown(missing) }
-                return .failure("\(Self.line(of: error)) script: \(order.digest), on @user_script:\(error.line).")
+                if let interruption { return .interrupted(interruption) }
+                return .failure(
+                    "\(Self.line(of: error)) script: \(order.script.digest), on @user_script:\(error.line)."
+                )
             }
         }
     }
@@ -96,14 +101,14 @@ final class ScriptHost: @unchecked Sendable {
             try run.spend(steps: bytes.count)
             return [.text(ScriptCache.digest(bytes))]
         }
-        add("log") { [call] run, arguments throws(ScriptError) in
+        add("log") { [connection] run, arguments throws(ScriptError) in
             guard arguments.count > 1 else { throw try Self.fault("redis.log() requires two arguments or more.", run) }
             guard case .number(let level) = arguments[0] else {
                 throw try Self.fault("First argument must be a number (log level).", run)
             }
             guard (0...3).contains(level) else { throw try Self.fault("Invalid debug level.", run) }
             let text = arguments.values.dropFirst().compactMap(\.bytes).joined(separator: [0x20]).prefix(256)
-            call.connection.shared.logger.debug(
+            connection.shared.logger.debug(
                 "message from redis.log",
                 metadata: .keys([.action: String(decoding: Array(text), as: UTF8.self)])
             )
@@ -165,9 +170,9 @@ final class ScriptHost: @unchecked Sendable {
         _ run: ScriptRun,
         isCaught: Bool
     ) throws(ScriptError) -> ScriptValue {
-        let before = view.handledBytes
+        let before = keys.handledBytes
         let reply = try reply(to: arguments, run)
-        let handled = view.handledBytes - before
+        let handled = keys.handledBytes - before
         try run.spend(steps: Self.callSteps + handled >> 8, bytes: handled)
         if !isCaught, case .table(let table) = reply, !table["err"].isNull { throw ScriptError(reply, line: run.line) }
         return reply
@@ -177,7 +182,7 @@ final class ScriptHost: @unchecked Sendable {
         func refusal(_ what: String) throws(ScriptError) -> ScriptValue { .table(try Self.error("ERR \(what)", run)) }
         var queued = CommandQueue.Queued(index: 0, bytes: [], ranges: [])
         if let fault = queued.take(arguments) { return try refusal(fault) }
-        let table = call.connection.shared.table
+        let table = connection.shared.table
         guard let index = queued.find(in: table) else {
             // Its reason, where it is a command of Redis.
             let line = table.unsupportedLine(queued.name) ?? "ERR Unknown Redis command called from script"
@@ -190,15 +195,15 @@ final class ScriptHost: @unchecked Sendable {
         guard command.accepts(argumentCount: arguments.count) else {
             return try refusal("Wrong number of args calling Redis command from script")
         }
-        if call.order.isReadOnly, command.flags.contains(.write) {
+        if order.isReadOnly, command.flags.contains(.write) {
             return try refusal("Write commands are not allowed from read-only scripts.")
         }
         queued.index = index
         var answer: ByteBuffer
-        do throws(UnknownKey) {
-            answer = try call.connection.answer(queued, &view, isRESP3: isRESP3)
+        do throws(ScriptInterruption) {
+            answer = try connection.answer(queued, &keys, isRESP3: isRESP3)
         } catch {
-            missing = error.key
+            interruption = error
             throw ScriptError(.null, line: run.line, isFinal: true)
         }
         return try ScriptValue(&answer, run)
@@ -208,13 +213,13 @@ final class ScriptHost: @unchecked Sendable {
     private func mayCall(_ arguments: ScriptArguments, _ run: ScriptRun) throws(ScriptError) -> Bool {
         var queued = CommandQueue.Queued(index: 0, bytes: [], ranges: [])
         if let fault = queued.take(arguments) { throw try Self.fault(fault, run) }
-        guard let index = queued.find(in: call.connection.shared.table) else {
+        guard let index = queued.find(in: connection.shared.table) else {
             // Nobody may do what this server refuses to all.
-            if call.connection.shared.table.unsupportedLine(queued.name) != nil { return false }
+            if connection.shared.table.unsupportedLine(queued.name) != nil { return false }
             throw try Self.fault("Invalid command passed to redis.acl_check_cmd()", run)
         }
         queued.index = index
-        return call.connection.mayDo(queued)
+        return connection.mayDo(queued)
     }
 }
 
@@ -250,21 +255,20 @@ extension RESPConnection {
     /// Does a command on a script's keys instead of sending it.
     fileprivate func answer(
         _ command: CommandQueue.Queued,
-        _ view: inout KeyView,
+        _ keys: inout any ScriptKeys,
         isRESP3: Bool
-    ) throws(UnknownKey) -> ByteBuffer {
+    ) throws(ScriptInterruption) -> ByteBuffer {
         let (asked, capture) = requests(of: command, isRESP3: isRESP3)
         var replies: [UInt8] = []
         do {
             try asked.bytes.withUnsafeBytes { bytes in
                 for (index, item) in asked.items.enumerated() {
                     let range = Int(item.offset)..<(Int(item.offset) + Int(item.length))
-                    let request = try Request(UnsafeRawBufferPointer(rebasing: bytes[range]), from: .logged)
-                    try view.serve(request, tag: UInt64(index), &replies)
+                    try keys.serve(UnsafeRawBufferPointer(rebasing: bytes[range]), tag: UInt64(index), &replies)
                     guard replies.count <= ByteBuffer.scriptReplyBytesMax else { throw LongReply() }
                 }
             }
-        } catch let error as UnknownKey {
+        } catch let error as ScriptInterruption {
             throw error
         } catch is LongReply {
             var output = ByteBuffer()
@@ -279,7 +283,7 @@ extension RESPConnection {
         replies.withUnsafeBytes { bytes in
             var reply = Reply(.done)
             reply.value = bytes
-            output.write(reply, capture, isRESP3: isRESP3, now: { [time = view.time] in time })
+            output.write(reply, capture, isRESP3: isRESP3, now: { [time = keys.time] in time })
         }
         return output
     }

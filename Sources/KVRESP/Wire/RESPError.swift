@@ -33,6 +33,7 @@ extension ServiceError {
         case .notAnInteger: "ERR value is not an integer or out of range"
         case .notANumber: "ERR value is not a valid float"
         case .outOfRange: "ERR increment or decrement would overflow"
+        case .wrongType: "WRONGTYPE \(message)"
         case .noLeader: "CLUSTERDOWN \(message)"
         case .notLeader: "TRYAGAIN \(message)"
         case .moving: "TRYAGAIN \(message)"

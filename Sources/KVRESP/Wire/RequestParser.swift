@@ -1,4 +1,5 @@
 import KVBase
+import KVService
 
 /// Finds commands in a stream of bytes: arrays of bulk strings, and inline commands.
 ///
@@ -127,7 +128,7 @@ struct RequestParser {
         }
         guard start + end + 1 < bytes.count else { return .incomplete }
         guard bytes[start + end + 1] == UInt8(ascii: "\n") else { return .number(nil, end: start) }
-        let number = parseInteger(UnsafeRawBufferPointer(rebasing: window[..<end])).flatMap { Int(exactly: $0) }
+        let number = decimal(UnsafeRawBufferPointer(rebasing: window[..<end])).flatMap { Int(exactly: $0) }
         return .number(number, end: start + end + 2)
     }
 

@@ -163,6 +163,13 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
                     MissingRows(shard: machine.shard, store: machine.store, keys: keys, heads: machine.missingHeads)
                 )
                 next += 1
+            case .needsWorker:
+                var work = MissingRows(shard: machine.shard, store: machine.store, keys: [], heads: [])
+                work.prepare = { [twin = machine.twin()] in
+                    twin.prepareOnWorker(stamp, payload: entry.payload, wantsReplies: wantsReplies)
+                }
+                missing.append(work)
+                next += 1
             }
         }
         return missing
@@ -190,6 +197,8 @@ package struct MissingRows<Store: RowStore>: Sendable {
     package let keys: [[UInt8]]
     /// Those of which the beginning is enough.
     let heads: Set<[UInt8]>
+    /// Prepares the shard's whole part of the entry, if its commands find the rows that they need only as they go.
+    var prepare: (@Sendable () -> Result<PreparedEntry, ApplyError>)?
 
     /// Reads the rows, from the disk where need be.
     ///
@@ -198,6 +207,7 @@ package struct MissingRows<Store: RowStore>: Sendable {
     /// - Throws: where stored bytes are damaged or a file cannot be read: the shard stops.
     package func fetch() throws(StorageError) -> FetchedRows {
         var fetched = FetchedRows()
+        fetched.prepared = prepare?()
         for key in keys {
             var row: [UInt8]?
             let bytesMax = heads.contains(key) ? TabletRows.headerBytesMax : Int.max

@@ -29,7 +29,7 @@ package struct ShardReader<Store: RowStore>: Sendable {
         case needsTime
     }
 
-    /// Answers a get, a head or a view.
+    /// Answers a get, a head, a command that reads collections, or a view.
     ///
     /// The rows of a view are of one moment: without `moment` it may be read on the home scheduler only, where nothing is applied meanwhile.
     ///
@@ -52,6 +52,8 @@ package struct ShardReader<Store: RowStore>: Sendable {
         switch request.body {
         case .get: return try look(at: request.key, wantsValue: true, clocks, memoryOnly, body)
         case .head: return try look(at: request.key, wantsValue: false, clocks, memoryOnly, body)
+        case .collection(let collection):
+            return try run(collection, request, clocks, memoryOnly: memoryOnly, isInParts: false, body).progress
         case .transaction(let requests): return try view(requests, clocks, memoryOnly: memoryOnly, body)
         default:
             body(.failed(ServiceError(.badRequest, "operation \(request.operation) is not a read")))
@@ -76,6 +78,8 @@ package struct ShardReader<Store: RowStore>: Sendable {
                     body(Reply(.absent))
                 } else if stored.isExpired(at: clocks.wall) {
                     progress = .needsTime
+                } else if wantsValue, stored.kind.type != .string {
+                    body(.failed(.wrongType))
                 } else {
                     body(
                         Reply(
@@ -83,7 +87,8 @@ package struct ShardReader<Store: RowStore>: Sendable {
                             version: stored.version,
                             expiresAt: stored.expiresAt,
                             integer: Int64(stored.bytes.count),
-                            value: wantsValue ? stored.bytes : nil
+                            value: wantsValue ? stored.bytes : nil,
+                            type: stored.kind.type
                         )
                     )
                 }
@@ -101,7 +106,7 @@ package struct ShardReader<Store: RowStore>: Sendable {
         }
     }
 
-    private func withRow(
+    func withRow(
         _ userKey: UnsafeRawBufferPointer,
         _ memoryOnly: Bool,
         _ body: (UnsafeRawBufferPointer) -> Void

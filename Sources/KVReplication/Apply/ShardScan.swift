@@ -1,4 +1,5 @@
 package import KVBase
+import KVCollections
 package import KVService
 import KVStorage
 
@@ -57,7 +58,7 @@ package struct ScanClock: Sendable {
         at walk: ShardWalk<Store>,
         of shard: PinnedShard<Store>
     ) -> Bool {
-        guard stored.expiresAt != 0 else { return false }
+        guard stored.expiresAt != 0 || stored.kind.lastFieldExpiry != 0 else { return false }
         if stored.isExpired(at: shard.loggedTime) { return true }
         if now > 0, stored.isExpired(at: now + shard.millisecondsAhead), overdue[shard.shard] == nil {
             overdue[shard.shard] = [UInt8](walk.userKey)
@@ -108,10 +109,16 @@ package enum ShardScan {
                     break
                 }
                 let key = [UInt8](walks[position].userKey)
-                let value = request.keysOnly ? [] : [UInt8](stored.bytes)
+                let value = request.keysOnly || stored.kind.type != .string ? [] : [UInt8](stored.bytes)
                 let ahead = shards[position].millisecondsAhead
                 let expiresAt = stored.expiresAt == 0 ? 0 : max(stored.expiresAt, ahead + 1) - ahead
-                let row = ScanPage.Row(key: key, value: value, version: stored.version, expiresAt: expiresAt)
+                let row = ScanPage.Row(
+                    key: key,
+                    value: value,
+                    version: stored.version,
+                    expiresAt: expiresAt,
+                    type: stored.kind.type
+                )
                 bytes += row.pageBytes
                 page.rows.append(row)
             }
@@ -161,7 +168,19 @@ package enum ShardScan {
             hash.add(stored.version)
             hash.add(stored.expiresAt)
             hash.add(stored.bytes)
+            if stored.kind.type != .string { hash.add(UInt64(stored.kind.type.rawValue)) }
             keys += 1
+            try walk.step()
+        }
+        walk = try ShardWalk(
+            shard.reader,
+            at: shard.snapshot,
+            lower: [TabletRows.userEnd],
+            upper: [CollectionFormat.end]
+        )
+        while walk.isInside {
+            hash.add(walk.rowKey)
+            hash.add(walk.rowBytes)
             try walk.step()
         }
         return ShardDigest(
@@ -222,6 +241,10 @@ struct ShardWalk<Store: RowStore> {
 
     /// The user's key; valid until the next step.
     var userKey: UnsafeRawBufferPointer { UnsafeRawBufferPointer(rebasing: cursor.key[1...]) }
+
+    /// The row's key and value as they are stored; valid until the next step.
+    var rowKey: UnsafeRawBufferPointer { cursor.key }
+    var rowBytes: UnsafeRawBufferPointer { cursor.value }
 
     /// The row; valid until the next step.
     func row() throws(ApplyError) -> StoredValue {

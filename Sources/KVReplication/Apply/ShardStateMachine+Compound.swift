@@ -9,19 +9,29 @@ import KVStorage
 
 extension ShardStateMachine {
     /// Where a compound request goes back to.
-    private struct Savepoint {
+    struct Savepoint {
         var staged: TabletMark
         var batch: WriteBatch.Mark
         var stagedBytes: Int
         var known: [BorrowedKey: KnownRow]
         var records: [[UInt8]: [UInt8]?]
+        var collections: CollectionStage
     }
 
-    private var savepoint: Savepoint {
-        Savepoint(staged: staged, batch: batch.mark, stagedBytes: stagedBytes, known: known, records: records)
+    func savepoint() -> Savepoint {
+        collections.arenaFloor = arena.count
+        return Savepoint(
+            staged: staged,
+            batch: batch.mark,
+            stagedBytes: stagedBytes,
+            known: known,
+            records: records,
+            collections: collections
+        )
     }
 
-    private func goBack(to savepoint: Savepoint) {
+    func goBack(to savepoint: Savepoint) {
+        collections.goBack(to: savepoint.collections, keepsPages: plantedBugs.contains(.rollbackKeepsPages))
         staged = savepoint.staged
         batch.rollBack(to: savepoint.batch)
         stagedBytes = savepoint.stagedBytes
@@ -33,15 +43,25 @@ extension ShardStateMachine {
     func noteKeys(of request: Request) throws(DecodingError) {
         switch request.body {
         case .rename(let destination, _):
-            known[BorrowedKey(request.key)] = .unread
-            known[BorrowedKey(destination)] = .unread
+            note(request.key)
+            note(destination)
+        case .collection(let collection):
+            collection.forEachKey(first: request.key, note)
+            if collection.hasKeyPatterns { collections.readsUnnamedKeys = true }
+        case .collect: collections.readsUnnamedKeys = true
         case .transaction(let bytes):
             for inner in try Request.requests(ofTransaction: bytes) { try noteKeys(of: inner) }
         case .inSession(_, let bytes), .once(_, _, let bytes):
             try noteKeys(of: try Request(bytes, from: .logged))
         case .clear, .openSession, .keepSession, .endSession, .sweepRecord: break
-        default: known[BorrowedKey(request.key)] = .unread
+        default: note(request.key)
         }
+    }
+
+    /// A row that is known already stays as it is: a program notes its keys as it goes.
+    private func note(_ key: UnsafeRawBufferPointer) {
+        guard known[BorrowedKey(key)]?.state ?? .unread == .unread else { return }
+        known[BorrowedKey(key)] = .unread
     }
 
     /// Does a compound request.
@@ -54,6 +74,8 @@ extension ShardStateMachine {
         case .keepSession(let session): return try keepSession(session)
         case .endSession(let session): return try endSession(session)
         case .sweepRecord: return try sweepRecord([TabletRows.internalPrefix] + [UInt8](request.key))
+        case .collect(let fields): return try collect(fields, in: request.slot)
+        case .program: return failed(Decision.Failure.isCompound.error)
         default:
             guard try hasRows(for: request) else { return nil }
             return try performOnKeys(request)
@@ -68,6 +90,8 @@ extension ShardStateMachine {
         case .rename(let destination, _):
             _ = try present(request.key)
             _ = try present(destination)
+        case .collection(let collection):
+            try collection.forEachKey(first: request.key) { key throws(ApplyError) in _ = try present(key) }
         case .clear: break
         case .check: _ = try present(request.key)
         default: if Decision.readsRow(request) { _ = try present(request.key) }
@@ -81,6 +105,7 @@ extension ShardStateMachine {
         case .transaction(let bytes):
             return try transact(decodedTransaction(bytes), isAllOrNothing: request.flags.contains(.allOrNothing))
         case .rename(let destination, let options): return try rename(request.key, destination, options)
+        case .collection(let collection): return try run(collection, request)
         case .clear: return clear()
         case .get, .head: return read(request, try row(request.key))
         case .check(let condition):
@@ -104,7 +129,7 @@ extension ShardStateMachine {
         return answer
     }
 
-    private func failed(_ error: ServiceError) -> StagedReply {
+    func failed(_ error: ServiceError) -> StagedReply {
         var answer = StagedReply(outcome: .failed)
         answer.fault = note(error)
         return answer
@@ -112,7 +137,9 @@ extension ShardStateMachine {
 
     private func read(_ request: Request, _ row: KnownRow) -> StagedReply {
         guard isLive(row) else { return StagedReply(outcome: .absent) }
+        guard row.kind.type == .string || request.operation == .head else { return failed(.wrongType) }
         var answer = answer(to: .found, row)
+        answer.type = row.kind.type
         answer.integer = Int64(row.bytes.count)
         if request.operation == .get { answer.value = row.bytes }
         return answer
@@ -131,10 +158,11 @@ extension ShardStateMachine {
                 return answer
             }
         }
-        let before = savepoint
+        let before = savepoint()
         var encoded: [UInt8] = []
         for (position, request) in requests.enumerated() {
             var answer = request.operation == .check ? StagedReply(outcome: .done) : try performOnKeys(request)
+            if collections.needsWorker { return answer }
             let isFull = answer.fault >= 0 && faults[answer.fault].code == .overloaded
             if isFull || isAllOrNothing && (answer.outcome == .failed || answer.outcome == .conditionFailed) {
                 goBack(to: before)
@@ -157,23 +185,10 @@ extension ShardStateMachine {
     }
 
     private func encode(_ answer: StagedReply, tag: UInt64, to bytes: inout [UInt8]) {
-        arena.withUnsafeBytes { arena in
-            ReplyFormat.append(
-                Reply(
-                    answer.outcome,
-                    version: answer.version,
-                    expiresAt: answer.expiresAt,
-                    integer: answer.integer,
-                    value: answer.value.map { UnsafeRawBufferPointer(rebasing: arena[$0]) },
-                    error: answer.fault < 0 ? nil : faults[answer.fault]
-                ),
-                tag: tag,
-                to: &bytes
-            )
-        }
+        arena.withUnsafeBytes { ReplyFormat.append(reply(answer, in: $0), tag: tag, to: &bytes) }
     }
 
-    private func intoArena(_ bytes: [UInt8]) -> Range<Int> {
+    func intoArena(_ bytes: [UInt8]) -> Range<Int> {
         arena.append(contentsOf: bytes)
         return arena.count - bytes.count..<arena.count
     }
@@ -206,15 +221,18 @@ extension ShardStateMachine {
         let to = try row(destination)
         if options.contains(.onlyIfAbsent), isLive(to) { return answer(to: .conditionFailed, to) }
         if source.elementsEqual(destination) { return answer(to: .done, from) }
-        let before = savepoint
+        if from.kind.isSpread {
+            return try moveCollection(from: source, to: destination, keepsSource: options.contains(.keepsSource))
+        }
+        let before = savepoint()
         // The row's bytes are copied: staging may move the arena.
         let bytes = Array(arena[from.bytes])
         var answer = StagedReply(outcome: .done)
         let count = bytes.withUnsafeBytes {
-            put(destination, .set($0, .empty, expiresAt: from.expiresAt), &answer)
+            put(destination, .set($0, .empty, expiresAt: from.expiresAt), kind: from.kind, &answer)
         }
         guard answer.changed else { return answer }
-        track(destination, count, answer)
+        track(destination, count, answer, kind: from.kind)
         guard !options.contains(.keepsSource) else { return answer }
         var removal = StagedReply(outcome: .done)
         _ = put(source, .remove, &removal)
@@ -229,7 +247,7 @@ extension ShardStateMachine {
     private func clear() -> StagedReply {
         staged.revision += 1
         stagedBytes += 24
-        let (start, end): ([UInt8], [UInt8]) = ([TabletRows.userPrefix], [TabletRows.userEnd])
+        let (start, end): ([UInt8], [UInt8]) = ([TabletRows.userPrefix], [TabletRows.dataEnd(staged)])
         batch.deleteRange(start, end)
         var hash = ContentHash(staged.chainedHash)
         hash.add(staged.revision)
@@ -238,6 +256,8 @@ extension ShardStateMachine {
         staged.chainedHash = hash.value
         // Rows of before would be read from the store again: they are known to be gone.
         for key in Array(known.keys) { known[key] = .absent }
+        collections.pages = [:]
+        collections.isCleared = true
         return StagedReply(outcome: .done)
     }
 
@@ -267,7 +287,7 @@ extension ShardStateMachine {
                 )
             )
         }
-        let before = savepoint
+        let before = savepoint()
         let answer = try performOnKeys(request)
         if answer.fault >= 0, faults[answer.fault].code == .overloaded { return answer }
         var result: [UInt8] = []
@@ -310,6 +330,7 @@ extension ShardStateMachine {
             copy.version = reply.version
             copy.expiresAt = reply.expiresAt
             copy.integer = reply.integer
+            copy.type = reply.type
             if let value = reply.value { copy.value = intoArena([UInt8](value)) }
             if let error = reply.error { copy.fault = note(error) }
             answer = copy
@@ -347,7 +368,7 @@ extension ShardStateMachine {
         let key = RecordRows.session(session)
         guard let row = try record(key), missing.isEmpty else { return nil }
         guard let record = try self.session(in: row) else { return StagedReply(outcome: .absent) }
-        let before = savepoint
+        let before = savepoint()
         let isWritten =
             write(key, nil) && record.results.allSatisfy { write(RecordRows.result(session, $0.sequence), nil) }
         guard isWritten else {
@@ -384,7 +405,7 @@ extension ShardStateMachine {
             }
             if let kept { return kept }
         }
-        let before = savepoint
+        let before = savepoint()
         let answer = try performOnKeys(request)
         if answer.fault >= 0, faults[answer.fault].code == .overloaded { return answer }
         var reply: [UInt8] = []
@@ -421,7 +442,7 @@ extension ShardStateMachine {
         let presence: RowPresence
         do {
             presence = try key.withUnsafeBufferPointer { (key) throws(StorageError) in
-                try store.withRow(UnsafeRawBufferPointer(key), memoryOnly: true) { row = [UInt8]($0) }
+                try store.withRow(UnsafeRawBufferPointer(key), memoryOnly: !isOnWorker) { row = [UInt8]($0) }
             }
         } catch {
             throw .storage(shard, error)

@@ -28,7 +28,7 @@ extension ShardStateMachine {
             staged.flags.remove(.frozen)
         case .release where isFrozen && !isReleased && command.epoch == mark.epoch:
             staged.flags.insert(.released)
-            batch.deleteRange([TabletRows.internalPrefix], [TabletRows.userEnd])
+            batch.deleteRange([TabletRows.internalPrefix], [TabletRows.dataEnd(mark)])
         case .adopt(let source, _, _) where command.epoch > mark.epoch:
             // The group's host puts another tablet in this one's place before it comes here; only a tool has none.
             throw .arrival(shard, from: source)

@@ -8,6 +8,7 @@ package import KVStorage
 ///    entry did; rows are read only for commands whose result depends on them.
 /// 2. Where a row is not in memory it returns the keys that must be read, all of them, having changed nothing. They are fetched on a
 ///    worker, handed over by `deliver`, and kept until the entry is applied: however often the cache evicts, each retry knows more.
+///    If a command on collections needs the disk or much work, a worker prepares the whole entry with a `twin` instead.
 /// 3. `commit` writes everything in one batch together with the mark (index, term, revision, time, hash) that describes it.
 /// 4. The replies can be handed over once, until the next `prepare`.
 ///
@@ -47,6 +48,9 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     /// Those of the missing rows of which the beginning is enough.
     private(set) var missingHeads: Set<[UInt8]> = []
     var fetched = FetchedRows()
+    var collections = CollectionStage()
+    /// Whether this is a twin on a worker, which may read the disk and take long.
+    private(set) var isOnWorker = false
     /// How large an arena is kept for the next entry.
     private static var arenaBytesKept: Int { 1 << 20 }
     var plantedBugs: PlantedBugs = []
@@ -68,6 +72,15 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         staged = mark
     }
 
+    /// A machine in the same state for a worker, which can prepare an entry there while this one applies nothing.
+    ///
+    /// Home scheduler only.
+    func twin() -> ShardStateMachine {
+        let twin = ShardStateMachine(shard: shard, store: store, epoch: mark.epoch)
+        (twin.mark, twin.commands, twin.plantedBugs, twin.isOnWorker) = (mark, commands, plantedBugs, true)
+        return twin
+    }
+
     /// What `prepare` came to.
     enum Preparation {
         /// `commit` may be called.
@@ -76,6 +89,8 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         case skipped
         /// These rows must be read first; nothing has changed.
         case blocked([[UInt8]])
+        /// A worker must prepare the entry; nothing has changed.
+        case needsWorker
     }
 
     /// Decides the commands of an entry.
@@ -94,6 +109,27 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         replies.removeAll(keepingCapacity: true)
         if !faults.isEmpty { faults.removeAll() }
         guard entry.index > mark.appliedIndex else { return .skipped }
+        if let prepared = fetched.prepared { return try adopt(prepared) }
+        begin(entry)
+        defer {
+            known.removeAll(keepingCapacity: true)
+            requests.removeAll(keepingCapacity: true)
+        }
+        try decodeCommands(entry, payload)
+        for position in commands.indices where !collections.needsWorker {
+            try prepare(requests[position], commands[position], wantsReply: wantsReplies)
+        }
+        guard missing.isEmpty, !collections.needsWorker else {
+            replies.removeAll(keepingCapacity: true)
+            return collections.needsWorker ? .needsWorker : .blocked(missing)
+        }
+        if collections.byteCount > 0 { writeDeferredRows() }
+        return .ready
+    }
+
+    /// Forgets what was staged, and starts on an entry.
+    func begin(_ entry: EntryStamp) {
+        collections = CollectionStage()
         batch.removeAll()
         stagedBytes = 0
         arena.removeAll(keepingCapacity: arena.capacity <= Self.arenaBytesKept)
@@ -105,18 +141,13 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         staged.appliedTerm = entry.term
         // Time stands still for a frozen shard: its next group takes it over as it was, on some nodes later than on others.
         if !mark.flags.contains(.frozen) { staged.loggedTime = max(mark.loggedTime, entry.time) }
-        defer {
-            known.removeAll(keepingCapacity: true)
-            requests.removeAll(keepingCapacity: true)
-        }
-        try decodeCommands(entry, payload)
-        for position in commands.indices {
-            try prepare(requests[position], commands[position], wantsReply: wantsReplies)
-        }
-        guard missing.isEmpty else {
-            replies.removeAll(keepingCapacity: true)
-            return .blocked(missing)
-        }
+    }
+
+    private func adopt(_ prepared: Result<PreparedEntry, ApplyError>) throws(ApplyError) -> Preparation {
+        // A failure may be transient, so the next attempt starts over.
+        if case .failure = prepared { fetched = FetchedRows() }
+        let entry = try prepared.get()
+        (staged, batch, arena, replies, faults) = (entry.mark, entry.batch, entry.arena, entry.replies, entry.faults)
         return .ready
     }
 
@@ -130,6 +161,8 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         try store.write(batch, mark: staged)
         mark = staged
         fetched = FetchedRows()
+        // One large command must not keep its memory for good.
+        if batch.byteCount > Self.arenaBytesKept { batch = WriteBatch() }
     }
 
     /// Moves the mark and nothing else, between two entries.
@@ -141,28 +174,31 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     /// Takes rows that were read for the entry at hand.
     func deliver(_ rows: FetchedRows) {
         fetched.rows.merge(rows.rows) { _, new in new }
+        fetched.prepared = rows.prepared
     }
 
     /// Hands over the replies to the entry prepared last, in the order of its commands; once.
     func forEachReply(_ body: (_ ordinal: UInt32, _ reply: borrowing Reply) -> Void) {
         arena.withUnsafeBytes { arena in
             for staged in replies {
-                let value = staged.value.map { UnsafeRawBufferPointer(rebasing: arena[$0]) }
-                body(
-                    staged.ordinal,
-                    Reply(
-                        staged.outcome,
-                        version: staged.version,
-                        expiresAt: staged.expiresAt,
-                        integer: staged.integer,
-                        value: value,
-                        error: staged.fault < 0 ? nil : faults[staged.fault]
-                    )
-                )
+                body(staged.ordinal, reply(staged, in: arena))
             }
         }
         // An entry may be answered with hundreds of megabytes, and the next may be long in coming.
         if arena.capacity > Self.arenaBytesKept { (arena, replies) = ([], []) }
+    }
+
+    @inline(__always)
+    func reply(_ staged: StagedReply, in arena: UnsafeRawBufferPointer) -> Reply {
+        Reply(
+            staged.outcome,
+            version: staged.version,
+            expiresAt: staged.expiresAt,
+            integer: staged.integer,
+            value: staged.value.map { UnsafeRawBufferPointer(rebasing: arena[$0]) },
+            type: staged.type,
+            error: staged.fault < 0 ? nil : faults[staged.fault]
+        )
     }
 
     // MARK: One command
@@ -193,6 +229,8 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
                 }
             }
         }
+        guard collections.readsUnnamedKeys else { return }
+        for request in requests where !request.operation.isCompound { known[BorrowedKey(request.key)] = .unread }
     }
 
     private func isServed(_ command: EntryCommand) -> Bool {
@@ -211,7 +249,9 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
             answer.ordinal = command.ordinal
             if wantsReply {
                 replies.append(answer)
-            } else if case .transaction = request.body, let value = answer.value, value.upperBound == arena.count {
+            } else if request.operation == .transaction || answer.outcome == .result, let value = answer.value,
+                value.upperBound == arena.count
+            {
                 // Nobody reads what it would be answered, which can be long: a follower, and a node that begins again, keep none of it.
                 arena.removeLast(value.count)
             }
@@ -234,6 +274,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     /// Whether a row is there and not expired at the entry's time.
     func isLive(_ row: KnownRow) -> Bool {
         row.state == .present && !(row.expiresAt != 0 && row.expiresAt <= staged.loggedTime)
+            && !row.kind.hasEnded(at: staged.loggedTime)
     }
 
     /// Decides one write and stages what it changes.
@@ -242,6 +283,8 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         let isLive = isLive(row)
         var answer = StagedReply(outcome: .done)
         var rowCount = 0
+        // Only a change of expiry keeps a collection's bytes.
+        let kind = request.operation == .expire ? row.kind : .string
         arena.withUnsafeBytes { arena in
             let stored = row.state == .present ? StoredValue(row, in: arena) : nil
             let decision = Decision(request, row: stored, time: time)
@@ -259,11 +302,17 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
                     rowCount = put(request.key, .set($0, .empty, expiresAt: expiresAt), &answer)
                 }
             } else {
-                rowCount = put(request.key, decision.change, isWrittenOut: request.operation == .put, &answer)
+                rowCount = put(
+                    request.key,
+                    decision.change,
+                    kind: kind,
+                    isWrittenOut: request.operation == .put,
+                    &answer
+                )
             }
         }
         if isTracked, answer.changed {
-            track(request.key, rowCount, answer)
+            track(request.key, rowCount, answer, kind: kind)
             // The new value is the answer.
             if request.operation == .addDecimal { answer.value = known[BorrowedKey(request.key)]?.bytes }
         }
@@ -274,11 +323,12 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     func put(
         _ key: UnsafeRawBufferPointer,
         _ change: Decision.Change,
+        kind: ValueKind = .string,
         isWrittenOut: Bool = false,
         _ answer: inout StagedReply
     ) -> Int {
         withUnsafeTemporaryAllocation(byteCount: NewRow.scratchBytes, alignment: 1) { scratch in
-            let row = NewRow(change, version: staged.revision + 1, scratch)
+            let row = NewRow(change, version: staged.revision + 1, kind: kind, scratch)
             // A batch has a limit, and rewriting long values outgrows any entry: the same commands fail on every replica. What was written out
             // in the entry always fits, so that of writes that take effect together none fails alone.
             let size = key.count + row.count + 24
@@ -311,10 +361,15 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
             answer.version = 0
             answer.expiresAt = 0
         }
+        hashLastRow(keyCount: key.count + 1, valueCount: row.count)
+    }
+
+    /// Adds the row that was staged last to the chained hash.
+    @inline(__always)
+    func hashLastRow(keyCount: Int, valueCount: Int) {
         var hash = ContentHash(staged.chainedHash)
         hash.add(staged.revision)
-        let keyCount = key.count + 1
-        batch.withLast(keyCount + row.count) { bytes in
+        batch.withLast(keyCount + valueCount) { bytes in
             hash.add(UnsafeRawBufferPointer(rebasing: bytes[..<keyCount]))
             hash.add(UnsafeRawBufferPointer(rebasing: bytes[keyCount...]))
         }
@@ -322,17 +377,20 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     }
 
     /// Remembers the row just written, for the commands that follow.
-    func track(_ key: UnsafeRawBufferPointer, _ rowCount: Int, _ answer: StagedReply) {
+    func track(_ key: UnsafeRawBufferPointer, _ rowCount: Int, _ answer: StagedReply, kind: ValueKind = .string) {
         guard rowCount > 0 else {
             known[BorrowedKey(key)] = .absent
             return
         }
-        let header = 1 + varintSize(answer.version) + (answer.expiresAt == 0 ? 0 : varintSize(answer.expiresAt))
+        let header = withUnsafeTemporaryAllocation(byteCount: TabletRows.headerBytesMax, alignment: 1) {
+            TabletRows.writeHeader(version: answer.version, expiresAt: answer.expiresAt, kind: kind, to: $0)
+        }
         batch.withLast(rowCount) { arena.append(contentsOf: $0) }
         known[BorrowedKey(key)] = KnownRow(
             version: answer.version,
             expiresAt: answer.expiresAt,
-            bytes: arena.count - rowCount + header..<arena.count
+            bytes: arena.count - rowCount + header..<arena.count,
+            kind: kind
         )
     }
 
@@ -367,7 +425,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
             var presence = RowPresence.absent
             do {
                 presence = try rowKey.withUnsafeBufferPointer { (rowKey) throws(StorageError) in
-                    try store.withRow(UnsafeRawBufferPointer(rowKey), memoryOnly: true) { row in
+                    try store.withRow(UnsafeRawBufferPointer(rowKey), memoryOnly: !isOnWorker) { row in
                         arena.append(contentsOf: UnsafeRawBufferPointer(rebasing: row.prefix(bytesMax)))
                     }
                 }
@@ -401,168 +459,12 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
                 return KnownRow(
                     version: stored.version,
                     expiresAt: stored.expiresAt,
-                    bytes: arena.count - stored.bytes.count..<arena.count
+                    bytes: arena.count - stored.bytes.count..<arena.count,
+                    kind: stored.kind
                 )
             }
         } catch {
             throw .damagedRow(shard, error)
         }
-    }
-}
-
-/// Where and when an entry stands.
-struct EntryStamp {
-    var index: LogIndex
-    var term: Term
-    var time: UInt64
-}
-
-/// Rows that were read from the disk for an entry that waits; nil for a row that is not there.
-package struct FetchedRows: Sendable {
-    var rows: [[UInt8]: [UInt8]?] = [:]
-
-    /// No rows.
-    init() {}
-
-    var isEmpty: Bool { rows.isEmpty }
-}
-
-/// A reply that waits for `commit`; its value is in the arena.
-struct StagedReply {
-    var ordinal: UInt32 = 0
-    var outcome: Reply.Outcome
-    var version: UInt64 = 0
-    var expiresAt: UInt64 = 0
-    var integer: Int64 = 0
-    var value: Range<Int>?
-    /// Which of the faults says why it failed; -1 for none.
-    var fault = -1
-    /// Whether the row was written or removed.
-    var changed = false
-
-    init(outcome: Reply.Outcome) { self.outcome = outcome }
-}
-
-/// The row that a change makes, in parts: a header, then the user's bytes; of a removal nothing.
-///
-/// SAFETY: holds views into the payload, the arena and the scratch it was made with.
-private struct NewRow {
-    var header = UnsafeRawBufferPointer.empty
-    var first = UnsafeRawBufferPointer.empty
-    var second = UnsafeRawBufferPointer.empty
-    /// When it expires, 0 for never; nil where the row goes.
-    var expiresAt: UInt64?
-
-    var count: Int { header.count + first.count + second.count }
-
-    /// How much room the header needs at most, a number included.
-    static let scratchBytes = TabletRows.headerBytesMax + 48
-
-    init(_ change: Decision.Change, version: UInt64, _ scratch: UnsafeMutableRawBufferPointer) {
-        switch change {
-        case .none, .remove: break
-        case .splice: preconditionFailure("a splice is put together before it is written")
-        case .setDecimal(let number, let expiresAt):
-            self.expiresAt = expiresAt
-            var count = TabletRows.writeHeader(version: version, expiresAt: expiresAt, to: scratch)
-            for digit in number.text.utf8 {
-                scratch[count] = digit
-                count += 1
-            }
-            header = UnsafeRawBufferPointer(rebasing: scratch[..<count])
-        case .set(let first, let second, let expiresAt):
-            self.expiresAt = expiresAt
-            self.first = first
-            self.second = second
-            let count = TabletRows.writeHeader(version: version, expiresAt: expiresAt, to: scratch)
-            header = UnsafeRawBufferPointer(rebasing: scratch[..<count])
-        case .setNumber(let number, let expiresAt):
-            self.expiresAt = expiresAt
-            var count = TabletRows.writeHeader(version: version, expiresAt: expiresAt, to: scratch)
-            for digit in String(number).utf8 {
-                scratch[count] = digit
-                count += 1
-            }
-            header = UnsafeRawBufferPointer(rebasing: scratch[..<count])
-        }
-    }
-}
-
-/// A row of the entry at hand; its bytes are in the arena.
-struct KnownRow {
-    var version: UInt64
-    var expiresAt: UInt64
-    var bytes: Range<Int>
-    var state = State.present
-    /// Of one that is unread: whether more than its version and expiry is needed.
-    var needsValue = true
-
-    enum State {
-        /// Nobody asked for it yet.
-        case unread
-        /// It must be read from the disk.
-        case missing
-        case absent
-        case present
-    }
-
-    init(version: UInt64, expiresAt: UInt64, bytes: Range<Int>) {
-        self.version = version
-        self.expiresAt = expiresAt
-        self.bytes = bytes
-    }
-
-    fileprivate init(_ state: State) {
-        self.init(version: 0, expiresAt: 0, bytes: 0..<0)
-        self.state = state
-    }
-
-    static let unread = KnownRow(.unread)
-    static var unreadHead: KnownRow {
-        var row = KnownRow(.unread)
-        row.needsValue = false
-        return row
-    }
-    static let missing = KnownRow(.missing)
-    static let absent = KnownRow(.absent)
-}
-
-/// A key in the payload, to look up by its bytes.
-///
-/// SAFETY: used only while the payload is borrowed; the dictionary is emptied before `prepare` returns.
-struct BorrowedKey: Hashable {
-    let bytes: UnsafeRawBufferPointer
-
-    init(_ bytes: UnsafeRawBufferPointer) { self.bytes = bytes }
-
-    static func == (a: Self, b: Self) -> Bool { a.bytes.elementsEqual(b.bytes) }
-
-    func hash(into hasher: inout Hasher) { hasher.combine(bytes: bytes) }
-}
-
-/// Bytes with others in the middle, zeros before those where they are too few.
-private func splice(_ present: UnsafeRawBufferPointer, _ bytes: UnsafeRawBufferPointer, at offset: Int) -> [UInt8] {
-    var value = [UInt8](present)
-    if value.count < offset + bytes.count {
-        value.append(contentsOf: repeatElement(0, count: offset + bytes.count - value.count))
-    }
-    value.withUnsafeMutableBytes { UnsafeMutableRawBufferPointer(rebasing: $0[offset...]).copyMemory(from: bytes) }
-    return value
-}
-
-extension StoredValue {
-    fileprivate init(_ row: KnownRow, in arena: UnsafeRawBufferPointer) {
-        self.init(
-            version: row.version,
-            expiresAt: row.expiresAt,
-            bytes: UnsafeRawBufferPointer(rebasing: arena[row.bytes])
-        )
-    }
-}
-
-extension Decision.Change {
-    fileprivate var isNone: Bool {
-        if case .none = self { return true }
-        return false
     }
 }

@@ -8,6 +8,7 @@ import KVService
 private enum HomeBounds {
     static let requestBytesMax = 16 << 10
     static let replyBytesMax = 64 << 10
+    static let collectionReadsMax = 16
 }
 
 extension ShardReader {
@@ -24,6 +25,10 @@ extension ShardReader {
         let requests: [Request]
         do {
             requests = try Request.requests(ofTransaction: bytes)
+            // Each command on collections has its own budget of work.
+            if memoryOnly, requests.count(where: { $0.operation == .collectionRead }) > HomeBounds.collectionReadsMax {
+                return .needsDisk
+            }
         } catch {
             body(.failed(ServiceError(.badRequest, "the transaction cannot be decoded: \(error)")))
             return .answered
@@ -51,9 +56,14 @@ extension ShardReader {
             if request.operation == .check {
                 ReplyFormat.append(Reply(.done), tag: tag, to: &replies)
             } else {
-                let wantsValue = request.operation == .get
                 var isTooLong = false
-                let progress = try look(at: request.key, wantsValue: wantsValue, clocks, memoryOnly) { row in
+                let progress = try read(
+                    request,
+                    loggedTime: clocks.logged,
+                    wallTime: clocks.wall,
+                    memoryOnly: memoryOnly
+                ) {
+                    row in
                     // Told before it is copied.
                     isTooLong = memoryOnly && replies.count + (row.value?.count ?? 0) > HomeBounds.replyBytesMax
                     if !isTooLong { ReplyFormat.append(row, tag: tag, to: &replies) }

@@ -1,4 +1,5 @@
 import KVBase
+package import KVService
 import KVStorage
 
 /// Looks for expired keys of one shard, a bounded piece at a time, so that the leader can log their removal.
@@ -13,6 +14,8 @@ package struct Sweeper: Sendable {
         package let key: [UInt8]
         /// Its version.
         package let version: UInt64
+        /// If not nil, only fields of this hash have expired, and the key stays.
+        package var fieldsOf: ValueKind?
     }
 
     /// How many rows a round looks at, at most.
@@ -98,8 +101,9 @@ package struct Sweeper: Sendable {
                 return (found, false)
             }
             let stored = try walk.row()
-            if stored.isExpired(at: time) {
-                found.append(Expired(key: [UInt8](walk.userKey), version: stored.version))
+            if stored.isExpired(at: time) || stored.kind.hasExpiredFields(at: time) {
+                let hash = stored.isExpired(at: time) ? nil : stored.kind
+                found.append(Expired(key: [UInt8](walk.userKey), version: stored.version, fieldsOf: hash))
                 foundBytes += walk.userKey.count
             }
             rows += 1

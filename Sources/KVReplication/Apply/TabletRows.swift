@@ -1,4 +1,5 @@
 package import KVBase
+import KVCollections
 package import KVService
 package import KVStorage
 
@@ -9,8 +10,10 @@ package import KVStorage
 //           0x00 · 's' · u64 session                     a session (big-endian, SessionRecord)
 //           0x00 · 'r' · u64 session · u64 sequence      the result of a request in a session (ReplyFormat)
 //           0x00 · 't' · token                           a token's result (TokenRecord)
-//   value   u8 flags · varint version [· varint expiry] · bytes
-//   flags   1 the expiry is there
+//           0x02, 0x03 · …                               the rows of spread collections (CollectionFormat)
+//   value   u8 flags · varint version [· varint expiry] [· u8 type] [· varint first · varint last field expiry] · bytes
+//   flags   1 the expiry is there · 2 the type is there, and the bytes are a collection · 4 the field expiries are there
+//   type    a ValueType other than string; plus 128 if the collection is spread
 
 /// The numbers of the rows.
 package enum TabletRows {
@@ -22,7 +25,10 @@ package enum TabletRows {
     package static let userEnd: UInt8 = 2
 
     static let hasExpiry: UInt8 = 1
-    static let knownFlags: UInt8 = 1
+    static let hasType: UInt8 = 2
+    static let hasFieldExpiries: UInt8 = 4
+    static let knownFlags: UInt8 = 7
+    static let isSpread: UInt8 = 128
     /// The longest key's row: prefix and key.
     static let keyBytesMax = 1 + Limits.keyBytesMax
 
@@ -39,12 +45,17 @@ package enum TabletRows {
     package static func internalKey(_ name: String) -> [UInt8] { [internalPrefix] + Array(name.utf8) }
 
     /// The most bytes before the user's own in a row.
-    static let headerBytesMax = 1 + 10 + 10
+    static let headerBytesMax = 1 + 10 + 10 + 1 + 10 + 10
 
     /// Writes the start of a user's row, which the user's bytes follow; returns its length.
     ///
     /// - Precondition: `destination` has room for `headerBytesMax`.
-    static func writeHeader(version: UInt64, expiresAt: UInt64, to destination: UnsafeMutableRawBufferPointer) -> Int {
+    static func writeHeader(
+        version: UInt64,
+        expiresAt: UInt64,
+        kind: ValueKind = .string,
+        to destination: UnsafeMutableRawBufferPointer
+    ) -> Int {
         var count = 0
         func put(_ byte: UInt8) {
             destination[count] = byte
@@ -61,14 +72,26 @@ package enum TabletRows {
         put(expiresAt == 0 ? 0 : hasExpiry)
         put(varint: version)
         if expiresAt != 0 { put(varint: expiresAt) }
+        guard kind.type != .string else { return count }
+        destination[0] |= hasType
+        put(kind.type.rawValue | (kind.isSpread ? isSpread : 0))
+        guard kind.firstFieldExpiry != 0 else { return count }
+        destination[0] |= hasFieldExpiries
+        put(varint: kind.firstFieldExpiry)
+        put(varint: kind.lastFieldExpiry)
         return count
+    }
+
+    /// The first byte after all rows that hold the users' data in a tablet with this mark.
+    static func dataEnd(_ mark: TabletMark) -> UInt8 {
+        mark.flags.contains(.holdsCollections) ? CollectionFormat.end : userEnd
     }
 }
 
 extension StoredValue {
     /// Decodes the value of a user's row.
     ///
-    /// - Throws: `truncated`, `badVarint`, or `invalid` for an unknown flag or an expiry of 0.
+    /// - Throws: `truncated`, `badVarint`, or `invalid` for an unknown flag or type, or an expiry of 0.
     package init(_ row: UnsafeRawBufferPointer) throws(DecodingError) {
         var reader = ByteReader(row)
         let flags = try reader.readByte()
@@ -79,7 +102,23 @@ extension StoredValue {
             expiresAt = try reader.readVarint()
             guard expiresAt != 0 else { throw .invalid(offset: reader.offset - 1, what: "expiry 0") }
         }
-        self.init(version: version, expiresAt: expiresAt, bytes: try reader.readBytes(reader.remaining))
+        let kind = flags > TabletRows.hasExpiry ? try Self.readKind(&reader, flags) : .string
+        self.init(version: version, expiresAt: expiresAt, bytes: try reader.readBytes(reader.remaining), kind: kind)
+    }
+
+    private static func readKind(_ reader: inout ByteReader, _ flags: UInt8) throws(DecodingError) -> ValueKind {
+        guard flags & TabletRows.hasType != 0 else { throw .invalid(offset: 0, what: "row flags \(flags)") }
+        let number = try reader.readByte()
+        guard let type = ValueType(rawValue: number & ~TabletRows.isSpread), type != .string,
+            type == .hash || flags & TabletRows.hasFieldExpiries == 0
+        else { throw .invalid(offset: reader.offset - 1, what: "type \(number)") }
+        var kind = ValueKind(type)
+        kind.isSpread = number & TabletRows.isSpread != 0
+        guard flags & TabletRows.hasFieldExpiries != 0 else { return kind }
+        kind.firstFieldExpiry = try reader.readVarint()
+        kind.lastFieldExpiry = try reader.readVarint()
+        guard kind.firstFieldExpiry != 0 else { throw .invalid(offset: reader.offset, what: "field expiry 0") }
+        return kind
     }
 }
 
@@ -88,4 +127,6 @@ extension TabletMark.Flags {
     package static let holdsExpiries = TabletMark.Flags(rawValue: 2)
     /// A session or a token was recorded at some time: without this flag there is none to sweep.
     package static let holdsRecords = TabletMark.Flags(rawValue: 4)
+    /// A collection was spread at some time: without this flag there are no rows after the users' own.
+    package static let holdsCollections = TabletMark.Flags(rawValue: 16)
 }

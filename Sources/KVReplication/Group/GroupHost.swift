@@ -42,6 +42,9 @@ package final class GroupHost: @unchecked Sendable {
     /// Whether a replica's configuration includes every replica that a recovery could choose as the survivor.
     package var includesPossibleSurvivors: (GroupReplica) -> Bool = { _ in false }
 
+    /// Runs the programs that clients send to this node's leaders.
+    package var programRunner: (any ProgramRunner)?
+
     private var work: [NodeLogWork] = []
 
     /// Queues a write of the log for the end of the turn: one hand-over for all groups.

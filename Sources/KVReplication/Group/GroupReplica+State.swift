@@ -5,7 +5,7 @@ package import KVRaft
 
 extension GroupReplica {
     /// Whether a caller waits here for a write.
-    package var hasWritesInFlight: Bool { !proposals.waiters.isEmpty || !proposals.filling.isEmpty }
+    package var hasWritesInFlight: Bool { !proposals.waiters.isEmpty || !proposals.filling.isEmpty || lane.holdsWrites }
     /// Its role.
     package var role: Role { core.role }
     /// Its term.

@@ -44,6 +44,8 @@ package final class GroupReplica: @unchecked Sendable {
     var reads = PendingReads()
     var expiryReads = ExpiryReads()
     var barriers = Barriers()
+    var lane = Lane()
+    var longReplies = LongReplies()
 
     // The log and the tablets.
     var durability = LogDurability()
@@ -114,6 +116,8 @@ package final class GroupReplica: @unchecked Sendable {
         if core.role == .leader, mayBeReplaced { expireHeldRequests(at: now) }
         proposals.expire(at: now, unproposed: pressure.isFull ? diskFullError : nil)
         reads.expire(at: now)
+        lane.expire(at: now)
+        longReplies.expire(at: now)
         failLateExpiryReads(at: now)
         barriers.expire(at: now, ServiceError(.timeout, "group \(id) did not confirm the read in time; try again"))
         host.turnEnd.ask()
@@ -146,7 +150,11 @@ package final class GroupReplica: @unchecked Sendable {
     package func endTurn() {
         guard stopReason == nil else { return }
         if core.role == .leader, !mayBeReplaced {
-            proposeWrites()
+            if lane.holdsWrites, !settings.plantedBugs.contains(.releasesLaneEarly) {
+                advanceLane()
+            } else {
+                proposeWrites()
+            }
             if reads.isFillingLeased { serveByLease() }
             if reads.isFilling { beginReadRound() }
         }

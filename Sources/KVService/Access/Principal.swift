@@ -17,6 +17,14 @@ package struct Principal: Sendable, Equatable {
         credentialVersion = user.credentialVersion
     }
 
+    /// A user that another node has authenticated; it may do nothing until `AccessControl.renewed` has found its rights.
+    package init(_ name: String, credentialVersion: UInt64) {
+        self.name = name
+        self.credentialVersion = credentialVersion
+        isAdministrator = false
+        grants = []
+    }
+
     /// Whether it may do everything with every key, so that no key need be looked at.
     package var isUnrestricted: Bool { isAdministrator || grants.first == AccessGrant(.all, prefix: []) }
 
@@ -64,8 +72,10 @@ extension Request {
         case .inSession(_, let inner), .once(_, _, let inner):
             guard let request = try? Request(inner, from: .logged) else { return false }
             return request.isAllowed(to: principal)
-        case .openSession, .keepSession, .endSession: return true
-        case .clear, .advanceTime, .sweep, .sweepRecord, .shardOrder: return principal.isAdministrator
+        case .collection(let collection): return collection.isAllowed(to: principal)
+        // A long reply has a random number, and a program's requests are checked one by one as it makes them.
+        case .openSession, .keepSession, .endSession, .readOn, .program: return true
+        case .clear, .advanceTime, .sweep, .sweepRecord, .shardOrder, .collect: return principal.isAdministrator
         }
     }
 }

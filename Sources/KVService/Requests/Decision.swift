@@ -15,6 +15,7 @@ import KVBase
 /// | sweep     | always                                          | removes if expired, same version | nothing                       |
 ///
 /// A new expiry that is not after the entry's time removes the key. A blind delete removes whatever is there.
+/// A request that computes with the old value, or returns it, fails if the key holds a collection.
 package struct Decision {
     /// What becomes of the row.
     package enum Change {
@@ -56,6 +57,7 @@ package struct Decision {
         case notADecimal
         case decimalTooLarge
         case isCompound
+        case wrongType
     }
 
     /// Whether the request's effect or answer depends on the row.
@@ -63,7 +65,7 @@ package struct Decision {
         switch request.body {
         case .get, .head, .expire, .increment, .append, .sweep, .setRange, .addDecimal: true
         case .advanceTime, .rename, .check, .clear, .transaction, .inSession, .once, .openSession, .keepSession,
-            .endSession, .sweepRecord, .shardOrder:
+            .endSession, .sweepRecord, .shardOrder, .collection, .readOn, .program, .collect:
             false
         case .put(_, let condition, let expiry):
             condition != .none || expiry == .keep || request.flags.contains(.returnPrevious)
@@ -81,6 +83,13 @@ package struct Decision {
         }
     }
 
+    private static func needsString(_ request: Request) -> Bool {
+        switch request.body {
+        case .increment, .append, .setRange, .addDecimal: true
+        default: request.flags.contains(.returnPrevious)
+        }
+    }
+
     /// Decides one write.
     ///
     /// - Parameters:
@@ -89,6 +98,10 @@ package struct Decision {
     ///   - time: The entry's time.
     package init(_ request: Request, row: StoredValue?, time: UInt64) {
         let live: StoredValue? = if let row, !row.isExpired(at: time) { row } else { nil }
+        if let live, live.kind.type != .string, Self.needsString(request) {
+            self.init(failing: .wrongType)
+            return
+        }
         switch request.body {
         case .get, .head:
             self.init(failing: .isRead)
@@ -112,7 +125,7 @@ package struct Decision {
         case .addDecimal(let amount):
             self.init(addingDecimal: amount, live)
         case .rename, .check, .clear, .transaction, .inSession, .once, .openSession, .keepSession, .endSession,
-            .sweepRecord, .shardOrder:
+            .sweepRecord, .shardOrder, .collection, .readOn, .program, .collect:
             self.init(failing: .isCompound)
         case .sweep(let version):
             let goes = row.map { $0.version == version && $0.isExpired(at: time) } ?? false
@@ -293,26 +306,4 @@ extension Expiry {
 extension UnsafeRawBufferPointer {
     /// No bytes.
     package static var empty: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: nil, count: 0) }
-}
-
-/// The number that `bytes` write in decimal: an optional minus sign, no leading zero, nothing else; nil for any other bytes and
-/// for what 64 bits do not hold.
-func decimal(_ bytes: UnsafeRawBufferPointer) -> Int64? {
-    guard !bytes.isEmpty, bytes.count <= 20 else { return nil }
-    let isNegative = bytes[0] == UInt8(ascii: "-")
-    let digits = bytes[(isNegative ? 1 : 0)...]
-    guard let first = digits.first else { return nil }
-    if first == UInt8(ascii: "0") { return digits.count == 1 && !isNegative ? 0 : nil }
-    var number: Int64 = 0
-    for byte in digits {
-        guard byte >= UInt8(ascii: "0"), byte <= UInt8(ascii: "9") else { return nil }
-        let digit = Int64(byte - UInt8(ascii: "0"))
-        // Counting downwards holds the smallest number, which has no positive twin.
-        let (scaled, tooLong) = number.multipliedReportingOverflow(by: 10)
-        let (next, tooFar) = scaled.subtractingReportingOverflow(digit)
-        if tooLong || tooFar { return nil }
-        number = next
-    }
-    if isNegative { return number }
-    return number == Int64.min ? nil : -number
 }

@@ -16,6 +16,8 @@ package struct Reply {
         case conditionFailed = 4
         /// Nothing else applies: `error` says why.
         case failed = 5
+        /// A command on collections ran: `value` holds `ResultToken`s. If `integer` is not 0, more follow (`readOn`).
+        case result = 6
     }
 
     /// How it ended.
@@ -30,6 +32,8 @@ package struct Reply {
     ///
     /// SAFETY: valid only until the call that passed the reply returns.
     package var value: UnsafeRawBufferPointer?
+    /// The type of the key's value, for `found` and `result`.
+    package var type: ValueType
     /// Why it failed.
     package var error: ServiceError?
 
@@ -40,6 +44,7 @@ package struct Reply {
         expiresAt: UInt64 = 0,
         integer: Int64 = 0,
         value: UnsafeRawBufferPointer? = nil,
+        type: ValueType = .string,
         error: ServiceError? = nil
     ) {
         self.outcome = outcome
@@ -47,6 +52,7 @@ package struct Reply {
         self.expiresAt = expiresAt
         self.integer = integer
         self.value = value
+        self.type = type
         self.error = error
     }
 

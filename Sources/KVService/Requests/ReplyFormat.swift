@@ -4,7 +4,7 @@ package import KVBase
 //
 //   repeated: varint tag · u8 outcome · u8 flags · varint version · varint expiry · i64 integer
 //             [· varint length · value] [· text code · text message] [· varint leader]
-//   flags     1 value · 2 error · 4 leader (only with error)
+//   flags     1 value · 2 error · 4 leader (only with error) · 8, 16, 32 the ValueType
 //   text      varint length · UTF-8
 
 /// Replies as bytes.
@@ -12,11 +12,12 @@ package enum ReplyFormat {
     static let hasValue: UInt8 = 1
     static let hasError: UInt8 = 2
     static let hasLeader: UInt8 = 4
-    static let knownFlags: UInt8 = 7
+    static let knownFlags: UInt8 = 63
+    static let typeShift: UInt8 = 3
 
     /// Appends a reply.
     package static func append(_ reply: borrowing Reply, tag: UInt64, to bytes: inout [UInt8]) {
-        var flags: UInt8 = 0
+        var flags = reply.type.rawValue << typeShift
         if reply.value != nil { flags |= hasValue }
         if let error = reply.error { flags |= hasError | (error.leader == nil ? 0 : hasLeader) }
         bytes.append(varint: tag)
@@ -51,9 +52,10 @@ package enum ReplyFormat {
             let flags = try reader.readByte()
             let carriesError = flags & hasError != 0
             guard flags & ~knownFlags == 0, carriesError == (outcome == .failed),
-                carriesError || flags & hasLeader == 0
+                carriesError || flags & hasLeader == 0, let type = ValueType(rawValue: flags >> typeShift)
             else { throw .invalid(offset: start + 1, what: "reply flags \(flags)") }
             var reply = Reply(outcome, version: try reader.readVarint(), expiresAt: try reader.readVarint())
+            reply.type = type
             reply.integer = try reader.readLittleEndian()
             if flags & hasValue != 0 { reply.value = try reader.readLengthPrefixed() }
             if carriesError {

@@ -3,7 +3,7 @@ package import KVBase
 // Requests that hold others or are about no single key: transactions, sessions, tokens.
 
 extension Request {
-    /// Reads the fields of the operations from 21 to 63, and from 66 on.
+    /// Reads the fields of the operations that are off the hot path.
     static func readFurther(
         _ operation: Operation,
         _ reader: inout ByteReader,
@@ -46,6 +46,9 @@ extension Request {
             return .openSession(session, lifeMilliseconds: try readLife(&reader))
         case .keepSession: return .keepSession(try reader.readLittleEndian())
         case .endSession: return .endSession(try reader.readLittleEndian())
+        case .readOn: return .readOn(try reader.readLittleEndian())
+        case .program: return .program(try reader.readBytes(reader.remaining))
+        case .collect: return .collect(try reader.readBytes(reader.remaining))
         case .sweepRecord: return .sweepRecord
         case .shardOrder: return .shardOrder(try readShardOrder(&reader))
         default: return .clear
@@ -165,10 +168,14 @@ extension Request {
         guard let request = try? Request(bytes, from: .logged) else { return false }
         switch request.body {
         case .delete, .clear, .sweep, .sweepRecord, .openSession, .keepSession, .endSession: return true
+        case .collection(let collection): return collection.command.isRemoval
         case .inSession(_, let inner), .once(_, _, let inner): return isRemoval(inner)
         case .transaction(let inner):
             guard let requests = try? requests(ofTransaction: inner) else { return false }
-            return requests.allSatisfy { !$0.operation.isWrite || $0.operation == .delete || $0.operation == .check }
+            return requests.allSatisfy {
+                if case .collection(let collection) = $0.body, collection.command.isRemoval { return true }
+                return !$0.operation.isWrite || $0.operation == .delete || $0.operation == .check
+            }
         default: return false
         }
     }
@@ -188,11 +195,15 @@ extension Request {
 
 extension Operation {
     /// Whether it leaves everything as it is: what a view is made of.
-    var isOfViews: Bool { self == .get || self == .head || self == .check }
+    var isOfViews: Bool { self == .get || self == .head || self == .check || self == .collectionRead }
 
     /// Whether a transaction may hold it.
-    package var mayBeInTransaction: Bool { rawValue <= Self.check.rawValue }
+    package var mayBeInTransaction: Bool {
+        (rawValue <= Self.check.rawValue && self != .readOn) || self == .collectionWrite
+    }
 
     /// Whether a session or a token may make it take effect once: a write of keys, or a transaction.
-    package var mayBeOnce: Bool { isWrite && (rawValue < Self.check.rawValue || self == .transaction) }
+    package var mayBeOnce: Bool {
+        isWrite && (rawValue < Self.check.rawValue || self == .transaction || self == .collectionWrite)
+    }
 }

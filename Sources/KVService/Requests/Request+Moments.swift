@@ -28,6 +28,7 @@ extension Request {
             _ = try readCondition(&reader)
             return try movedExpiry(&reader, of: bytes, milliseconds)
         case .expire: return try movedExpiry(&reader, of: bytes, milliseconds)
+        case .collectionWrite: return try movedCollection(&reader, of: bytes, milliseconds)
         case .transaction: return try movedTransaction(&reader, of: bytes, milliseconds)
         case .inSession:
             _ = try reader.readBytes(8)
@@ -56,6 +57,20 @@ extension Request {
         // One that is too far stays so, and the first moments of 1970 stay over.
         let isTooFar = moment > StoredValue.expiryMax - milliseconds.magnitude
         made.append(varint: isTooFar ? moment : UInt64(max(1, Int64(moment) + milliseconds)))
+        return made + bytes[reader.offset...]
+    }
+
+    /// The arguments stay as they are; the request records the distance.
+    private static func movedCollection(
+        _ reader: inout ByteReader,
+        of bytes: UnsafeRawBufferPointer,
+        _ milliseconds: Int64
+    ) throws(DecodingError) -> [UInt8]? {
+        guard CollectionCommand(rawValue: try reader.readByte())?.namesMoments == true else { return nil }
+        _ = try reader.readByte()
+        var made = Array(bytes[..<reader.offset])
+        let ahead = Int64(min(try reader.readVarint(), 1 << 62))
+        made.append(varint: UInt64(max(0, ahead &+ milliseconds)))
         return made + bytes[reader.offset...]
     }
 
@@ -96,12 +111,16 @@ extension Reply {
     ) {
         var moved = self
         if expiresAt > 0 { moved.expiresAt = max(expiresAt, milliseconds + 1) - milliseconds }
-        guard isOfTransaction, outcome == .done, let value else { return body(moved) }
+        guard outcome == .result || (isOfTransaction && outcome == .done), let value else { return body(moved) }
         var replies: [UInt8] = []
         do throws(DecodingError) {
-            try ReplyFormat.decode(value) { tag, reply in
-                reply.movingMoments(earlierBy: milliseconds, isOfTransaction: false) {
-                    ReplyFormat.append($0, tag: tag, to: &replies)
+            if outcome == .result {
+                replies = try Self.movingMoments(inResult: value, earlierBy: milliseconds)
+            } else {
+                try ReplyFormat.decode(value) { tag, reply in
+                    reply.movingMoments(earlierBy: milliseconds, isOfTransaction: false) {
+                        ReplyFormat.append($0, tag: tag, to: &replies)
+                    }
                 }
             }
         } catch {
@@ -112,5 +131,20 @@ extension Reply {
             moved.value = $0
             body(moved)
         }
+    }
+
+    private static func movingMoments(
+        inResult bytes: UnsafeRawBufferPointer,
+        earlierBy distance: UInt64
+    ) throws(DecodingError) -> [UInt8] {
+        var (reader, moved) = (ByteReader(bytes), [UInt8]())
+        while !reader.isAtEnd {
+            var token = try reader.readToken()
+            if case .moment(let moment) = token, moment > 0 {
+                token = .moment(milliseconds: max(moment, distance + 1) - distance)
+            }
+            moved.append(token: token)
+        }
+        return moved
     }
 }

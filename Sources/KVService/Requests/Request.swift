@@ -18,6 +18,9 @@ package struct Request {
         case rename(to: UnsafeRawBufferPointer, RenameOptions)
         case check(Condition)
         case clear
+        case collection(CollectionRequest)
+        case readOn(Int64)
+        case program(UnsafeRawBufferPointer)
         /// The requests, each with its length before it.
         case transaction(UnsafeRawBufferPointer)
         case inSession(SessionStamp, UnsafeRawBufferPointer)
@@ -33,6 +36,8 @@ package struct Request {
         case sweepRecord
         /// Internal.
         case shardOrder(ShardOrder)
+        /// Internal: the fields as the collector wrote them.
+        case collect(UnsafeRawBufferPointer)
     }
 
     /// Where bytes come from, which decides what is believed of them.
@@ -73,8 +78,8 @@ package struct Request {
             throw .invalid(offset: 4, what: "a key of \(key.count) bytes, over \(Limits.keyBytesMax)")
         }
         // Several keys, or none: what is inside has the slot, or any slot of the shard will do.
-        let isKeyless = operation.isCompound && operation.rawValue >= Operation.clear.rawValue
-        guard slot < Slot.count, origin == .logged || (isKeyless ? key.isEmpty : Slot(key: key).rawValue == slot)
+        guard slot < Slot.count,
+            origin == .logged || (operation.isKeyless ? key.isEmpty : Slot(key: key).rawValue == slot)
         else { throw .invalid(offset: 2, what: "slot \(slot)") }
         self.slot = Slot(rawValue: slot)
         switch operation {
@@ -96,6 +101,12 @@ package struct Request {
         case .append: body = .append(try Self.readValue(&reader))
         case .advanceTime: body = .advanceTime
         case .sweep: body = .sweep(version: try reader.readVarint())
+        case .collectionRead, .collectionWrite:
+            let request = try CollectionRequest(&reader)
+            guard origin == .logged || request.agrees(with: operation, key, self.slot) else {
+                throw .invalid(offset: 0, what: "a header that contradicts \(request.command.name)")
+            }
+            body = .collection(request)
         default: body = try Self.readFurther(operation, &reader, self.slot, origin)
         }
         guard reader.isAtEnd else { throw .invalid(offset: reader.offset, what: "\(reader.remaining) bytes left over") }

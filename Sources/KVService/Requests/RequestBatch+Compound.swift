@@ -82,9 +82,11 @@ extension RequestBatch {
         guard items[first...].allSatisfy({ $0.slot == slot }) else { return false }
         let body = transactionBody(items[first...])
         let isView = flags.contains(.allOrNothing) && onlyReads(from: first)
+        let hasCollections = items[first...].contains(where: \.usesCollections)
         removeItems(from: first)
         addKeyless(.transaction, slot, flags: flags, tag: tag) { $0.append(contentsOf: body) }
         items[items.count - 1].isWrite = !isView
+        if hasCollections { markLastAsCollection() }
         return true
     }
 
@@ -98,16 +100,17 @@ extension RequestBatch {
     /// Each joins the one before, so that they stand in one log entry where their shards are of one group. Their tags are `tag` and
     /// those that follow it. Their replies, one after the other, are those of the requests.
     package mutating func joinAsChain(from first: Int, tag: UInt64) {
-        var links: [(slot: Slot, body: [UInt8])] = []
+        var links: [(slot: Slot, body: [UInt8], hasCollections: Bool)] = []
         var rest = items[first...]
         while let head = rest.first {
             let run = rest.prefix { $0.slot == head.slot }
-            links.append((head.slot, transactionBody(run)))
+            links.append((head.slot, transactionBody(run), run.contains(where: \.usesCollections)))
             rest = rest.dropFirst(run.count)
         }
         removeItems(from: first)
         for (index, link) in links.enumerated() {
             addKeyless(.transaction, link.slot, tag: tag + UInt64(index)) { $0.append(contentsOf: link.body) }
+            if link.hasCollections { markLastAsCollection() }
             guard index > 0 else { continue }
             items[items.count - 1].joinsPrevious = true
             joins = true
@@ -159,6 +162,7 @@ extension RequestBatch {
             header(&$0)
             $0.append(contentsOf: inner)
         }
+        if last.usesCollections { markLastAsCollection() }
     }
 
     private mutating func addKeyless(

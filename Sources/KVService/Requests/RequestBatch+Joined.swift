@@ -55,7 +55,7 @@ extension RequestBatch {
         return rest
     }
 
-    private func append(_ indices: Range<Int>, to rest: inout RequestBatch) {
+    func append(_ indices: Range<Int>, to rest: inout RequestBatch) {
         bytes.withUnsafeBytes { bytes in
             for item in items[indices] {
                 let request = bytes[Int(item.offset)..<Int(item.offset) + Int(item.length)]

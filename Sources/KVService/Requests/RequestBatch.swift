@@ -36,10 +36,17 @@ package struct RequestBatch: Sendable {
         package var redirects = false
         /// Whether another node sent it here, and takes it back if this node cannot serve it.
         package var isForwarded = false
+        /// Whether only nodes that know collections can decode it.
+        package var usesCollections = false
+        /// Whether this read has already waited for the leader's time to be logged.
+        package var hasWaitedForTime = false
     }
 
     /// Whether any of them joins the one before.
     package internal(set) var joins = false
+
+    /// Whether any of them may use collections.
+    package internal(set) var usesCollections = false
 
     /// What `redirects` is in the items that are added.
     package var redirects = false
@@ -57,6 +64,7 @@ package struct RequestBatch: Sendable {
         bytes.removeAll(keepingCapacity: bytes.capacity <= capacityBytesMax)
         items.removeAll(keepingCapacity: items.capacity <= capacityBytesMax / 64)
         joins = false
+        usesCollections = false
     }
 
     /// Adds a read of value, version and expiry.
@@ -137,6 +145,7 @@ package struct RequestBatch: Sendable {
         copy.tag = tag
         copy.joinsPrevious = joinsPrevious
         if joinsPrevious { joins = true }
+        if item.usesCollections { usesCollections = true }
         bytes.append(contentsOf: request)
         items.append(copy)
     }
@@ -162,6 +171,7 @@ package struct RequestBatch: Sendable {
         )
         bytes.append(contentsOf: request)
         items.append(item)
+        if decoded.usesCollections { markLastAsCollection() }
         if joinsPrevious { joins = true }
     }
 

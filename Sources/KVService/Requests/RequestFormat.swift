@@ -14,8 +14,11 @@ package import KVBase
 //   add decimal  varint length · a decimal number as text
 //   rename       u8 how · varint length · destination key
 //   check        condition             only inside a transaction
+//   collection read, collection write   see CollectionRequest
+//   read on      i64 number            the next part of a long reply; the key is empty
+//   program      bytes                 for the leader's ProgramRunner; never logged
 //   clear        –                     all keys of the slot's shard; the key is empty, as in all that follow but the sweeps
-//   transaction  repeated: varint length · request, all of the same slot, none with a number from 25 on
+//   transaction  repeated: varint length · request, all of the same slot, each with a number up to 24, or 26
 //   in session   u64 session · varint sequence · varint lowest outstanding · request (a write of one of the kinds above)
 //   once         varint length · token · varint milliseconds to keep · request (likewise)
 //   open session u64 session · varint milliseconds
@@ -25,6 +28,7 @@ package import KVBase
 //   sweep        varint version
 //   sweep record –                     the key is the record's row key without its first byte
 //   shard order  u8 kind · fields      internal: what becomes of the shard itself (ShardOrder); the command's epoch is the order's
+//   collect      u64 id · u8 whole · repeated: u8 part · varint number     internal: removes pages that no key names
 //
 //   kind         0 freeze · 1 resume, then varint since epoch · 2 release, then varint group ·
 //                3 adopt, then varint group · varint revision · u64 chained hash
@@ -41,6 +45,10 @@ package enum Operation: UInt8, Sendable, CaseIterable {
     case get = 1
     /// Reads length, version and expiry.
     case head = 2
+    /// Runs a command that reads collections or bits.
+    case collectionRead = 3
+    /// Reads the next part of a long reply.
+    case readOn = 4
     /// Writes a value.
     case put = 16
     /// Removes a key.
@@ -61,6 +69,10 @@ package enum Operation: UInt8, Sendable, CaseIterable {
     case check = 24
     /// Removes all keys of a shard.
     case clear = 25
+    /// Runs a command that changes collections or bits.
+    case collectionWrite = 26
+    /// Has the leader run a program, and log its writes as a transaction.
+    case program = 27
     /// Several requests that take effect at once.
     case transaction = 32
     /// A write that takes effect once however often it is sent, by its number in a session.
@@ -81,6 +93,8 @@ package enum Operation: UInt8, Sendable, CaseIterable {
     case sweepRecord = 66
     /// Internal: has the group serve the shard no more, again, or from now on.
     case shardOrder = 67
+    /// Internal: removes the rows of a collection that no key names any more.
+    case collect = 68
 
     /// Whether it goes through the log.
     package var isWrite: Bool { rawValue >= 16 }
@@ -89,7 +103,10 @@ package enum Operation: UInt8, Sendable, CaseIterable {
     package var isInternal: Bool { rawValue >= 64 }
 
     /// Whether it is more than one decision about one key.
-    package var isCompound: Bool { rawValue >= 23 && rawValue < 64 || rawValue == 66 }
+    package var isCompound: Bool { rawValue >= 23 && rawValue < 64 || rawValue == 66 || rawValue == 68 }
+
+    /// Whether its key is empty, so that only its slot routes it.
+    var isKeyless: Bool { self == .readOn || self == .clear || (isCompound && rawValue >= Self.transaction.rawValue) }
 }
 
 /// Bits of a request's second byte.

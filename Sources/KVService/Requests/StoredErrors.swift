@@ -21,11 +21,17 @@ extension Decision.Failure {
         case .notADecimal: ServiceError(.notANumber, "the value is not a decimal number below 10^21")
         case .decimalTooLarge: ServiceError(.outOfRange, "the sum is not below 10^21")
         case .isCompound: ServiceError(.badRequest, "this request is not one of a single key")
+        case .wrongType: .wrongType
         }
     }
 }
 
 extension ServiceError {
+    /// The key holds a value of another type than the request needs.
+    package static var wrongType: ServiceError {
+        ServiceError(.wrongType, "Operation against a key holding the wrong kind of value")
+    }
+
     /// The replies of a transaction exceed their limit.
     package static var repliesTooLong: ServiceError {
         let limit = SessionLimits.transactionReplyBytesMax

@@ -11,14 +11,22 @@ package struct StoredValue {
     package let expiresAt: UInt64
     /// The user's bytes.
     package let bytes: UnsafeRawBufferPointer
+    /// Whether the bytes are a string or encode a collection.
+    package let kind: ValueKind
 
     /// A value with these parts.
-    package init(version: UInt64, expiresAt: UInt64, bytes: UnsafeRawBufferPointer) {
+    package init(version: UInt64, expiresAt: UInt64, bytes: UnsafeRawBufferPointer, kind: ValueKind = .string) {
+        self.kind = kind
         self.version = version
         self.expiresAt = expiresAt
         self.bytes = bytes
     }
 
+    /// What Redis would call the encoding of a string with these bytes.
+    package static func encodingName(ofString bytes: UnsafeRawBufferPointer) -> String {
+        decimal(bytes) != nil ? "int" : bytes.count <= 44 ? "embstr" : "raw"
+    }
+
     /// Whether the key counts as absent at `time`.
-    package func isExpired(at time: UInt64) -> Bool { expiresAt != 0 && expiresAt <= time }
+    package func isExpired(at time: UInt64) -> Bool { (expiresAt != 0 && expiresAt <= time) || kind.hasEnded(at: time) }
 }

@@ -37,7 +37,7 @@ extension Tablet {
     /// - Throws: `batchTooLong`.
     package func checkLength(_ byteCount: Int) throws(StorageError) {
         // With a log, the batch must fit into one record.
-        let bytesMax = log == nil ? Limits.stagedBytesMax : Limits.batchBytesMax
+        let bytesMax = log == nil ? Limits.stagedBytesMax + Limits.stagedCollectionBytesMax : Limits.batchBytesMax
         guard byteCount <= bytesMax else { throw .batchTooLong(bytes: byteCount, bytesMax: bytesMax) }
     }
 

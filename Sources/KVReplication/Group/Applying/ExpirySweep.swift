@@ -11,6 +11,9 @@ struct ExpirySweep {
         let isAtEnd: Bool
         /// The row keys of expired sessions and tokens.
         let records: [[UInt8]]
+        /// The position among the collections after the round, and what was found there.
+        var collector = Collector()
+        var orphans: [Collector.Orphan] = []
     }
 
     private(set) var isRunning = false
@@ -18,6 +21,7 @@ struct ExpirySweep {
     private(set) var hasBacklog = false
     private var shardsVisited = 0
     private var sweepers: [ShardID: Sweeper] = [:]
+    private var collectors: [ShardID: Collector] = [:]
 
     /// Starts a round and returns the index of its shard.
     mutating func beginRound(shardCount: Int) -> Int {
@@ -28,12 +32,16 @@ struct ExpirySweep {
 
     func sweeper(of shard: ShardID) -> Sweeper { sweepers[shard] ?? Sweeper() }
 
+    func collector(of shard: ShardID) -> Collector { collectors[shard] ?? Collector() }
+
     /// Ends the round; `findings` is nil if the shard could not be read.
     mutating func endRound(in shard: ShardID, _ findings: Findings?) {
         isRunning = false
         hasBacklog = false
         guard let findings else { return }
         sweepers[shard] = findings.sweeper
-        hasBacklog = !findings.isAtEnd && findings.keys.count * 64 >= Sweeper.foundMax
+        collectors[shard] = findings.collector
+        hasBacklog =
+            (!findings.isAtEnd && findings.keys.count * 64 >= Sweeper.foundMax) || findings.collector.hasBacklog
     }
 }

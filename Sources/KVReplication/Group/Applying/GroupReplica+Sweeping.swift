@@ -4,7 +4,7 @@ import KVRaft
 import KVService
 import KVStorage
 
-// The leader scans for expired keys and logs their removal, so that all replicas remove the same keys.
+// The leader scans for expired keys and orphaned collections, and logs their removal, so that all replicas remove the same rows.
 
 extension GroupReplica {
     /// Scans the next part of the next shard; called about once a second.
@@ -21,15 +21,18 @@ extension GroupReplica {
         guard !pinned.isEmpty else { return }
         let shard = pinned[expirySweep.beginRound(shardCount: pinned.count)]
         let epoch = shard.mark.epoch
-        let before = expirySweep.sweeper(of: shard.shard)
+        let before = (expirySweep.sweeper(of: shard.shard), expirySweep.collector(of: shard.shard))
         // The sweep is logged later than now, so what has expired by now has expired by then.
         let time = logTime
         workers.submit { [weak self, home = host.home] in
-            var sweeper = before
+            var (sweeper, collector) = before
             let result = Result<ExpirySweep.Findings, any Error> {
                 let (keys, isAtEnd) = try sweeper.round(shard, time: time)
                 let records = try sweeper.recordRound(shard, time: time)
-                return ExpirySweep.Findings(sweeper: sweeper, keys: keys, isAtEnd: isAtEnd, records: records)
+                var findings = ExpirySweep.Findings(sweeper: sweeper, keys: keys, isAtEnd: isAtEnd, records: records)
+                findings.orphans = try collector.round(shard)
+                findings.collector = collector
+                return findings
             }
             // Reads report an unreadable shard; the sweep just moves on to the next one.
             home.execute { [weak self] in self?.swept(shard.shard, epoch, try? result.get()) }
@@ -38,16 +41,25 @@ extension GroupReplica {
 
     private func swept(_ shard: ShardID, _ epoch: Epoch, _ found: ExpirySweep.Findings?) {
         expirySweep.endRound(in: shard, found)
-        guard let found, core.role == .leader, stopReason == nil, !found.keys.isEmpty || !found.records.isEmpty else {
-            return
-        }
-        var entry = EntryBuilder()
+        guard let found, core.role == .leader, stopReason == nil else { return }
+        var (entry, orphans) = (EntryBuilder(), EntryBuilder())
         for expired in found.keys {
-            entry.appendSweep(expired.key, version: expired.version, shard: shard, epoch: epoch)
+            if let hash = expired.fieldsOf {
+                entry.appendPurge(expired.key, isSpread: hash.isSpread, shard: shard, epoch: epoch)
+            } else {
+                entry.appendSweep(expired.key, version: expired.version, shard: shard, epoch: epoch)
+            }
         }
         for record in found.records { entry.appendSweep(record: record, shard: shard, epoch: epoch) }
-        // If the log refuses the entry, a later round finds the keys again.
-        _ = try? propose(.commands, entry.take())
+        for orphan in found.orphans { orphans.append(orphan, shard: shard, epoch: epoch) }
+        counters.collections += UInt64(found.orphans.count)
+        for payload in [entry.take(), orphans.take()] where !payload.isEmpty { proposeUpkeep(payload) }
+    }
+
+    /// Proposes a sweep or a collection; if the log refuses the entry, a later round finds the same rows again.
+    func proposeUpkeep(_ payload: [UInt8]) {
+        guard !lane.isRunning else { return lane.postpone(payload) }
+        _ = try? propose(.commands, payload)
         host.turnEnd.ask()
     }
 }

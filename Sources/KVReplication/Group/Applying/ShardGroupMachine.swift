@@ -78,6 +78,11 @@ package final class ShardGroupMachine: GroupStateMachine {
     /// Frees the data of shards that have left the group.
     package func discardReleased() { activeTablets.removeAll { $0.tablet.discardIfReleased() } }
 
+    /// A machine for a worker to try requests on; nil if the shard is not served under this epoch.
+    func twin(of shard: ShardID, _ epoch: Epoch) -> ShardStateMachine<Tablet>? {
+        serves(shard, epoch) ? applier[shard]?.twin() : nil
+    }
+
     /// Whether requests that were routed by `epoch` are served here now.
     package func serves(_ shard: ShardID, _ epoch: Epoch) -> Bool { applier[shard]?.serves(epoch) ?? false }
 
@@ -155,7 +160,7 @@ package final class ShardGroupMachine: GroupStateMachine {
         case .needsTime: return .needsTime
         case .needsDisk:
             // A worker reads while more is applied: several rows must be of one moment.
-            let reader = decoded.operation == .transaction ? machine.readerOfNow : machine.reader
+            let reader = decoded.operation == .get || decoded.operation == .head ? machine.reader : machine.readerOfNow
             return .onWorker(reader, loggedTime: loggedTime)
         }
     }

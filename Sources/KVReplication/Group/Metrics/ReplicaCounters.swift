@@ -7,6 +7,10 @@ struct ReplicaCounters: Sendable {
     /// Ticks in which nothing was proposed because flushes were behind.
     var stalledTicks: UInt64 = 0
     var leaseReads: UInt64 = 0
+    /// Programs that ran in the lane and were logged.
+    var programs: UInt64 = 0
+    /// Orphaned collections that the collector found.
+    var collections: UInt64 = 0
     /// Quarantines that a snapshot ended.
     var rebuilds: UInt64 = 0
 }

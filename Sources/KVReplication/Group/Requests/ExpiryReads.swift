@@ -4,14 +4,14 @@ import KVBase
 ///
 /// They wait for an entry that logs the time. Otherwise a later leader could return a key that was reported absent.
 struct ExpiryReads {
-    private var reads: [HeldRead] = []
+    private var reads: [HeldRequest] = []
     /// The index of the entry that logs the time, once it is proposed.
     private var timeIndex: LogIndex?
 
     var count: Int { reads.count }
     var isEmpty: Bool { reads.isEmpty }
 
-    mutating func append(_ read: HeldRead) { reads.append(read) }
+    mutating func append(_ read: HeldRequest) { reads.append(read) }
 
     /// The payload that advances the time of the reads' shards; nil if such an entry is already in flight.
     var entryToPropose: [UInt8]? {
@@ -25,13 +25,13 @@ struct ExpiryReads {
 
     func isTimeLogged(applied: LogIndex) -> Bool { timeIndex.map { applied >= $0 } ?? false }
 
-    mutating func takeAll() -> [HeldRead] {
+    mutating func takeAll() -> [HeldRequest] {
         defer { self = ExpiryReads() }
         return reads
     }
 
     /// Takes the reads whose deadline has passed.
-    mutating func takeLate(at now: UInt64) -> [HeldRead] {
+    mutating func takeLate(at now: UInt64) -> [HeldRequest] {
         let late = reads.filter { $0.origin.deadline <= now }
         if !late.isEmpty { reads.removeAll { $0.origin.deadline <= now } }
         return late

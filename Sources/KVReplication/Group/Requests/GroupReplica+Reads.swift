@@ -56,6 +56,11 @@ extension GroupReplica {
     /// Answers a read, now or from a worker; returns how many bytes of values were handed over now.
     @discardableResult
     private func serve(_ request: RoutedRequest, origin: Origin, now: UInt64?) -> Int {
+        guard request.item.operation != .readOn else {
+            readOn(request, origin: origin)
+            return 0
+        }
+        let now = request.item.hasWaitedForTime ? nil : now
         var bytes = 0
         let shift = momentShift
         do {
@@ -72,7 +77,7 @@ extension GroupReplica {
             case .done:
                 if isMoving { observer?.shardMoves(request.bytes, item: request.item, origin: origin) }
             case .onWorker(let reader, let loggedTime): serveFromDisk(request, reader, loggedTime, origin, now: now)
-            case .needsTime: expiryReads.append(HeldRead(request, origin))
+            case .needsTime: expiryReads.append(HeldRequest(request, origin))
             }
         } catch {
             origin.fail(ServiceError(.corruption, "the key cannot be read: \(error)"))
@@ -87,9 +92,9 @@ extension GroupReplica {
         _ origin: Origin,
         now: UInt64?
     ) {
-        let held = HeldRead(request, origin)
+        let held = HeldRequest(request, origin)
         // A view of many rows must not occupy the workers that applying depends on.
-        let workers = request.item.operation == .transaction ? host.scanners : host.readers
+        let workers = held.mayReadManyRows ? host.scanners : host.readers
         workers.submit { [weak self, home = host.home] in
             let answer = Result { try DiskAnswer(held, reader, loggedTime: loggedTime, wallTime: now ?? loggedTime) }
             home.execute { [weak self] in
@@ -99,13 +104,45 @@ extension GroupReplica {
                 }
                 switch answer {
                 case .failure(let error): origin.fail(ServiceError(.corruption, "the key cannot be read: \(error)"))
-                case .success(let answer):
+                case .success(var answer):
+                    if let self { self.keepRest(of: &answer, reader, loggedTime: loggedTime) }
                     let shift = self?.momentShift ?? MomentShift(milliseconds: 0)
                     if !answer.deliver(to: origin, shift, isOfTransaction: held.item.operation == .transaction) {
                         self?.expiryReads.append(held)
                     }
                 }
                 self?.host.turnEnd.ask()
+            }
+        }
+    }
+
+    /// Keeps the rest of a long reply for `readOn`, and notes its number in the answer.
+    private func keepRest(of answer: inout DiskAnswer, _ reader: ShardReader<Tablet>, loggedTime: UInt64) {
+        guard let listing = answer.rest else { return }
+        let rest = LongReplies.Rest(listing: listing, reader: reader, loggedTime: loggedTime)
+        let number = Int64(host.randomness.next() >> 1 | 1)
+        guard longReplies.keep(rest, as: number, now: host.clock.monotonicNanoseconds) else {
+            return answer.fail(LongReplies.tooMany)
+        }
+        answer.continues(as: number)
+    }
+
+    /// Answers with the next part of a long reply, from the moment of its first part.
+    private func readOn(_ request: RoutedRequest, origin: Origin) {
+        guard case .readOn(let number) = try? Request(request.bytes).body, let rest = longReplies.take(number) else {
+            return origin.fail(LongReplies.lost)
+        }
+        host.scanners.submit { [weak self, home = host.home] in
+            let answer = Result { try DiskAnswer(rest) }
+            home.execute { [weak self] in
+                guard let self else { return origin.fail(LongReplies.lost) }
+                switch answer {
+                case .failure(let error): origin.fail(ServiceError(.corruption, "the key cannot be read: \(error)"))
+                case .success(var answer):
+                    keepRest(of: &answer, rest.reader, loggedTime: rest.loggedTime)
+                    _ = answer.deliver(to: origin, momentShift, isOfTransaction: false)
+                }
+                host.turnEnd.ask()
             }
         }
     }
@@ -119,7 +156,7 @@ extension GroupReplica {
         } else if expiryReads.isTimeLogged(applied: core.log.applied) {
             for read in expiryReads.takeAll() { read.judged.withRequest { submit($0, origin: read.origin) } }
             host.turnEnd.ask()
-        } else if let payload = expiryReads.entryToPropose {
+        } else if !lane.isRunning, let payload = expiryReads.entryToPropose {
             // Overloaded: the next turn tries again.
             guard let proposed = try? propose(.commands, payload) else { return }
             expiryReads.timeProposed(at: proposed.index)
@@ -129,9 +166,7 @@ extension GroupReplica {
 
     /// Returns the reads that wait for the logged time to the router.
     func rerouteExpiryReads() {
-        for read in expiryReads.takeAll() {
-            read.withRequest { observer?.reroute($0.bytes, item: $0.item, origin: read.origin) }
-        }
+        for read in expiryReads.takeAll() { reroute(read) }
     }
 
     /// Answers "timed out" to reads that waited too long for the time to be logged.

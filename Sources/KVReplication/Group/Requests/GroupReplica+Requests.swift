@@ -18,7 +18,11 @@ extension GroupReplica {
             guard pressure.admitWrite(fits: fits, joinsPrevious: request.item.joinsPrevious) else {
                 return origin.fail(writeRefusal)
             }
-            proposals.add(request, origin: origin)
+            if request.item.operation == .program {
+                lane.add(HeldRequest(request, origin))
+            } else {
+                proposals.add(request, origin: origin)
+            }
         } else {
             let waiting = reads.count + expiryReads.count
             guard waiting < settings.readsWaitingMax else {
@@ -60,13 +64,18 @@ extension GroupReplica {
         )
     }
 
-    func proposeWrites() {
-        guard !proposals.filling.isEmpty else { return }
+    /// Whether the leader may log clients' writes now.
+    var takesWrites: Bool {
         // Flushes are behind: writes wait here, bounded, and not in the memtables.
-        guard !isStorageBehind, !isQuarantined, !host.log.takesNoEntries(proposals.bytes) else { return }
+        guard !isStorageBehind, !isQuarantined, !host.log.takesNoEntries(proposals.bytes) else { return false }
         // During a transfer, writes wait: they go to the new leader, or are proposed here if the transfer fails.
-        guard core.transferTarget == nil else { return }
-        let mayWrite = durability.writesInFlight < settings.logWritesInFlightMax
+        return core.transferTarget == nil
+    }
+
+    /// Proposes the entries that are filled; unless `isUrgent`, the last one waits while many log writes are in flight.
+    func proposeWrites(isUrgent: Bool = false) {
+        guard !proposals.filling.isEmpty, takesWrites else { return }
+        let mayWrite = isUrgent || durability.writesInFlight < settings.logWritesInFlightMax
         while mayWrite || proposals.filling.count > 1 {
             guard let filled = proposals.takeFilled() else { return }
             let payload = payload(of: filled)
@@ -83,18 +92,19 @@ extension GroupReplica {
             } catch {
                 proposals.forget(bytes: filled.bytes)
                 for origin in filled.origins {
-                    origin.fail(
-                        ServiceError(.overloaded, "the log has too many uncommitted entries; try again")
-                    )
+                    origin.fail(Self.logIsFull)
                 }
             }
             carryOutEffects()
         }
     }
 
+    static let logIsFull = ServiceError(.overloaded, "the log has too many uncommitted entries; try again")
+
+    /// Proposes an entry; a `time` of its own must not be before that of the last entry.
     @discardableResult
-    func propose(_ kind: EntryKind, _ payload: [UInt8]) throws -> (index: LogIndex, term: Term) {
-        let time = logTime
+    func propose(_ kind: EntryKind, _ payload: [UInt8], time: UInt64? = nil) throws -> (index: LogIndex, term: Term) {
+        let time = time ?? logTime
         catchUp()
         let proposed = try core.propose([ProposedEntry(kind: kind, time: time, payload: payload, group: id)])
         return (proposed.first, proposed.term)
@@ -106,8 +116,13 @@ extension GroupReplica {
             proposals.forget(bytes: filled.bytes)
             filled.forEachRequest { bytes, item, origin in observer?.reroute(bytes, item: item, origin: origin) }
         }
+        for program in lane.takeWaiting() { reroute(program) }
         for batch in reads.takeUnconfirmed() { returnToRouter(batch) }
         rerouteExpiryReads()
+    }
+
+    func reroute(_ held: HeldRequest) {
+        held.withRequest { observer?.reroute($0.bytes, item: $0.item, origin: held.origin) }
     }
 
     func returnToRouter(_ batch: PendingReads.Batch?) {

@@ -1,16 +1,16 @@
 /// A Redis glob: `*`, `?`, `[abc]`, `[a-z]`, `[^…]`, `\` escapes.
-struct GlobPattern: Sendable {
+package struct GlobPattern: Sendable {
     /// How long one may be: each key is held against it, byte by byte from each star on.
-    static let bytesMax = 1_024
+    package static let bytesMax = 1_024
 
     private let pattern: [UInt8]
     /// What every match starts with.
-    let prefix: [UInt8]
+    package let prefix: [UInt8]
 
     /// - Throws: where it is longer than `bytesMax`.
-    init(_ pattern: [UInt8]) throws(RESPError) {
+    package init(_ pattern: [UInt8]) throws(ServiceError) {
         guard pattern.count <= Self.bytesMax else {
-            throw .line("ERR the pattern has \(pattern.count) bytes; the limit is \(Self.bytesMax)")
+            throw ServiceError(.tooLarge, "the pattern has \(pattern.count) bytes; the limit is \(Self.bytesMax)")
         }
         self.pattern = pattern
         var prefix: [UInt8] = []
@@ -29,9 +29,11 @@ struct GlobPattern: Sendable {
         self.prefix = prefix
     }
 
+    package var byteCount: Int { pattern.count }
+
     /// Whether it matches all of `text`.
     /// - Complexity: O(pattern × text): a star is tried again only from the last one, never all of them.
-    func matches(_ text: [UInt8]) -> Bool {
+    package func matches(_ text: [UInt8]) -> Bool {
         var position = 0
         var index = 0
         var star: (pattern: Int, text: Int)?

@@ -1,0 +1,142 @@
+import KVService
+
+extension Call {
+    /// The latest moment at which a field can expire, as in Redis.
+    static let fieldExpiryMax = (1 << 48) - 1
+    /// How many expired fields one `purge` removes.
+    private static let purgedFieldsMax = 1_024
+
+    /// HSET and HMSET.
+    func setFields() throws {
+        guard !arguments.count.isMultiple(of: 2) else { throw ServiceError.wrongArity(command) }
+        let hash = try editOrCreate(arguments[0], .hash)
+        let added = try stride(from: 1, to: arguments.count, by: 2).count {
+            try hash.setField(arguments[$0], to: arguments[$0 + 1])
+        }
+        reply(command == .hset ? .integer(Int64(added)) : .ok)
+    }
+
+    func setFieldIfAbsent() throws {
+        let hash = try editOrCreate(arguments[0], .hash)
+        reply(try hash.field(arguments[1]) == nil && hash.setField(arguments[1], to: arguments[2]))
+    }
+
+    func getFields() throws {
+        let hash = try read(arguments[0], .hash)
+        reply(.array(arguments.count - 1))
+        for name in arguments.dropFirst() { try reply(hash?.value(ofField: name)) }
+    }
+
+    func incrementField() throws {
+        let amount = try integer(2)
+        var sum = 0
+        try updateField { value in
+            guard let number = value.integer else { throw ServiceError.refused("hash value is not an integer") }
+            let (result, overflows) = Int(number).addingReportingOverflow(amount)
+            guard !overflows else { throw ServiceError.overflow }
+            sum = result
+            return Bytes(text: String(sum))
+        }
+        reply(sum)
+    }
+
+    func addDecimalToField() throws {
+        guard let amount = arguments[2].withUnsafeBytes(DecimalNumber.init) else {
+            let isInfinite = arguments[2].score?.isInfinite == true
+            throw isInfinite ? ServiceError.refused("value is NaN or Infinity") : ServiceError.notAFloat
+        }
+        try updateField { value in
+            guard let number = value.withUnsafeBytes(DecimalNumber.init) else {
+                throw ServiceError.refused("hash value is not a float")
+            }
+            guard let sum = number.adding(amount).map({ Bytes(text: $0.text) }) else { throw ServiceError.overflow }
+            try reply(sum)
+            return sum
+        }
+    }
+
+    /// Computes a field's new value from its old one, which is 0 if absent; the field keeps its expiry.
+    private func updateField(_ update: (Bytes) throws -> Bytes) throws {
+        let hash = try editOrCreate(arguments[0], .hash)
+        let field = try hash.field(arguments[1])
+        let value = try update(field.map(hash.value(of:)) ?? Bytes(text: "0"))
+        try hash.setField(arguments[1], to: value, expiresAt: field?.expiresAt ?? 0)
+    }
+
+    // MARK: Fields that expire
+
+    /// HEXPIRE and its variants; each field gets −2 (absent), 0 (condition not met), 1 (set) or 2 (removed).
+    func expireFields(millisecondsPerUnit: Int, isAbsolute: Bool) throws {
+        let hash = try edit(arguments[0], .hash)
+        let time = try integer(1)
+        guard time >= 0 else { throw ServiceError.refused("invalid expire time, must be >= 0") }
+        let base = isAbsolute ? 0 : Int(clamping: workspace.context.time)
+        guard time <= (Self.fieldExpiryMax - base) / millisecondsPerUnit else {
+            throw ServiceError.refused("invalid expire time in '\(command.name)' command")
+        }
+        let moment = UInt64(base + time * millisecondsPerUnit) + (isAbsolute ? millisecondsAhead : 0)
+        let rules: [(word: StaticString, holds: (UInt64) -> Bool)] = [
+            ("NX", { $0 == 0 }), ("XX", { $0 != 0 }), ("GT", { $0 != 0 && moment > $0 }),
+            ("LT", { $0 == 0 || moment < $0 }),
+        ]
+        let rule = rules.first { arguments[2].matches($0.word) }
+        let countError = "Parameter `numFields` should be greater than 0"
+        try forEachField(of: hash, from: rule == nil ? 2 : 3, countError) { hash, name, field in
+            guard rule?.holds(field.expiresAt) ?? true else { return .integer(0) }
+            guard moment > workspace.context.time else {
+                try hash.remove(name)
+                return .integer(2)
+            }
+            try setExpiry(moment, name, field, in: hash)
+            return .integer(1)
+        }
+    }
+
+    func persistFields() throws {
+        try forEachField(of: edit(arguments[0], .hash)) { hash, name, field in
+            guard field.expiresAt != 0 else { return .integer(-1) }
+            try setExpiry(0, name, field, in: hash)
+            return .integer(1)
+        }
+    }
+
+    func getFieldExpiries() throws {
+        try forEachField(of: read(arguments[0], .hash)) { _, _, field in
+            field.expiresAt == 0 ? .integer(-1) : .moment(milliseconds: field.expiresAt)
+        }
+    }
+
+    /// Replies with the number of expired fields that are left.
+    func purgeFields() throws {
+        let hash = try edit(arguments[0], .hash)
+        try hash?.purge(countMax: Self.purgedFieldsMax)
+        reply(hash?.expiredCount ?? 0)
+    }
+
+    private func setExpiry(_ moment: UInt64, _ name: Bytes, _ field: Field, in hash: StoredCollection) throws {
+        var field = field
+        field.expiresAt = moment
+        try hash.store(name, field: field)
+        try hash.changed()
+    }
+
+    /// Parses `FIELDS count field…`, and replies with one value for each field.
+    private func forEachField(
+        of hash: StoredCollection?,
+        from index: Int = 1,
+        _ countError: String = "Number of fields must be a positive integer",
+        _ body: (StoredCollection, Bytes, Field) throws -> ResultToken
+    ) throws {
+        guard arguments[index].matches("FIELDS") else {
+            throw ServiceError.refused("Mandatory argument FIELDS is missing or not at the right position")
+        }
+        let names = arguments.dropFirst(index + 2)
+        guard try integer(index + 1, atLeast: 1, countError) == names.count else {
+            throw ServiceError.refused("The `numfields` parameter must match the number of arguments")
+        }
+        reply(.array(names.count))
+        for name in names {
+            if let hash, let field = try hash.field(name) { reply(try body(hash, name, field)) } else { reply(-2) }
+        }
+    }
+}

@@ -1,0 +1,130 @@
+import KVBase
+import KVService
+
+private struct SortOptions {
+    var isDescending = false
+    var isAlphabetic = false
+    var offset = 0
+    var count = -1
+    var destination: Bytes?
+    var weights: Bytes?
+    /// False if BY names a constant, which keeps the collection's own order.
+    var sorts = true
+    var columns: [Bytes] = []
+
+    init(_ call: Call) throws {
+        var index = 1
+        while index < call.arguments.count {
+            if call.isOption(index, "ASC") || call.isOption(index, "DESC") {
+                isDescending = call.isOption(index, "DESC")
+            } else if call.isOption(index, "ALPHA") {
+                isAlphabetic = true
+            } else if call.isOption(index, "LIMIT", values: 2) {
+                (offset, count) = (max(0, try call.integer(index + 1)), try call.integer(index + 2))
+                index += 2
+            } else if call.command == .sort, call.isOption(index, "STORE", values: 1) {
+                index += 1
+                destination = call.arguments[index]
+            } else if call.isOption(index, "BY", values: 1) {
+                index += 1
+                weights = try Self.checked(call.arguments[index], "BY", call.workspace.slot)
+                if !call.arguments[index].contains(UInt8(ascii: "*")) { sorts = false }
+            } else if call.isOption(index, "GET", values: 1) {
+                index += 1
+                columns.append(try Self.checked(call.arguments[index], "GET", call.workspace.slot))
+            } else {
+                throw ServiceError.syntax
+            }
+            index += 1
+        }
+    }
+
+    /// Accepts a pattern only if every key that it can form is in `slot`, which takes a tag before the star.
+    private static func checked(_ pattern: Bytes, _ option: String, _ slot: Slot) throws -> Bytes {
+        guard let star = pattern.firstIndex(of: UInt8(ascii: "*")) else { return pattern }
+        let prefix = pattern[..<star]
+        let tag = prefix.drop { $0 != UInt8(ascii: "{") }.dropFirst()
+        guard tag.first != UInt8(ascii: "}"), tag.contains(UInt8(ascii: "}")), Slot(key: Array(prefix)) == slot else {
+            throw ServiceError.refused(
+                "\(option) option of SORT denied: its keys may be in other slots; give the pattern the {tag} of the sorted key"
+            )
+        }
+        return pattern
+    }
+}
+
+extension Call {
+    /// SORT and SORT_RO.
+    func sort() throws {
+        var options = try SortOptions(self)
+        let row = try workspace.row(of: arguments[0])
+        guard row?.kind.type != .string, row?.kind.type != .hash else { throw ServiceError.wrongType }
+        let collection = try row.map { try StoredCollection(arguments[0], $0, workspace) }
+        if !options.sorts, collection?.type == .set, options.destination != nil {
+            // A set has no order of its own to store.
+            (options.sorts, options.isAlphabetic, options.weights) = (true, true, nil)
+        }
+        var members = try collection?.elements().map(\.member) ?? []
+        if options.sorts {
+            members = try sorted(members, options)
+        } else if options.isDescending, collection?.isRanked == true {
+            members.reverse()
+        }
+        let chosen = members.dropFirst(options.offset).prefix(options.count < 0 ? members.count : options.count)
+        let columns = options.columns.isEmpty ? [Bytes(text: "#")] : options.columns
+        let destination = options.destination.map { replace($0, .list) }
+        if destination == nil { reply(.array(chosen.count * columns.count)) }
+        for member in chosen {
+            for column in columns {
+                let value = try lookUp(column, member)
+                if let destination { try destination.add(Element(member: value ?? [])) } else { try reply(value) }
+            }
+        }
+        if let destination { reply(destination.count) }
+    }
+
+    private func sorted(_ members: [Bytes], _ options: SortOptions) throws -> [Bytes] {
+        let weights = try members.map { member -> (text: Bytes?, number: Double) in
+            let text = try options.weights.map { try lookUp($0, member) } ?? member
+            try workspace.hold(options.weights == nil ? 0 : text?.count ?? 0)
+            guard !options.isAlphabetic, let text else { return (text, 0) }
+            guard let number = text.lenientScore else {
+                throw ServiceError.refused("One or more scores can't be converted into double")
+            }
+            return (nil, number)
+        }
+        func order(_ a: Int, _ b: Int) -> Int {
+            guard options.isAlphabetic else {
+                let (x, y) = (weights[a].number, weights[b].number)
+                return x == y ? members[a].compared(to: members[b]) : x < y ? -1 : 1
+            }
+            guard let x = weights[a].text, let y = weights[b].text else {
+                return (weights[a].text == nil ? 0 : 1) - (weights[b].text == nil ? 0 : 1)
+            }
+            return x.compared(to: y)
+        }
+        // Comparisons cost far more than reading the elements.
+        try workspace.spend(members.count * 256)
+        let indices = members.indices.sorted { a, b in
+            let order = order(a, b)
+            return order == 0 ? a < b : (order < 0) != options.isDescending
+        }
+        return indices.map { members[$0] }
+    }
+
+    /// The value that a pattern names for a member: `#` is the member, `a*b` a string, and `a*b->c` a field.
+    private func lookUp(_ pattern: Bytes, _ member: Bytes) throws -> Bytes? {
+        if pattern.elementsEqual("#".utf8) { return member }
+        try workspace.spend(pattern.count + 16)
+        guard let star = pattern.firstIndex(of: UInt8(ascii: "*")) else { return nil }
+        let suffix = pattern[(star + 1)...]
+        let arrow = suffix.indices.first { suffix[$0...].starts(with: "->".utf8) }.flatMap {
+            $0 + 2 < suffix.endIndex ? $0 : nil
+        }
+        let key = Bytes(Array(pattern[..<star]) + member + suffix[..<(arrow ?? suffix.endIndex)])
+        guard key.count <= Limits.keyBytesMax, let row = try workspace.row(of: key) else { return nil }
+        guard let arrow else { return row.kind.type == .string ? row.bytes[...] : nil }
+        guard row.kind.type == .hash else { return nil }
+        return try StoredCollection(key, row, workspace).value(ofField: suffix[(arrow + 2)...])
+    }
+}

@@ -1,0 +1,160 @@
+import KVBase
+import KVService
+
+/// One command while it runs: its arguments, the collections that it edits, and its reply so far.
+///
+/// The commands themselves are in one file for each type. They check their arguments in the same order as Redis, so that a
+/// command with two faults gets the same error.
+final class Call {
+    let command: CollectionCommand
+    /// The arguments after the name; the command's arity has been checked.
+    let arguments: [Bytes]
+    let workspace: Workspace
+    /// How far the log's time is ahead of the moments in the arguments.
+    private(set) var millisecondsAhead: UInt64 = 0
+    var draws = Draws(seed: 0, 0)
+    var result: [UInt8] = []
+    var rest: Listing?
+    private var edited: [StoredCollection] = []
+
+    init(_ command: CollectionCommand, _ arguments: [Bytes], _ workspace: Workspace) {
+        self.command = command
+        self.arguments = arguments
+        self.workspace = workspace
+    }
+
+    convenience init(_ request: CollectionRequest, _ workspace: Workspace) throws {
+        try workspace.spend(request.encodedArguments.count)
+        let bytes = Array(request.encodedArguments)
+        var (reader, arguments) = (ByteReader(request.encodedArguments), [Bytes]())
+        arguments.reserveCapacity(4)
+        while !reader.isAtEnd {
+            let count = try reader.readLengthPrefixed().count
+            arguments.append(bytes[reader.offset - count..<reader.offset])
+        }
+        self.init(request.command, arguments, workspace)
+        millisecondsAhead = min(request.millisecondsAhead, 1 << 48)
+        draws = Draws(seed: workspace.context.secret ^ request.seed, workspace.context.revision)
+    }
+
+    /// Runs `body` and saves what it edited; a refusal discards all changes.
+    func outcome(_ body: () throws -> Void) throws -> CommandOutcome {
+        do {
+            try body()
+            for collection in edited { try collection.save() }
+        } catch let refusal as ServiceError {
+            return CommandOutcome(result: .failure(refusal), workBytes: workspace.workBytes)
+        }
+        return CommandOutcome(
+            result: .success(result),
+            changes: workspace.changes,
+            rest: rest,
+            workBytes: workspace.workBytes
+        )
+    }
+
+    // MARK: Keys
+
+    /// Opens a collection for reading; nil if the key is absent.
+    func read(_ key: Bytes, _ type: ValueType, or other: ValueType? = nil) throws -> StoredCollection? {
+        guard let row = try workspace.row(of: key) else { return nil }
+        guard row.kind.type == type || row.kind.type == other else { throw ServiceError.wrongType }
+        return try StoredCollection(key, row, workspace)
+    }
+
+    /// Opens a collection whose changes are saved when the command ends; nil if the key is absent.
+    func edit(_ key: Bytes, _ type: ValueType) throws -> StoredCollection? {
+        if let open = edited.first(where: { $0.key == key }) { return open }
+        guard let collection = try read(key, type) else { return nil }
+        edited.append(collection)
+        return collection
+    }
+
+    /// Like `edit`, but an absent key counts as an empty collection.
+    func editOrCreate(_ key: Bytes, _ type: ValueType) throws -> StoredCollection {
+        try edit(key, type) ?? replace(key, type)
+    }
+
+    /// An empty collection that takes the key's place when the command ends; until then `read` sees the old value.
+    func replace(_ key: Bytes, _ type: ValueType) -> StoredCollection {
+        let collection = StoredCollection(key, type, workspace)
+        collection.isChanged = true
+        edited.append(collection)
+        return collection
+    }
+
+    /// The row of a string; nil if the key is absent.
+    func string(_ key: Bytes) throws -> KeyRow? {
+        guard let row = try workspace.row(of: key) else { return nil }
+        guard row.kind.type == .string else { throw ServiceError.wrongType }
+        return row
+    }
+
+    // MARK: Arguments
+
+    func integer(_ index: Int) throws -> Int {
+        guard let number = arguments[index].integer else { throw ServiceError.notAnInteger }
+        return Int(number)
+    }
+
+    /// An integer of at least `minimum`; anything else is refused with `message`.
+    func integer(_ index: Int, atLeast minimum: Int, _ message: String) throws -> Int {
+        guard let number = arguments[index].integer, number >= minimum else { throw ServiceError.refused(message) }
+        return Int(number)
+    }
+
+    /// An integer that can be negated.
+    func symmetricInteger(_ index: Int) throws -> Int {
+        let number = try integer(index)
+        guard number != .min else {
+            throw ServiceError.refused("value is out of range, value must between \(-Int.max) and \(Int.max)")
+        }
+        return number
+    }
+
+    func score(_ index: Int) throws -> Double {
+        guard let score = arguments[index].score else { throw ServiceError.notAFloat }
+        return score
+    }
+
+    /// Whether the argument is the first of two words; it must be one of them.
+    func choice(_ index: Int, _ first: StaticString, or second: StaticString) throws -> Bool {
+        guard arguments[index].matches(first) || arguments[index].matches(second) else { throw ServiceError.syntax }
+        return arguments[index].matches(first)
+    }
+
+    /// Whether the argument is this option, and is followed by that many values.
+    func isOption(_ index: Int, _ word: StaticString, values: Int = 0) -> Bool {
+        index + values < arguments.count && arguments[index].matches(word)
+    }
+
+    // MARK: The reply
+
+    func reply(_ token: ResultToken) { result.append(token: token) }
+
+    func reply(_ number: Int) { reply(.integer(Int64(number))) }
+
+    func reply(_ isTrue: Bool) { reply(isTrue ? 1 : 0) }
+
+    /// Replies with bytes, or with null.
+    func reply(_ bytes: Bytes?) throws {
+        guard let bytes else { return reply(.null) }
+        guard result.count + bytes.count <= CollectionLimits.replyBytesMax else { throw ServiceError.repliesTooMuch }
+        try workspace.spend(bytes.count + 16)
+        bytes.withUnsafeBytes { reply(.bytes($0)) }
+    }
+
+    /// Replies with values whose number is known only afterwards; `body` writes them and returns their header.
+    func replyWithHeader(_ body: () throws -> [ResultToken]) rethrows {
+        let start = result.count
+        var header: [UInt8] = []
+        for token in try body() { header.append(token: token) }
+        result.insert(contentsOf: header, at: start)
+    }
+}
+
+/// The ranks from `start` through `stop`, where negative numbers count from the end.
+func ranks(from start: Int, through stop: Int, count: Int) -> Range<Int> {
+    let (first, last) = (max(0, start < 0 ? start + count : start), min(count - 1, stop < 0 ? stop + count : stop))
+    return first <= last ? first..<last + 1 : 0..<0
+}

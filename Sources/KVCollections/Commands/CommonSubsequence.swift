@@ -1,0 +1,91 @@
+import KVService
+
+/// The longest common subsequence of two strings.
+private struct CommonSubsequence {
+    /// A run of bytes that both strings have, by its start in each.
+    struct Match {
+        var first: Int
+        var second: Int
+        var length: Int
+    }
+
+    /// From the end of the strings to their start.
+    private(set) var matches: [Match] = []
+
+    init(_ a: [UInt8], _ b: [UInt8]) {
+        let width = b.count + 1
+        // The length for the first i bytes of a and the first j bytes of b is at i * width + j.
+        var lengths = [UInt32](repeating: 0, count: (a.count + 1) * width)
+        for i in a.indices {
+            for j in b.indices {
+                let (above, here) = (i * width + j + 1, (i + 1) * width + j + 1)
+                lengths[here] = a[i] == b[j] ? lengths[above - 1] + 1 : max(lengths[above], lengths[here - 1])
+            }
+        }
+        var (i, j) = (a.count, b.count)
+        while i > 0, j > 0 {
+            guard a[i - 1] == b[j - 1] else {
+                if lengths[(i - 1) * width + j] > lengths[i * width + j - 1] { i -= 1 } else { j -= 1 }
+                continue
+            }
+            let continued = matches.last?.first == i && matches.last?.second == j ? matches.removeLast().length : 0
+            (i, j) = (i - 1, j - 1)
+            matches.append(Match(first: i, second: j, length: continued + 1))
+        }
+    }
+}
+
+extension Call {
+    /// LCS.
+    func longestCommonSubsequence() throws {
+        let strings = try arguments.prefix(2).map { key -> [UInt8] in
+            guard let row = try workspace.row(of: key) else { return [] }
+            guard row.kind.type == .string else {
+                throw ServiceError.refused("The specified keys must contain string values")
+            }
+            return row.bytes
+        }
+        var (wantsLength, wantsIndices, withLengths, lengthMin, index) = (false, false, false, 0, 2)
+        while index < arguments.count {
+            if isOption(index, "MINMATCHLEN", values: 1) {
+                index += 1
+                lengthMin = try integer(index)
+            } else if isOption(index, "WITHMATCHLEN") {
+                withLengths = true
+            } else if try choice(index, "LEN", or: "IDX") {
+                wantsLength = true
+            } else {
+                wantsIndices = true
+            }
+            index += 1
+        }
+        guard !(wantsLength && wantsIndices) else {
+            throw ServiceError.refused("If you want both the length and indexes, please just use IDX.")
+        }
+        try workspace.hold((strings[0].count + 1) * (strings[1].count + 1) * 4)
+        let matches = CommonSubsequence(strings[0], strings[1]).matches
+        let length = matches.reduce(0) { $0 + $1.length }
+        guard wantsIndices else {
+            if wantsLength { return reply(length) }
+            return try reply(Bytes(matches.reversed().flatMap { strings[0][$0.first..<$0.first + $0.length] }))
+        }
+        reply(.map(2))
+        try reply(Bytes(text: "matches"))
+        reply(matches.filter { $0.length >= lengthMin }, withLengths: withLengths)
+        try reply(Bytes(text: "len"))
+        reply(length)
+    }
+
+    private func reply(_ matches: [CommonSubsequence.Match], withLengths: Bool) {
+        reply(.array(matches.count))
+        for match in matches {
+            reply(.array(withLengths ? 3 : 2))
+            for start in [match.first, match.second] {
+                reply(.array(2))
+                reply(start)
+                reply(start + match.length - 1)
+            }
+            if withLengths { reply(match.length) }
+        }
+    }
+}

@@ -1,0 +1,208 @@
+import KVBase
+import KVService
+
+/// Elements that a reply has announced and must still deliver.
+package struct Listing: Sendable {
+    /// Which parts of each element the reply shows.
+    enum Columns {
+        case members, values, membersAndValues
+        /// Each member with its score, as a pair.
+        case scores
+    }
+
+    let key: Bytes
+    let columns: Columns
+    /// The ranks that are left of a list or a sorted set.
+    var ranks = 0..<0
+    var isReversed = false
+    /// The next position in a hash or a set.
+    var position: UInt64 = 0
+}
+
+// Commands that work alike on hashes, sets and sorted sets.
+
+extension Call {
+    func reply(_ element: Element, _ columns: Listing.Columns) throws {
+        if columns == .scores { reply(.pair) }
+        if columns != .values { try reply(element.member) }
+        if columns == .values || columns == .membersAndValues { try reply(element.value) }
+        if columns == .scores { reply(.score(element.score)) }
+    }
+
+    /// Writes elements until the listing ends or this part of the reply is full.
+    func emit(_ listing: Listing, of collection: StoredCollection) throws {
+        var listing = listing
+        let partBytes = workspace.context.partBytes
+        if collection.isRanked {
+            try collection.visit(listing.ranks, isReversed: listing.isReversed) { element in
+                try reply(element, listing.columns)
+                listing.ranks = listing.isReversed ? listing.ranks.dropLast() : listing.ranks.dropFirst()
+                return result.count < partBytes
+            }
+        } else {
+            repeat {
+                listing.position = try collection.scan(from: listing.position, withValues: listing.columns != .members)
+                {
+                    try reply($0, listing.columns)
+                }
+            } while listing.position != 0 && result.count < partBytes
+        }
+        rest = listing.position != 0 || !listing.ranks.isEmpty ? listing : nil
+    }
+
+    /// HGETALL, HKEYS, HVALS and SMEMBERS.
+    func listAll(_ type: ValueType, _ columns: Listing.Columns) throws {
+        let collection = try read(arguments[0], type)
+        let count = collection?.count ?? 0
+        reply(columns == .membersAndValues ? .map(count) : type == .set ? .set(count) : .array(count))
+        if let collection { try emit(Listing(key: collection.key, columns: columns), of: collection) }
+    }
+
+    /// Replies with a range of a list or a sorted set.
+    func list(
+        _ ranks: Range<Int>,
+        of collection: StoredCollection,
+        _ columns: Listing.Columns,
+        isReversed: Bool = false
+    ) throws {
+        reply(columns == .scores ? .pairs(ranks.count) : .array(ranks.count))
+        try emit(Listing(key: collection.key, columns: columns, ranks: ranks, isReversed: isReversed), of: collection)
+    }
+
+    /// HDEL, SREM and ZREM.
+    func removeMembers(_ type: ValueType) throws {
+        guard let collection = try edit(arguments[0], type) else { return reply(0) }
+        reply(try arguments.dropFirst().count { try collection.remove($0) })
+    }
+
+    /// HSCAN, SSCAN and ZSCAN.
+    func scan(_ type: ValueType) throws {
+        guard var position = arguments[1].withUnsafeBytes(scanCursor) else {
+            throw ServiceError.refused("invalid cursor")
+        }
+        reply(.array(2))
+        guard let collection = try read(arguments[0], type) else {
+            try reply(Bytes(text: "0"))
+            return reply(.array(0))
+        }
+        let (pattern, wanted, withValues) = try scanOptions(type)
+        var (seen, buckets, values) = (0, 0, 0)
+        let start = result.count
+        repeat {
+            position = try collection.scan(from: position, withValues: withValues) { element in
+                seen += 1
+                guard try matches(element.member, pattern) else { return }
+                try reply(element.member)
+                if withValues { try reply(type == .hash ? element.value : Bytes(text: ScoreText.write(element.score))) }
+                values += withValues ? 2 : 1
+            }
+            buckets += 1
+        } while position != 0 && seen < wanted && buckets / 10 < wanted && result.count < CollectionPage.bytesMax
+        var header: [UInt8] = []
+        Array(String(position).utf8).withUnsafeBytes { header.append(token: .bytes($0)) }
+        header.append(token: .array(values))
+        result.insert(contentsOf: header, at: start)
+    }
+
+    private func matches(_ member: Bytes, _ pattern: GlobPattern?) throws -> Bool {
+        guard let pattern else { return true }
+        try workspace.spend(member.count * (1 + pattern.byteCount / 8))
+        return pattern.matches(Array(member))
+    }
+
+    private func scanOptions(_ type: ValueType) throws -> (pattern: GlobPattern?, count: Int, withValues: Bool) {
+        var options: (pattern: GlobPattern?, count: Int, withValues: Bool) = (nil, 10, type != .set)
+        var index = 2
+        while index < arguments.count {
+            if isOption(index, "COUNT", values: 1) {
+                options.count = min(try integer(index + 1), 1 << 20)
+                guard options.count > 0 else { throw ServiceError.syntax }
+                index += 1
+            } else if isOption(index, "MATCH", values: 1) {
+                options.pattern = try GlobPattern(Array(arguments[index + 1]))
+                index += 1
+            } else if isOption(index, "NOVALUES") {
+                guard type == .hash else { throw ServiceError.refused("NOVALUES option can only be used in HSCAN") }
+                options.withValues = false
+            } else {
+                throw ServiceError.syntax
+            }
+            index += 1
+        }
+        return options
+    }
+
+    /// HRANDFIELD, SRANDMEMBER and ZRANDMEMBER; a negative count allows repeats.
+    func drawMembers(_ type: ValueType, option: StaticString?) throws {
+        guard arguments.count > 1 else {
+            return try reply(read(arguments[0], type)?.draw(&draws, withValue: false).member)
+        }
+        guard option != nil || arguments.count == 2 else { throw ServiceError.syntax }
+        let wanted = try symmetricInteger(1)
+        let hasPairs = arguments.count > 2
+        if hasPairs, let option {
+            guard arguments.count == 3, arguments[2].matches(option) else { throw ServiceError.syntax }
+            guard abs(wanted) <= Int.max / 2 else { throw ServiceError.refused("value is out of range") }
+        }
+        guard let collection = try read(arguments[0], type) else { return reply(.array(0)) }
+        // Each element takes at least two bytes.
+        guard -wanted <= CollectionLimits.replyBytesMax / 2 else { throw ServiceError.repliesTooMuch }
+        func emit(_ element: Element) throws {
+            if hasPairs, type == .hash { reply(.pair) }
+            try reply(element, !hasPairs ? .members : type == .hash ? .membersAndValues : .scores)
+        }
+        let count = wanted < 0 ? -wanted : min(wanted, collection.count)
+        reply(hasPairs ? .pairs(count) : .array(count))
+        if wanted < 0 {
+            for _ in 0..<count { try emit(collection.draw(&draws, withValue: hasPairs)) }
+        } else if count == collection.count {
+            try collection.visitAll(withValues: hasPairs, emit)
+        } else {
+            for element in try collection.sample(count, &draws, withValues: hasPairs) { try emit(element) }
+        }
+    }
+
+    /// The arguments of LMPOP and ZMPOP, with the first of their collections that exists.
+    func firstToPop(
+        _ type: ValueType,
+        _ front: StaticString,
+        or back: StaticString
+    ) throws -> (collection: StoredCollection, ranks: Range<Int>, isReversed: Bool)? {
+        let keyCount = try integer(0, atLeast: 1, "numkeys should be greater than 0")
+        guard keyCount < arguments.count - 1 else { throw ServiceError.syntax }
+        let isFront = try choice(keyCount + 1, front, or: back)
+        var (count, index) = (1, keyCount + 2)
+        if isOption(index, "COUNT", values: 1) {
+            count = try integer(index + 1, atLeast: 1, "count should be greater than 0")
+            index += 2
+        }
+        guard index == arguments.count else { throw ServiceError.syntax }
+        for key in arguments[1...keyCount] {
+            if let found = try edit(key, type) { return (found, found.end(count, isFront: isFront), !isFront) }
+        }
+        return nil
+    }
+
+    /// Removes a range of a list or a sorted set, and writes its elements to the reply.
+    func take(
+        _ ranks: Range<Int>,
+        of collection: StoredCollection,
+        isReversed: Bool,
+        _ body: (Element) throws -> Void
+    )
+        throws
+    {
+        try collection.visit(ranks, isReversed: isReversed) {
+            try body($0)
+            return true
+        }
+        try collection.remove(ranks)
+    }
+}
+
+extension StoredCollection {
+    /// The ranks of up to `wanted` elements at one end.
+    func end(_ wanted: Int, isFront: Bool) -> Range<Int> {
+        isFront ? 0..<min(wanted, count) : count - min(wanted, count)..<count
+    }
+}

@@ -1,0 +1,49 @@
+import KVBase
+import KVService
+
+/// An argument or an element, which shares the memory of its request or its page.
+package typealias Bytes = ArraySlice<UInt8>
+
+/// Compares bytewise; the result is negative, zero or positive.
+@inline(__always)
+func compare(_ a: UnsafeRawBufferPointer, _ b: UnsafeRawBufferPointer) -> Int {
+    let shared = min(a.count, b.count)
+    var offset = 0
+    while offset + 8 <= shared {
+        let x = a.loadUnaligned(fromByteOffset: offset, as: UInt64.self)
+        let y = b.loadUnaligned(fromByteOffset: offset, as: UInt64.self)
+        if x != y { return x.bigEndian < y.bigEndian ? -1 : 1 }
+        offset += 8
+    }
+    while offset < shared {
+        if a[offset] != b[offset] { return Int(a[offset]) - Int(b[offset]) }
+        offset += 1
+    }
+    return a.count - b.count
+}
+
+extension Bytes {
+    init(text: String) { self = Array(text.utf8)[...] }
+
+    var text: String { String(decoding: self, as: UTF8.self) }
+    /// The number by Redis's strict rules: no plus sign, no spaces, no leading zeros.
+    var integer: Int64? { withUnsafeBytes(decimal) }
+    var score: Double? { withUnsafeBytes(ScoreText.read) }
+
+    /// Whether this is `word`, in any letter case; `word` is in capitals.
+    func matches(_ word: StaticString) -> Bool { withUnsafeBytes { isWord($0, word) } }
+
+    func compared(to other: Bytes) -> Int { withUnsafeBytes { a in other.withUnsafeBytes { compare(a, $0) } } }
+
+    /// Decodes with a reader; offsets in the reader count from `startIndex`.
+    func read<Value>(_ body: (inout ByteReader) throws -> Value) rethrows -> Value {
+        try withUnsafeBytes {
+            var reader = ByteReader($0)
+            return try body(&reader)
+        }
+    }
+}
+
+extension [UInt8] {
+    mutating func append(bigEndian number: UInt64) { append(littleEndian: number.byteSwapped) }
+}

@@ -1,0 +1,115 @@
+package import KVBase
+
+// The rows of collections. docs/formats/collections.md
+//
+//   key row's bytes   packed   varint count · cells
+//                     spread   u64 id · u64 seed · varint next page · varint buckets · varint members · varint member bytes ·
+//                              varint tree elements · varint tree height · cells of the tree's root
+//   head              0x02 · u16 slot · u64 id                            → the key that owns the id
+//   page              0x03 · u16 slot · u64 id · u8 part · u64 number     → cells, or a long value
+//   cell              varint length · key · varint length · value
+//
+// Numbers in row keys are big-endian.
+
+/// The numbers that decide what replicas store; changing one takes a new feature level.
+package enum CollectionFormat {
+    package static let headPrefix: UInt8 = 2
+    package static let pagePrefix: UInt8 = 3
+    /// The first byte after all rows of collections.
+    package static let end: UInt8 = 4
+
+    /// The most bytes of elements that stay in the key's row.
+    static let packedBytesMax = 2_048
+    /// A longer value of a spread hash gets a page of its own, so that its neighbours are cheap to change.
+    static let inlineValueBytesMax = 512
+    /// A table gains a bucket if the average bucket has more members or more bytes than this.
+    static let bucketMembersMax = 8
+    static let bucketBytesMax = 512
+    /// What a changed row counts beyond its value: its key, and its framing in a batch.
+    package static let rowOverheadBytes = 48
+
+    /// The most bytes that one command may read; about two seconds of work.
+    static let workBytesMax = 2 << 30
+    /// The most bytes that one command may gather in memory.
+    static let heldBytesMax = 256 << 20
+}
+
+/// When the pages of a tree are split; tests use small limits to get deep trees.
+package struct PageLimits: Sendable {
+    package var leafBytesMax = 768
+    package var branchBytesMax = 512
+
+    package init() {}
+}
+
+/// Names one row of a spread collection.
+package struct PageKey: Hashable, Comparable, Sendable {
+    package enum Part: UInt8, Sendable {
+        /// The row that names the collection's key, for the collector.
+        case head = 0
+        /// A bucket of members; its number is the first position that it covers.
+        case bucket = 1
+        /// A node of the tree, or a long value.
+        case node = 2
+    }
+
+    package let slot: Slot
+    package let id: UInt64
+    package let part: Part
+    package let number: UInt64
+
+    package init(slot: Slot, id: UInt64, part: Part, number: UInt64 = 0) {
+        self.slot = slot
+        self.id = id
+        self.part = part
+        self.number = number
+    }
+
+    /// Decodes a row's key; nil if the row does not belong to a collection.
+    package init?(rowKey: UnsafeRawBufferPointer) {
+        let isHead = rowKey.first == CollectionFormat.headPrefix
+        guard isHead || rowKey.first == CollectionFormat.pagePrefix, rowKey.count == (isHead ? 11 : 20) else {
+            return nil
+        }
+        let slot = UInt16(bigEndian: rowKey.loadUnaligned(fromByteOffset: 1, as: UInt16.self))
+        guard slot < Slot.count, let part = isHead ? .head : Part(rawValue: rowKey[11]), isHead == (part == .head)
+        else { return nil }
+        self.init(
+            slot: Slot(rawValue: slot),
+            id: UInt64(bigEndian: rowKey.loadUnaligned(fromByteOffset: 3, as: UInt64.self)),
+            part: part,
+            number: isHead ? 0 : UInt64(bigEndian: rowKey.loadUnaligned(fromByteOffset: 12, as: UInt64.self))
+        )
+    }
+
+    package var rowKey: [UInt8] {
+        var bytes = prefix(part == .head ? CollectionFormat.headPrefix : CollectionFormat.pagePrefix)
+        guard part != .head else { return bytes }
+        bytes.append(part.rawValue)
+        bytes.append(bigEndian: number)
+        return bytes
+    }
+
+    /// The row keys between which all pages of the collection lie.
+    package var pageBounds: (lower: [UInt8], upper: [UInt8]) {
+        let lower = prefix(CollectionFormat.pagePrefix)
+        return (lower, lower + [.max])
+    }
+
+    private func prefix(_ first: UInt8) -> [UInt8] {
+        var bytes: [UInt8] = []
+        bytes.reserveCapacity(20)
+        bytes.append(first)
+        bytes.append(littleEndian: slot.rawValue.byteSwapped)
+        bytes.append(bigEndian: id)
+        return bytes
+    }
+
+    package func hash(into hasher: inout Hasher) {
+        hasher.combine((id &* 0x9e37_79b9_7f4a_7c15) ^ (number << 2) ^ UInt64(part.rawValue))
+    }
+
+    package static func < (a: Self, b: Self) -> Bool {
+        (a.slot.rawValue, a.id, a.part.rawValue, a.number) < (b.slot.rawValue, b.id, b.part.rawValue, b.number)
+    }
+}

@@ -1,0 +1,36 @@
+import KVBase
+import KVService
+
+// Sessions store the reply to a write, and replicas compare those rows. So the texts of all refusals in this module are part of
+// a stored format: never reword them. Most are Redis's own.
+
+extension ServiceError {
+    static func refused(_ text: String) -> ServiceError { ServiceError(.badRequest, text) }
+
+    static var syntax: ServiceError { refused("syntax error") }
+    static var notAnInteger: ServiceError { ServiceError(.notAnInteger, "value is not an integer or out of range") }
+    static var notAFloat: ServiceError { ServiceError(.notANumber, "value is not a valid float") }
+    static var overflow: ServiceError { ServiceError(.outOfRange, "increment or decrement would overflow") }
+    static let mustBePositive = "value is out of range, must be positive"
+
+    static func wrongArity(_ command: CollectionCommand) -> ServiceError {
+        refused("wrong number of arguments for '\(command.name)' command")
+    }
+
+    static var changesTooMuch: ServiceError { pastLimit("rewrite over 48 MiB") }
+    static var readsTooMuch: ServiceError { pastLimit("read over 2 GiB") }
+    static var holdsTooMuch: ServiceError { pastLimit("need over 256 MiB of memory") }
+    static var repliesTooMuch: ServiceError { pastLimit("have a reply of over 16 MiB") }
+    static var stringTooLong: ServiceError {
+        ServiceError(.tooLarge, "string exceeds maximum allowed size (proto-max-bulk-len)")
+    }
+
+    private static func pastLimit(_ what: String) -> ServiceError {
+        ServiceError(.tooLarge, "the command would \(what), so nothing was done: work on fewer elements at a time")
+    }
+}
+
+extension DecodingError {
+    /// The rows of a collection contradict each other.
+    static func inconsistent(_ what: String) -> DecodingError { .invalid(offset: 0, what: "a collection with \(what)") }
+}

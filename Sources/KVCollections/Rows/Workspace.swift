@@ -1,0 +1,81 @@
+import KVBase
+import KVService
+
+/// The rows that a command has changed; nil removes a row.
+package struct RowChanges {
+    package var keys: [(key: Bytes, row: KeyRow?)] = []
+    package var pages: [PageKey: [UInt8]?] = [:]
+    /// How many revisions became ids of collections.
+    package var idsUsed: UInt64 = 0
+
+    package init() {}
+
+    package var isEmpty: Bool { keys.isEmpty && pages.isEmpty }
+}
+
+/// One command's view of the rows: it keeps the command's changes apart, and enforces its limits.
+///
+/// The limits count bytes, not time, so every replica reaches them at the same point.
+final class Workspace {
+    let context: CommandContext
+    let slot: Slot
+    let packedElementsMax: Int
+    private(set) var changes = RowChanges()
+    private(set) var workBytes = 0
+    private let rows: any CollectionRows
+    private var heldBytes = 0
+    private var changedBytes = 0
+
+    init(_ rows: any CollectionRows, _ context: CommandContext, slot: Slot, packedElementsMax: Int) {
+        self.rows = rows
+        self.context = context
+        self.slot = slot
+        self.packedElementsMax = packedElementsMax
+    }
+
+    // MARK: Rows
+
+    /// The row of a key as it was before the command.
+    func row(of key: Bytes) throws -> KeyRow? {
+        let row = try rows.row(of: key)
+        try spend((row?.bytes.count ?? 0) + CollectionFormat.rowOverheadBytes)
+        return row
+    }
+
+    func set(_ key: Bytes, to row: KeyRow?) { changes.keys.append((key, row)) }
+
+    func page(_ key: PageKey) throws -> [UInt8]? {
+        let page = if !changes.pages.isEmpty, let changed = changes.pages[key] { changed } else { try rows.page(key) }
+        try spend((page?.count ?? 0) + CollectionFormat.rowOverheadBytes)
+        return page
+    }
+
+    func set(_ key: PageKey, to page: [UInt8]?) throws {
+        let before = changes.pages.updateValue(page, forKey: key)
+        changedBytes += (page?.count ?? 0) - (before.map { $0?.count ?? 0 } ?? -CollectionFormat.rowOverheadBytes)
+        guard changedBytes <= Limits.stagedCollectionBytesMax / 4 * 3 else { throw ServiceError.changesTooMuch }
+    }
+
+    /// An id that no collection of this shard has ever had.
+    func makeID() -> UInt64 {
+        changes.idsUsed += 1
+        return context.revision + changes.idsUsed
+    }
+
+    // MARK: Limits
+
+    /// Counts work, in bytes read or their equivalent.
+    @inline(__always)
+    func spend(_ bytes: Int) throws {
+        workBytes += bytes
+        guard workBytes <= context.interruptionBytes else { throw Interruption.needsWorker }
+        guard workBytes <= CollectionFormat.workBytesMax else { throw ServiceError.readsTooMuch }
+    }
+
+    /// Counts an element, or a buffer, that stays in memory until the command ends.
+    func hold(_ bytes: Int) throws {
+        heldBytes += bytes + 64
+        guard heldBytes <= CollectionFormat.heldBytesMax else { throw ServiceError.holdsTooMuch }
+        try spend(bytes + 64)
+    }
+}

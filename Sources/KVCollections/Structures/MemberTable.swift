@@ -1,0 +1,161 @@
+import KVBase
+
+/// Members with their values, found by hash in one page read.
+///
+/// This is linear hashing: the table grows and shrinks by one bucket at a time, so no command rehashes it as a whole.
+///
+/// A member's *position* is the low 32 bits of its hash, reversed. Each bucket then covers one range of positions, which a split
+/// cuts in half. A scan walks the positions upwards, so its cursor stays valid however the table changes.
+struct MemberTable {
+    /// All cells in the order of insertion, while the collection is packed.
+    var packed = Page()
+    var seed: UInt64 = 0
+    /// 0 while the collection is packed.
+    var bucketCount = 0
+    var count = 0
+    /// The size of all cells.
+    var byteCount = 0
+
+    private static let positionEnd: UInt64 = 1 << 32
+    /// How many buckets one change splits or merges, at most.
+    private static let stepsMax = 2
+
+    // MARK: Members
+
+    func value(of member: Bytes, _ space: PageSpace) throws -> Bytes? {
+        let page = try page(covering: position(of: member), space)
+        return try page.find(member).map(page.value)
+    }
+
+    /// Stores a member's value, or removes the member if the value is nil; returns the old value.
+    @discardableResult
+    mutating func set(_ member: Bytes, to value: Bytes?, _ space: PageSpace) throws -> Bytes? {
+        let position = position(of: member)
+        var page = try page(covering: position, space)
+        let (cell, size) = (try page.find(member), page.size)
+        let old = cell.map(page.value)
+        guard old != value else { return old }
+        let range = cell?.range ?? size..<size
+        if let value { page.replace(range, key: member, value: value) } else { page.remove(range) }
+        count += (value == nil ? 0 : 1) - (old == nil ? 0 : 1)
+        byteCount += page.size - size
+        guard count >= 0, byteCount >= 0 else { throw DecodingError.inconsistent("a count that is too low") }
+        guard bucketCount > 0 else {
+            packed = page
+            return old
+        }
+        try space.setBucket(bucket(covering: position).lowerBound, to: page)
+        try resize(space)
+        return old
+    }
+
+    /// Visits the members of one bucket from `position` on; returns the position after the bucket, or 0 after the last one.
+    func scan(from position: UInt64, _ space: PageSpace, _ body: (Bytes, Bytes) throws -> Void) throws -> UInt64 {
+        let position = bucketCount == 0 ? 0 : position
+        guard position < Self.positionEnd else { return 0 }
+        let (range, page) = (bucket(covering: position), try page(covering: position, space))
+        // The cursor lies inside a bucket only if that bucket was merged during the scan.
+        _ = try page.first { cell, _, _ in
+            let member = page.key(of: cell)
+            if position == range.lowerBound || self.position(of: member) >= position {
+                try body(member, page.value(of: cell))
+            }
+            return false
+        }
+        return range.upperBound % Self.positionEnd
+    }
+
+    /// One attempt to draw a member: a random place in a random bucket, which may be vacant.
+    ///
+    /// All buckets count as equally large, so each member is equally likely.
+    func draw(_ draws: inout Draws, _ space: PageSpace) throws -> (member: Bytes, value: Bytes)? {
+        var (page, places) = (packed, count)
+        if bucketCount > 0 {
+            page = try space.bucket(Self.position(ofIndex: draws.below(bucketCount)))
+            places = 3 * (count / bucketCount) + 10
+        } else {
+            try space.workspace.spend(page.size)
+        }
+        return try page.cell(index: draws.below(places)).map { (page.key(of: $0), page.value(of: $0)) }
+    }
+
+    // MARK: Buckets
+
+    private func position(of member: Bytes) -> UInt64 {
+        guard bucketCount > 0 else { return 0 }
+        return Self.position(ofIndex: Int(member.withUnsafeBytes { SipHash.hash($0, seed: seed) } & 0xffff_ffff))
+    }
+
+    /// Reverses 32 bits, which also maps a position back to an index.
+    private static func position(ofIndex index: Int) -> UInt64 {
+        var bits = UInt32(truncatingIfNeeded: index).byteSwapped
+        bits = (bits & 0x0f0f_0f0f) << 4 | (bits >> 4) & 0x0f0f_0f0f
+        bits = (bits & 0x3333_3333) << 2 | (bits >> 2) & 0x3333_3333
+        return UInt64((bits & 0x5555_5555) << 1 | (bits >> 1) & 0x5555_5555)
+    }
+
+    /// The largest power of two that is not above `bucketCount`; the buckets below `bucketCount - round` are split already.
+    private var round: Int { 1 << (Int.bitWidth - 1 - bucketCount.leadingZeroBitCount) }
+
+    private func bucket(covering position: UInt64) -> Range<UInt64> {
+        guard bucketCount > 0 else { return 0..<Self.positionEnd }
+        let index = Int(Self.position(ofIndex: Int(position))) & (round - 1)
+        let width = Self.positionEnd / UInt64(index < bucketCount - round ? 2 * round : round)
+        let start = position & ~(width - 1)
+        return start..<start + width
+    }
+
+    private func page(covering position: UInt64, _ space: PageSpace) throws -> Page {
+        guard bucketCount == 0 else { return try space.bucket(bucket(covering: position).lowerBound) }
+        try space.workspace.spend(packed.size)
+        return packed
+    }
+
+    private mutating func resize(_ space: PageSpace) throws {
+        let (members, bytes) = (CollectionFormat.bucketMembersMax, CollectionFormat.bucketBytesMax)
+        for _ in 0..<Self.stepsMax {
+            let isCrowded = count > members * bucketCount || byteCount > bytes * bucketCount
+            let isSparse = count < members / 4 * bucketCount && byteCount < bytes / 4 * bucketCount
+            if isCrowded, bucketCount < min(count, 1 << 31) {
+                try split(space)
+            } else if bucketCount > 1, isSparse || bucketCount > 2 * count {
+                try merge(space)
+            } else {
+                return
+            }
+        }
+    }
+
+    /// The positions of the two halves of the bucket that is split next.
+    private var nextHalves: (lower: UInt64, upper: UInt64) {
+        (Self.position(ofIndex: bucketCount - round), Self.position(ofIndex: bucketCount))
+    }
+
+    private mutating func split(_ space: PageSpace) throws {
+        let halves = nextHalves
+        let page = try space.bucket(halves.lower)
+        var (lower, upper) = (Page(), Page())
+        for cell in try page.cells() {
+            if position(of: page.key(of: cell)) < halves.upper {
+                lower.append(cells: page.bytes[cell.range])
+            } else {
+                upper.append(cells: page.bytes[cell.range])
+            }
+        }
+        bucketCount += 1
+        guard !upper.isEmpty else { return }
+        try space.setBucket(halves.lower, to: lower)
+        try space.setBucket(halves.upper, to: upper)
+    }
+
+    private mutating func merge(_ space: PageSpace) throws {
+        bucketCount -= 1
+        let halves = nextHalves
+        let upper = try space.bucket(halves.upper)
+        guard !upper.isEmpty else { return }
+        var lower = try space.bucket(halves.lower)
+        lower.append(cells: upper.bytes[...])
+        try space.setBucket(halves.lower, to: lower)
+        try space.setBucket(halves.upper, to: Page())
+    }
+}

@@ -1,0 +1,105 @@
+import KVBase
+
+/// A short series of cells, each with a key and a value: a packed collection, a bucket, or a node of a tree.
+///
+/// Pages are small, so every search is a linear pass over the stored bytes, and nothing is decoded beforehand.
+struct Page {
+    /// Where one cell lies in the page.
+    struct Cell {
+        let start: Int
+        let key: Range<Int>
+        let value: Range<Int>
+
+        var end: Int { value.upperBound }
+        var range: Range<Int> { start..<end }
+    }
+
+    private(set) var bytes: [UInt8]
+
+    init(_ bytes: [UInt8] = []) { self.bytes = bytes }
+
+    var size: Int { bytes.count }
+    var isEmpty: Bool { bytes.isEmpty }
+
+    func key(of cell: Cell) -> Bytes { bytes[cell.key] }
+    func value(of cell: Cell) -> Bytes { bytes[cell.value] }
+
+    // MARK: Reading
+
+    /// The first cell for which `isWanted` holds; it sees each cell's key and value in order.
+    @inline(__always)
+    func first(
+        from offset: Int = 0,
+        where isWanted: (Cell, _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) throws -> Bool
+    ) throws -> Cell? {
+        try bytes.withUnsafeBytes { bytes in
+            var reader = ByteReader(bytes, at: offset)
+            while !reader.isAtEnd {
+                let start = reader.offset
+                let key = try reader.readLengthPrefixed()
+                let keyEnd = reader.offset
+                let value = try reader.readLengthPrefixed()
+                let end = reader.offset
+                let cell = Cell(start: start, key: keyEnd - key.count..<keyEnd, value: end - value.count..<end)
+                if try isWanted(cell, key, value) { return cell }
+            }
+            return nil
+        }
+    }
+
+    /// The cell that starts at `offset`; nil at the end of the page.
+    func cell(at offset: Int) throws -> Cell? { try first(from: offset) { _, _, _ in true } }
+
+    /// The cell with this index; nil if there are fewer.
+    func cell(index: Int) throws -> Cell? {
+        var rest = index
+        return try first { _, _, _ in
+            rest -= 1
+            return rest < 0
+        }
+    }
+
+    /// The cell with this key, not counting the first `skipped` bytes of the stored keys.
+    func find(_ wanted: Bytes, skipped: Int = 0) throws -> Cell? {
+        try wanted.withUnsafeBytes { wanted in
+            try first { _, key, _ in
+                key.count == wanted.count + skipped
+                    && compare(UnsafeRawBufferPointer(rebasing: key[skipped...]), wanted) == 0
+            }
+        }
+    }
+
+    func cells() throws -> [Cell] {
+        var cells: [Cell] = []
+        cells.reserveCapacity(32)
+        _ = try first { cell, _, _ in
+            cells.append(cell)
+            return false
+        }
+        return cells
+    }
+
+    // MARK: Changing
+
+    /// Puts a cell in place of the bytes in `range`, which must start and end between cells.
+    mutating func replace(_ range: Range<Int>, key: Bytes, value: Bytes = []) {
+        var made: [UInt8] = []
+        made.reserveCapacity(bytes.count - range.count + key.count + value.count + 10)
+        made.append(contentsOf: bytes[..<range.lowerBound])
+        made.append(varint: UInt64(key.count))
+        made.append(contentsOf: key)
+        made.append(varint: UInt64(value.count))
+        made.append(contentsOf: value)
+        made.append(contentsOf: bytes[range.upperBound...])
+        bytes = made
+    }
+
+    mutating func append(key: Bytes, value: Bytes = []) { replace(size..<size, key: key, value: value) }
+
+    /// Appends whole cells of another page.
+    mutating func append(cells: Bytes) { bytes.append(contentsOf: cells) }
+
+    mutating func replace(_ range: Range<Int>, cells: Page) { bytes.replaceSubrange(range, with: cells.bytes) }
+
+    mutating func remove(_ range: Range<Int>) { bytes.removeSubrange(range) }
+}

@@ -1,0 +1,38 @@
+import KVBase
+
+/// The pages of one collection.
+struct PageSpace {
+    let workspace: Workspace
+    /// 0 while the collection is packed, and so has no pages.
+    var id: UInt64 = 0
+    /// Numbers of nodes are never used twice.
+    var nextNode: UInt64 = 0
+
+    var isSpread: Bool { id != 0 }
+
+    func key(_ part: PageKey.Part, _ number: UInt64 = 0) -> PageKey {
+        PageKey(slot: workspace.slot, id: id, part: part, number: number)
+    }
+
+    func node(_ number: UInt64) throws -> Page {
+        guard let bytes = try workspace.page(key(.node, number)), !bytes.isEmpty else {
+            throw DecodingError.inconsistent("the id \(id) and no page \(number)")
+        }
+        return Page(bytes)
+    }
+
+    func setNode(_ number: UInt64, to page: Page?) throws { try workspace.set(key(.node, number), to: page?.bytes) }
+
+    mutating func addNode(_ page: Page) throws -> UInt64 {
+        nextNode += 1
+        try setNode(nextNode - 1, to: page)
+        return nextNode - 1
+    }
+
+    /// An empty bucket has no row.
+    func bucket(_ number: UInt64) throws -> Page { Page(try workspace.page(key(.bucket, number)) ?? []) }
+
+    func setBucket(_ number: UInt64, to page: Page) throws {
+        try workspace.set(key(.bucket, number), to: page.isEmpty ? nil : page.bytes)
+    }
+}

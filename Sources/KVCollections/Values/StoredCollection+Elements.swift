@@ -1,0 +1,194 @@
+import KVBase
+import KVService
+
+// Operations that all types share.
+
+extension StoredCollection {
+    /// After this many vacant places, a draw reads the whole collection instead.
+    private static let attemptsMax = 1_000
+
+    /// Adds an element, at the end of a list.
+    func add(_ element: Element) throws {
+        switch type {
+        case .hash: try setField(element.member, to: element.value, expiresAt: element.expiresAt)
+        case .list: try insert(element.member, at: count)
+        case .set: try addMember(element.member)
+        case .sortedSet: try setScore(of: element.member, to: element.score, from: try score(of: element.member))
+        case .string: throw ServiceError.wrongType
+        }
+    }
+
+    /// Visits all elements: lists and sorted sets in their order; the values of a hash are read only if they are wanted.
+    func visitAll(withValues: Bool = true, _ body: (Element) throws -> Void) throws {
+        guard !isRanked else {
+            return try visit(0..<count) {
+                try body($0)
+                return true
+            }
+        }
+        var position: UInt64 = 0
+        repeat { position = try scan(from: position, withValues: withValues, body) } while position != 0
+    }
+
+    /// All elements in memory.
+    func elements(withValues: Bool = true) throws -> [Element] {
+        var elements: [Element] = []
+        try visitAll(withValues: withValues) { element in
+            try space.workspace.hold(element.member.count + element.value.count)
+            elements.append(element)
+        }
+        return elements
+    }
+
+    /// Visits a range of a list or a sorted set while `body` returns true.
+    func visit(_ ranks: Range<Int>, isReversed: Bool = false, _ body: (Element) throws -> Bool) throws {
+        try tree.visit(ranks, isReversed: isReversed, space) { try body(element(inTree: $0)) }
+    }
+
+    /// Visits the next few members of a hash, set or sorted set; returns the next position, or 0 at the end.
+    ///
+    /// A packed collection is visited whole, in the order in which Redis returns a small one.
+    func scan(from position: UInt64, withValues: Bool = true, _ body: (Element) throws -> Void) throws -> UInt64 {
+        if !space.isSpread, isRanked {
+            try visitAll(body)
+            return 0
+        }
+        if let numbers = try packedNumbers() {
+            for number in numbers.sorted() { try body(Element(member: Bytes(text: String(number)))) }
+            return 0
+        }
+        return try table.scan(from: position, space) { member, stored in
+            if let element = try element(member, stored, withValue: withValues) { try body(element) }
+        }
+    }
+
+    /// The members of a packed set if all are integers, which Redis calls an `intset`.
+    func packedNumbers() throws -> [Int64]? {
+        guard type == .set, !space.isSpread else { return nil }
+        var numbers: [Int64] = []
+        let other = try table.packed.first { _, member, _ in
+            guard let number = decimal(member) else { return true }
+            numbers.append(number)
+            return false
+        }
+        return other == nil ? numbers : nil
+    }
+
+    /// A random element of a collection that is not empty.
+    func draw(_ draws: inout Draws, withValue: Bool = true) throws -> Element {
+        guard !isRanked else { return try element(inTree: tree.element(at: draws.below(count), space)) }
+        for _ in 0..<Self.attemptsMax {
+            guard let (member, stored) = try table.draw(&draws, space) else { continue }
+            if let element = try element(member, stored, withValue: withValue) { return element }
+        }
+        // Nearly all fields have expired.
+        var (found, seen): (Element?, Int) = (nil, 0)
+        try visitAll(withValues: withValue) { element in
+            seen += 1
+            if draws.below(seen) == 0 { found = element }
+        }
+        guard let found else { throw DecodingError.inconsistent("too few elements") }
+        return found
+    }
+
+    /// Fewer than `count` distinct random elements.
+    func sample(_ wanted: Int, _ draws: inout Draws, withValues: Bool = true) throws -> [Element] {
+        if wanted * 3 > count {
+            var all = try elements(withValues: withValues)
+            let wanted = min(wanted, all.count)
+            for index in 0..<wanted { all.swapAt(index, index + draws.below(all.count - index)) }
+            return Array(all.prefix(wanted))
+        }
+        var (drawn, seen): ([Element], Set<Bytes>) = ([], [])
+        while drawn.count < wanted {
+            let element = try draw(&draws, withValue: withValues)
+            guard seen.insert(element.member).inserted else { continue }
+            try space.workspace.hold(element.member.count + element.value.count)
+            drawn.append(element)
+        }
+        return drawn
+    }
+
+    /// Removes a range of a list or a sorted set.
+    func remove(_ ranks: Range<Int>) throws {
+        guard !ranks.isEmpty else { return }
+        isChanged = true
+        // If little stays, copying that is cheaper than removing the rest.
+        guard ranks.count <= max(1_024, 16 * (count - ranks.count)) else { return try keep(allBut: ranks) }
+        if type == .sortedSet, space.isSpread {
+            try tree.visit(ranks, space) { entry in
+                try table.set(entry.dropFirst(8), to: nil, space)
+                return true
+            }
+        }
+        try tree.remove(ranks, &space)
+    }
+
+    private func keep(allBut ranks: Range<Int>) throws {
+        let (oldTree, oldSpace) = (tree, space)
+        removeAll()
+        for kept in [0..<ranks.lowerBound, ranks.upperBound..<oldTree.count] {
+            try oldTree.visit(kept, oldSpace) { entry in
+                try add(element(inTree: entry))
+                return true
+            }
+        }
+    }
+
+    private func element(inTree entry: Bytes) throws -> Element {
+        guard type == .sortedSet else { return Element(member: entry) }
+        return Element(member: entry.dropFirst(8), score: try SortableScore(entry).score)
+    }
+
+    /// The element of a cell of the table; nil if it has expired.
+    private func element(_ member: Bytes, _ stored: Bytes, withValue: Bool) throws -> Element? {
+        if type == .set { return Element(member: member) }
+        if type == .sortedSet { return Element(member: member, score: try SortableScore(stored).score) }
+        let field = try Field(stored)
+        guard !field.isExpired(at: time) else { return nil }
+        return Element(member: member, value: withValue ? try value(of: field) : [], expiresAt: field.expiresAt)
+    }
+}
+
+// MARK: Lists
+
+extension StoredCollection {
+    func insert(_ element: Bytes, at index: Int) throws {
+        try tree.insert(element, at: .rank(index), &space)
+        try changed()
+    }
+
+    func replace(at index: Int, with element: Bytes) throws {
+        try tree.replace(at: index, with: element, &space)
+        try changed()
+    }
+}
+
+// MARK: Sets
+
+extension StoredCollection {
+    /// Returns whether the member is new.
+    @discardableResult
+    func addMember(_ member: Bytes) throws -> Bool {
+        guard try table.set(member, to: [], space) == nil else { return false }
+        try changed()
+        return true
+    }
+
+    /// Removes a member of a set or a sorted set, or a field; returns whether it was there.
+    @discardableResult
+    func remove(_ member: Bytes) throws -> Bool {
+        switch type {
+        case .hash:
+            guard try field(member) != nil else { return false }
+            try store(member, field: nil)
+        case .sortedSet:
+            guard let score = try score(of: member) else { return false }
+            try tree.remove(SortableScore(score).entry(member), &space)
+            if space.isSpread { try table.set(member, to: nil, space) }
+        default: guard try table.set(member, to: nil, space) != nil else { return false }
+        }
+        isChanged = true
+        return true
+    }
+}

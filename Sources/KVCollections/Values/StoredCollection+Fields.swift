@@ -1,0 +1,122 @@
+import KVBase
+import KVService
+
+/// What a hash stores under a field: `u8 flags [· varint expiry] · value`, or `· varint page` in place of a long value.
+struct Field {
+    private static let hasExpiry: UInt8 = 1
+    private static let hasPage: UInt8 = 2
+
+    /// The value, unless it is in `page`.
+    var value: Bytes = []
+    var page: UInt64?
+    /// In milliseconds since 1970; 0 for never.
+    var expiresAt: UInt64 = 0
+
+    init(value: Bytes, expiresAt: UInt64) {
+        self.value = value
+        self.expiresAt = expiresAt
+    }
+
+    init(_ stored: Bytes) throws {
+        let offset = try stored.read { reader in
+            let flags = try reader.readByte()
+            guard flags <= Self.hasExpiry | Self.hasPage else { throw DecodingError.inconsistent("flags \(flags)") }
+            if flags & Self.hasExpiry != 0 { expiresAt = try reader.readVarint() }
+            if flags & Self.hasPage != 0 { page = try reader.readVarint() }
+            return reader.offset
+        }
+        value = stored.dropFirst(offset)
+    }
+
+    var encoded: Bytes {
+        var bytes: [UInt8] = []
+        bytes.reserveCapacity(value.count + 12)
+        bytes.append((expiresAt == 0 ? 0 : Self.hasExpiry) | (page == nil ? 0 : Self.hasPage))
+        if expiresAt != 0 { bytes.append(varint: expiresAt) }
+        if let page { bytes.append(varint: page) }
+        bytes.append(contentsOf: value)
+        return bytes[...]
+    }
+
+    func isExpired(at time: UInt64) -> Bool { expiresAt != 0 && expiresAt <= time }
+}
+
+// An expired field is hidden from the moment its time is logged. It stays stored until the sweeper purges it, or it is set again.
+
+extension StoredCollection {
+    /// A field that exists and has not expired.
+    func field(_ name: Bytes) throws -> Field? {
+        guard let field = try table.value(of: name, space).map(Field.init) else { return nil }
+        return field.isExpired(at: time) ? nil : field
+    }
+
+    func value(of field: Field) throws -> Bytes { try field.page.map { try space.node($0).bytes[...] } ?? field.value }
+
+    func value(ofField name: Bytes) throws -> Bytes? { try field(name).map(value(of:)) }
+
+    /// Returns whether the field is new.
+    @discardableResult
+    func setField(_ name: Bytes, to value: Bytes, expiresAt: UInt64 = 0) throws -> Bool {
+        let old = try store(name, field: Field(value: value, expiresAt: expiresAt))
+        try changed()
+        return old?.isExpired(at: time) ?? true
+    }
+
+    /// Stores or removes a field, with its long value and its entry among the expiries; returns what was stored before.
+    @discardableResult
+    func store(_ name: Bytes, field: Field?) throws -> Field? {
+        var field = field
+        if space.isSpread, let value = field?.value, value.count > CollectionFormat.inlineValueBytesMax {
+            field?.page = try space.addNode(Page(Array(value)))
+            field?.value = []
+        }
+        let old = try table.set(name, to: field?.encoded, space).map(Field.init)
+        if let page = old?.page, page != field?.page { try space.setNode(page, to: nil) }
+        if old?.isExpired(at: time) == true { expiredCount -= 1 }
+        let (before, after) = (old?.expiresAt ?? 0, field?.expiresAt ?? 0)
+        if after != 0 { hasFieldExpiries = true }
+        guard space.isSpread, before != after else { return old }
+        if before != 0 { try tree.remove(SortableScore(bits: before).entry(name), &space) }
+        if after != 0 {
+            let entry = SortableScore(bits: after).entry(name)
+            try tree.insert(entry, at: .element(entry), &space)
+        }
+        return old
+    }
+
+    /// Removes up to `countMax` expired fields.
+    func purge(countMax: Int) throws {
+        var names: [Bytes] = []
+        if space.isSpread {
+            try tree.visit(0..<min(expiredCount, countMax), space) { entry in
+                names.append(entry.dropFirst(8))
+                return true
+            }
+        } else {
+            names = try packedExpiries().filter { $0.expiresAt <= time }.map(\.name)
+        }
+        for name in names { try store(name, field: nil) }
+        if !names.isEmpty { isChanged = true }
+    }
+
+    func countFields(expiredAt time: UInt64) throws -> Int {
+        guard space.isSpread else { return try packedExpiries().count { $0.expiresAt <= time } }
+        return try rank(of: SortableScore(bits: time).next)
+    }
+
+    /// The first expiry of a field, and the last one if all fields expire; 0 otherwise.
+    func fieldExpiries() throws -> (first: UInt64, last: UInt64) {
+        guard space.isSpread else {
+            let moments = try packedExpiries().map(\.expiresAt)
+            return (moments.min() ?? 0, moments.count == table.count ? moments.max() ?? 0 : 0)
+        }
+        func moment(at rank: Int) throws -> UInt64 { try SortableScore(tree.element(at: rank, space)).bits }
+        guard tree.count > 0 else { return (0, 0) }
+        return (try moment(at: 0), tree.count == table.count ? try moment(at: tree.count - 1) : 0)
+    }
+
+    private func packedExpiries() throws -> [(name: Bytes, expiresAt: UInt64)] {
+        let page = table.packed
+        return try page.cells().map { (page.key(of: $0), try Field(page.value(of: $0)).expiresAt) }.filter { $0.1 != 0 }
+    }
+}

@@ -1,0 +1,55 @@
+import KVBase
+
+/// Eight bytes that sort like the score, or the moment, that they stand for.
+struct SortableScore {
+    let bits: UInt64
+
+    init(bits: UInt64) { self.bits = bits }
+
+    /// Minus zero becomes zero, because the two compare equal.
+    init(_ score: Double) {
+        let pattern = score == 0 ? 0 : score.bitPattern
+        bits = pattern >> 63 == 0 ? pattern | 1 << 63 : ~pattern
+    }
+
+    /// Reads the first eight bytes.
+    init(_ bytes: Bytes) throws { bits = try bytes.read { try $0.readLittleEndian(UInt64.self).byteSwapped } }
+
+    var score: Double { Double(bitPattern: bits >> 63 == 1 ? bits & ~(1 << 63) : ~bits) }
+    /// The bytes that sort directly after all entries with this score.
+    var next: SortableScore { SortableScore(bits: bits == .max ? bits : bits + 1) }
+
+    /// The entry of a member in an ordered tree.
+    func entry(_ member: Bytes = []) -> Bytes {
+        var bytes: [UInt8] = []
+        bytes.reserveCapacity(8 + member.count)
+        bytes.append(bigEndian: bits)
+        bytes.append(contentsOf: member)
+        return bytes[...]
+    }
+}
+
+extension StoredCollection {
+    /// The score of a member; members of a plain set have the score 1.
+    func score(of member: Bytes) throws -> Double? {
+        if type == .set { return try table.value(of: member, space).map { _ in 1 } }
+        if space.isSpread { return try table.value(of: member, space).map { try SortableScore($0).score } }
+        try space.workspace.spend(tree.root.size)
+        return try tree.root.find(member, skipped: 8).map { try SortableScore(tree.root.key(of: $0)).score }
+    }
+
+    /// Adds or moves a member, whose score is `old` now.
+    func setScore(of member: Bytes, to score: Double, from old: Double?) throws {
+        guard score != old else { return }
+        if let old { try tree.remove(SortableScore(old).entry(member), &space) }
+        let entry = SortableScore(score).entry(member)
+        try tree.insert(entry, at: .element(entry), &space)
+        if space.isSpread { try table.set(member, to: entry.prefix(8), space) }
+        try changed()
+    }
+
+    /// How many members come before this score and member.
+    func rank(of score: SortableScore, _ member: Bytes = []) throws -> Int {
+        try tree.rank(of: score.entry(member), space)
+    }
+}

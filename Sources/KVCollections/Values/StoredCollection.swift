@@ -1,0 +1,159 @@
+import KVBase
+import KVService
+
+/// One element of a collection.
+struct Element {
+    /// The field, the member, or the element of a list.
+    var member: Bytes
+    var value: Bytes = []
+    var score: Double = 0
+    /// When a hash's field expires; 0 for never.
+    var expiresAt: UInt64 = 0
+}
+
+/// A hash, list, set or sorted set, opened for one command.
+///
+/// | type       | table                     | tree                                     |
+/// |------------|---------------------------|------------------------------------------|
+/// | hash       | field → value             | expiry and field; only if spread         |
+/// | list       |                           | the elements                             |
+/// | set        | member                    |                                          |
+/// | sorted set | member → score, if spread | score and member                         |
+///
+/// A collection starts *packed* in its key's row. Once it outgrows that row it is *spread* over pages, and it stays spread.
+final class StoredCollection {
+    let key: Bytes
+    let type: ValueType
+    var expiresAt: UInt64 = 0
+    var space: PageSpace
+    var table = MemberTable()
+    var tree: CountedTree
+    var isChanged = false
+    /// Whether a field of the hash may have an expiry.
+    var hasFieldExpiries = false
+    /// Fields that have expired but are still stored.
+    var expiredCount = 0
+
+    /// Far more than the deepest tree that fits on any disk.
+    private static let heightMax = 64
+
+    /// An empty collection.
+    init(_ key: Bytes, _ type: ValueType, _ workspace: Workspace) {
+        self.key = key
+        self.type = type
+        space = PageSpace(workspace: workspace)
+        tree = CountedTree(isOrdered: type != .list)
+    }
+
+    convenience init(_ key: Bytes, _ row: KeyRow, _ workspace: Workspace) throws {
+        self.init(key, row.kind.type, workspace)
+        expiresAt = row.expiresAt
+        try row.bytes[...].read { row.kind.isSpread ? try readSpread(&$0) : try readPacked(&$0) }
+        hasFieldExpiries = row.kind.firstFieldExpiry != 0
+        let context = workspace.context
+        guard row.kind.hasExpiredFields(at: context.wallTime) else { return }
+        expiredCount = try countFields(expiredAt: context.time)
+        guard count > 0 else { throw DecodingError.inconsistent("no field left") }
+        if context.wallTime > context.time, try countFields(expiredAt: context.wallTime) != expiredCount {
+            throw Interruption.needsTime
+        }
+    }
+
+    /// Whether the elements have an order, and so a rank.
+    var isRanked: Bool { type == .list || type == .sortedSet }
+    /// The number of elements that clients see.
+    var count: Int { isRanked ? tree.count : table.count - expiredCount }
+    var time: UInt64 { space.workspace.context.time }
+
+    // MARK: The key's row
+
+    private func readPacked(_ reader: inout ByteReader) throws {
+        let count = try reader.readElementCount()
+        let cells = Page(Array(try reader.readBytes(reader.remaining)))
+        guard (1...max(1, cells.size)).contains(count) else { throw DecodingError.inconsistent("a count of \(count)") }
+        if isRanked {
+            (tree.root, tree.count) = (cells, count)
+        } else {
+            (table.packed, table.count, table.byteCount) = (cells, count, cells.size)
+        }
+    }
+
+    private func readSpread(_ reader: inout ByteReader) throws {
+        space.id = try reader.readLittleEndian()
+        table.seed = try reader.readLittleEndian()
+        space.nextNode = UInt64(try reader.readElementCount())
+        table.bucketCount = try reader.readElementCount()
+        table.count = try reader.readElementCount()
+        table.byteCount = try reader.readElementCount()
+        tree.count = try reader.readElementCount()
+        tree.height = try reader.readElementCount()
+        tree.root = Page(Array(try reader.readBytes(reader.remaining)))
+        guard space.isSpread, (1...1 << 31).contains(table.bucketCount), tree.height <= Self.heightMax, count > 0 else {
+            throw DecodingError.inconsistent("an impossible header")
+        }
+    }
+
+    /// The key's row as it is now; nil if no element is left.
+    func row() throws -> KeyRow? {
+        guard count > 0 else { return nil }
+        var row = KeyRow(kind: ValueKind(type), expiresAt: expiresAt, bytes: [])
+        row.kind.isSpread = space.isSpread
+        if hasFieldExpiries { (row.kind.firstFieldExpiry, row.kind.lastFieldExpiry) = try fieldExpiries() }
+        let cells = space.isSpread || isRanked ? tree.root : table.packed
+        row.bytes.reserveCapacity(cells.size + 48)
+        if space.isSpread {
+            row.bytes.append(littleEndian: space.id)
+            row.bytes.append(littleEndian: table.seed)
+            row.bytes.append(varint: space.nextNode)
+            for number in [table.bucketCount, table.count, table.byteCount, tree.count, tree.height] {
+                row.bytes.append(varint: UInt64(number))
+            }
+        } else {
+            row.bytes.append(varint: UInt64(isRanked ? tree.count : table.count))
+        }
+        row.bytes.append(contentsOf: cells.bytes)
+        return row
+    }
+
+    /// Hands the changed row to the workspace.
+    func save() throws {
+        guard isChanged else { return }
+        let (workspace, row) = (space.workspace, try row())
+        // An empty collection has no pages left, so the collector need not visit it.
+        if space.isSpread, table.count == 0, tree.count == 0 { try workspace.set(space.key(.head), to: nil) }
+        if try row != nil || workspace.row(of: key) != nil { workspace.set(key, to: row) }
+    }
+
+    /// Drops all elements in constant time; the collector removes their pages later.
+    func removeAll() {
+        space = PageSpace(workspace: space.workspace)
+        table = MemberTable()
+        tree = CountedTree(isOrdered: tree.isOrdered)
+        expiredCount = 0
+        isChanged = true
+    }
+
+    /// Notes a change, and spreads the collection if it has outgrown its key's row.
+    func changed() throws {
+        isChanged = true
+        let workspace = space.workspace
+        let (elements, bytes) = (tree.count + table.count, tree.root.size + table.packed.size)
+        guard !space.isSpread, elements > workspace.packedElementsMax || bytes > CollectionFormat.packedBytesMax else {
+            return
+        }
+        space.id = workspace.makeID()
+        try workspace.set(space.key(.head), to: Array(key))
+        let packed = isRanked ? tree.root : table.packed
+        var draws = Draws(seed: workspace.context.secret, ~space.id)
+        table = MemberTable(seed: draws.next(), bucketCount: 1)
+        for cell in type == .list ? [] : try packed.cells() {
+            let (key, value) = (packed.key(of: cell), packed.value(of: cell))
+            switch type {
+            case .hash: try store(key, field: try Field(value))
+            case .sortedSet: try table.set(key.dropFirst(8), to: key.prefix(8), space)
+            default: try table.set(key, to: [], space)
+            }
+        }
+        try tree.settleRoot(&space)
+    }
+}

@@ -1,0 +1,65 @@
+import KVBase
+import KVService
+
+// Commands on collections have no handlers of their own here. Their arguments go to `KVCollections` as they came.
+
+extension Command {
+    /// The entry of a command that `KVCollections` runs; `shape` says how its moments are shown.
+    init(_ command: CollectionCommand, named name: String? = nil, shape: ReplyShape = .result, _ summary: String) {
+        var flags: Flags = command.isWrite ? .write : .readOnly
+        if command.isQuick { flags.insert(.fast) } else if !command.isWrite { flags.insert(.mayBeLong) }
+        self.init(name ?? command.name, command.arity, flags, keys: CommandKeys(of: command), summary) {
+            (client, arguments) throws(RESPError) in
+            try client.send(command, arguments, shape)
+        }
+    }
+}
+
+extension CommandKeys {
+    fileprivate init(of command: CollectionCommand) {
+        let use: Use = command.isWrite ? .readAndUpdate : .read
+        let uses: [Use] = command.storesInFirstKey ? [.overwrite, .read] : [use]
+        switch command.keyLayout {
+        case .first: self = .first(use)
+        case .firstTwo: self.init(first: 1, last: 2, step: 1, uses: uses)
+        case .all: self.init(first: 1, last: -1, step: 1, uses: uses)
+        case .allButFirst: self.init(first: 2, last: -1, step: 1, uses: uses)
+        case .counted: self.init(first: 0, last: 0, step: 0, uses: uses, movable: command)
+        case .firstAndCounted: self.init(first: 1, last: 1, step: 1, uses: uses, movable: command)
+        case .sort: self.init(first: 1, last: 1, step: 1, uses: [.read, .overwrite], movable: command)
+        }
+    }
+}
+
+extension RESPConnection {
+    fileprivate func send(_ command: CollectionCommand, _ arguments: Arguments, _ shape: ReplyShape) throws(RESPError) {
+        try requireKeys(of: command, arguments)
+        let tag = expect(shape, command.isWrite ? .write : .read)
+        batch.collection(
+            command,
+            count: arguments.count - 1,
+            tag: tag,
+            consistency: command.isWrite ? .linearizable : consistency,
+            seed: command.needsSeed ? .random(in: .min ... .max) : 0,
+            packedElementsMax: shared.packing.elementsMax(for: command)
+        ) { arguments[$0 + 1] }
+        if capture == nil, !command.isWrite {
+            pending[tag >> 20].source = (batch.items[batch.items.count - 1].slot, consistency)
+        }
+    }
+
+    /// Throws unless the request fits into a log entry, and its keys are short enough and in one slot.
+    private func requireKeys(of command: CollectionCommand, _ arguments: Arguments) throws(RESPError) {
+        let bytes = arguments.ranges.dropFirst().reduce(0) { $0 + $1.count + varintSize(UInt64($1.count)) }
+        guard bytes <= Limits.valueBytesMax else {
+            throw .line("ERR the command has over \(Limits.valueBytesMax) bytes of arguments: split it into several")
+        }
+        guard command.keyLayout != .first else {
+            _ = try key(arguments, 1)
+            return
+        }
+        let indices = command.keyIndices(count: arguments.count - 1) { arguments[$0 + 1] }
+        let slots = try indices.map { index throws(RESPError) in Slot(key: try key(arguments, index + 1)) }
+        guard slots.allSatisfy({ $0 == slots[0] }) else { throw .crossSlot }
+    }
+}

@@ -1,0 +1,54 @@
+import KVService
+import Synchronization
+
+/// Redis's settings for compact encodings, which decide when a collection leaves its key's row.
+///
+/// The limit travels with each request, so replicas agree even if their nodes' settings differ.
+final class PackingLimits: Sendable {
+    /// The settings that count elements, in the order of `ValueType`.
+    private static let effective = [
+        "hash-max-listpack-entries", "list-max-listpack-size", "set-max-listpack-entries", "zset-max-listpack-entries",
+    ]
+
+    private static let defaults: [String: Int64] = [
+        "hash-max-listpack-entries": 128, "hash-max-listpack-value": 64, "list-max-listpack-size": -2,
+        "list-compress-depth": 0, "set-max-intset-entries": 512, "set-max-listpack-entries": 128,
+        "set-max-listpack-value": 64, "zset-max-listpack-entries": 128, "zset-max-listpack-value": 64,
+    ]
+
+    private let settings = Mutex(defaults)
+    /// One byte for each of `effective`.
+    private let limits = Atomic<UInt32>(0x0101_0101 * UInt32(CollectionLimits.packedElementsMax))
+
+    /// Older clients say `ziplist` for `listpack`.
+    private static func current(_ name: String) -> String {
+        name.split(separator: "-").map { $0 == "ziplist" ? "listpack" : $0 }.joined(separator: "-")
+    }
+
+    static func isSetting(_ name: String) -> Bool { defaults[current(name)] != nil }
+
+    /// For CONFIG GET.
+    var values: [(String, String)] {
+        settings.withLock { $0 }.sorted { $0.key < $1.key }.flatMap { name, value in
+            let former = name.split(separator: "-").map { $0 == "listpack" ? "ziplist" : $0 }.joined(separator: "-")
+            return (former == name || name.hasPrefix("set") ? [name] : [name, former]).map { ($0, String(value)) }
+        }
+    }
+
+    func set(_ name: String, to value: Int64) {
+        settings.withLock { settings in
+            settings[Self.current(name)] = value
+            let packed = Self.effective.reversed().reduce(0 as UInt32) { packed, name in
+                // A negative size of lists means bytes.
+                let limit = UInt64(bitPattern: settings[name] ?? -1)
+                return packed << 8 | UInt32(min(limit, UInt64(CollectionLimits.packedElementsMax)))
+            }
+            limits.store(packed, ordering: .relaxed)
+        }
+    }
+
+    func elementsMax(for command: CollectionCommand) -> Int {
+        guard let type = command == .sort ? .list : command.family else { return CollectionLimits.packedElementsMax }
+        return Int(UInt8(truncatingIfNeeded: limits.load(ordering: .relaxed) >> (8 * (type.rawValue - 1))))
+    }
+}

@@ -1,0 +1,39 @@
+import KVBase
+import KVCollections
+import KVService
+import KVStorage
+
+/// What the commands on collections of one entry have staged in one shard.
+///
+/// Their rows enter the batch only at the end of the entry, so a row that many commands change is written once.
+struct CollectionStage {
+    /// How many bytes the commands of one entry may read on the home scheduler; a few milliseconds of work.
+    static let homeWorkBytesMax = 4 << 20
+
+    /// Changed pages; nil removes one.
+    var pages: [PageKey: [UInt8]?] = [:]
+    /// The size of the changed pages and of the deferred rows of keys.
+    var byteCount = 0
+    /// Whether all keys were removed, so that the store's rows no longer count.
+    var isCleared = false
+    /// Deferred rows from this offset of the arena on may be overwritten in place; a savepoint needs those before it.
+    var arenaFloor = 0
+    var workBytes = 0
+    var needsWorker = false
+    /// Whether a command may read any key, so that the writes to all keys must be tracked.
+    var readsUnnamedKeys = false
+
+    mutating func goBack(to earlier: CollectionStage, keepsPages: Bool) {
+        if !keepsPages { (pages, byteCount) = (earlier.pages, earlier.byteCount) }
+        isCleared = earlier.isCleared
+    }
+}
+
+/// One shard's part of an entry, as a worker prepared it.
+struct PreparedEntry: Sendable {
+    let mark: TabletMark
+    let batch: WriteBatch
+    let arena: [UInt8]
+    let replies: [StagedReply]
+    let faults: [ServiceError]
+}

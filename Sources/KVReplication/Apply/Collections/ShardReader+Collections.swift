@@ -1,0 +1,108 @@
+import KVBase
+import KVCollections
+import KVService
+import KVStorage
+
+// Commands that read collections. They read several rows, which must be of one moment: a worker needs `readerOfNow`.
+
+extension ShardReader {
+    /// How many bytes a read may touch on the home scheduler.
+    private static var homeWorkBytesMax: Int { 128 << 10 }
+    /// A longer listing is sent in parts of about this size.
+    private static var partBytes: Int { 1 << 20 }
+
+    /// Runs a command; with `isInParts`, a long listing pauses and its rest is returned.
+    func run(
+        _ collection: CollectionRequest,
+        _ request: Request,
+        _ clocks: (logged: UInt64, wall: UInt64),
+        memoryOnly: Bool,
+        isInParts: Bool,
+        _ body: (borrowing Reply) -> Void
+    ) throws(ApplyError) -> (progress: Progress, rest: Listing?) {
+        var context = CommandContext(time: clocks.logged)
+        context.wallTime = max(clocks.wall, clocks.logged)
+        if memoryOnly { context.interruptionBytes = Self.homeWorkBytesMax }
+        if isInParts { context.partBytes = Self.partBytes }
+        let rows = ReadRows(self, context, memoryOnly: memoryOnly)
+        do {
+            let outcome = try CollectionEngine.run(collection, in: request.slot, on: rows, context)
+            rows.answer(outcome, body)
+            return (.answered, outcome.rest)
+        } catch let interruption as Interruption {
+            return (interruption == .needsTime ? .needsTime : .needsDisk, nil)
+        } catch {
+            throw ApplyError(error, in: shard)
+        }
+    }
+
+    /// Reads the next part of a listing, and returns the rest after that part.
+    func resume(_ listing: Listing, loggedTime: UInt64, _ body: (borrowing Reply) -> Void) throws -> Listing? {
+        var context = CommandContext(time: loggedTime)
+        context.partBytes = Self.partBytes
+        let rows = ReadRows(self, context, memoryOnly: false)
+        let outcome = try CollectionEngine.resume(listing, on: rows, context)
+        rows.answer(outcome, body)
+        return outcome.rest
+    }
+
+    /// A key's row, even if it has expired.
+    func keyRow(_ key: UnsafeRawBufferPointer, memoryOnly: Bool) throws -> KeyRow? {
+        var found: Result<KeyRow, any Error>?
+        let presence = try withRow(key, memoryOnly) { bytes in
+            found = Result {
+                let row = try StoredValue(bytes)
+                // Copying a long string would hold up the home scheduler, whatever the command then does.
+                if memoryOnly, row.bytes.count > Self.homeWorkBytesMax { throw Interruption.needsWorker }
+                return KeyRow(kind: row.kind, expiresAt: row.expiresAt, bytes: Array(row.bytes), version: row.version)
+            }
+        }
+        guard presence != .needsDisk else { throw Interruption.needsWorker }
+        return try found?.get()
+    }
+
+    func page(_ key: PageKey, memoryOnly: Bool) throws -> [UInt8]? {
+        var page: [UInt8]?
+        let presence = try key.rowKey.withUnsafeBytes { key in
+            try store.withRow(key, at: moment, memoryOnly: memoryOnly) { page = Array($0) }
+        }
+        guard presence != .needsDisk else { throw Interruption.needsWorker }
+        return page
+    }
+}
+
+/// The rows of one read.
+final class ReadRows<Store: RowStore>: CollectionRows {
+    private let reader: ShardReader<Store>
+    private let clocks: (logged: UInt64, wall: UInt64)
+    private let memoryOnly: Bool
+    /// What the reply says about the first key that was read.
+    private var first: (version: UInt64, expiresAt: UInt64, type: ValueType)?
+
+    init(_ reader: ShardReader<Store>, _ context: CommandContext, memoryOnly: Bool) {
+        self.reader = reader
+        clocks = (context.time, context.wallTime)
+        self.memoryOnly = memoryOnly
+    }
+
+    func row(of key: Bytes) throws -> KeyRow? {
+        var row = try key.withUnsafeBytes { try reader.keyRow($0, memoryOnly: memoryOnly) }
+        if row?.isExpired(at: clocks.logged) == true { row = nil }
+        if row?.isExpired(at: clocks.wall) == true { throw Interruption.needsTime }
+        if first == nil { first = (row?.version ?? 0, row?.expiresAt ?? 0, row?.kind.type ?? .string) }
+        return row
+    }
+
+    func page(_ key: PageKey) throws -> [UInt8]? { try reader.page(key, memoryOnly: memoryOnly) }
+
+    func answer(_ outcome: CommandOutcome, _ body: (borrowing Reply) -> Void) {
+        switch outcome.result {
+        case .failure(let refusal): body(.failed(refusal))
+        case .success(let result):
+            let (version, expiresAt, type) = first ?? (0, 0, .string)
+            result.withUnsafeBytes {
+                body(Reply(.result, version: version, expiresAt: expiresAt, value: $0, type: type))
+            }
+        }
+    }
+}

@@ -1,0 +1,41 @@
+import KVBase
+import KVService
+
+// What a twin does on its worker. It never commits: its work is adopted by the real machine, or repeated from the log.
+
+extension ShardStateMachine {
+    /// Prepares an entry that is not applied yet, reading the disk where needed.
+    func prepareOnWorker(_ entry: EntryStamp, payload: [UInt8], wantsReplies: Bool) -> Result<PreparedEntry, ApplyError>
+    {
+        precondition(isOnWorker, "only a twin may block")
+        do throws(ApplyError) {
+            let preparation = try payload.withUnsafeBufferPointer { payload throws(ApplyError) in
+                try prepare(entry, payload: UnsafeRawBufferPointer(payload), wantsReplies: wantsReplies)
+            }
+            guard case .ready = preparation else { preconditionFailure("a twin came to \(preparation)") }
+            return .success(PreparedEntry(mark: staged, batch: batch, arena: arena, replies: replies, faults: faults))
+        } catch {
+            return .failure(error)
+        }
+    }
+
+    /// Starts an entry whose commands are not known yet.
+    func beginTrials(_ entry: EntryStamp) {
+        precondition(isOnWorker, "only a twin may block")
+        begin(entry)
+    }
+
+    /// How many bytes the trials have read.
+    var trialWork: Int { collections.workBytes + arena.count }
+
+    /// Stages a request on keys as the entry's next command, and hands over its reply; returns whether it changed anything.
+    ///
+    /// SAFETY: the request's bytes must live as long as the twin.
+    func trial(_ request: Request, _ body: (borrowing Reply) -> Void) throws(ApplyError) -> Bool {
+        let revision = staged.revision
+        do { try noteKeys(of: request) } catch { throw .unreadableEntry(index: staged.appliedIndex, error) }
+        guard let answer = try perform(request) else { preconditionFailure("a twin lacks a row") }
+        arena.withUnsafeBytes { body(reply(answer, in: $0)) }
+        return staged.revision != revision
+    }
+}

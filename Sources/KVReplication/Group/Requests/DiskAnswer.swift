@@ -1,0 +1,59 @@
+import KVBase
+import KVCollections
+import KVService
+import KVStorage
+
+/// A reply that a worker read from the disk, copied for the home scheduler.
+struct DiskAnswer: Sendable {
+    /// Nil if the time must be logged first.
+    private var reply: Result<OwnedReply, ServiceError>?
+    /// The elements that did not fit into this part of a long reply.
+    private(set) var rest: Listing?
+
+    init(_ read: HeldRequest, _ reader: ShardReader<Tablet>, loggedTime: UInt64, wallTime: UInt64) throws {
+        var reply: Result<OwnedReply, ServiceError>?
+        rest = try read.bytes.withUnsafeBytes { bytes in
+            let request = try Request(bytes)
+            guard case .collection(let collection) = request.body else {
+                _ = try reader.read(request, loggedTime: loggedTime, wallTime: wallTime, memoryOnly: false) {
+                    reply = Self.copy($0)
+                }
+                return nil
+            }
+            return try reader.run(collection, request, (loggedTime, wallTime), memoryOnly: false, isInParts: true) {
+                reply = Self.copy($0)
+            }.rest
+        }
+        self.reply = reply
+    }
+
+    /// Reads the next part of a long reply.
+    init(_ before: LongReplies.Rest) throws {
+        var reply: Result<OwnedReply, ServiceError>?
+        rest = try before.reader.resume(before.listing, loggedTime: before.loggedTime) { reply = Self.copy($0) }
+        self.reply = reply
+    }
+
+    private static func copy(_ reply: borrowing Reply) -> Result<OwnedReply, ServiceError> {
+        if let error = reply.error { .failure(error) } else { .success(OwnedReply(copying: reply)) }
+    }
+
+    mutating func fail(_ error: ServiceError) { reply = .failure(error) }
+
+    /// Notes the number under which the caller gets the next part.
+    mutating func continues(as number: Int64) {
+        guard case .success(var part) = reply else { return }
+        part.integer = number
+        reply = .success(part)
+    }
+
+    /// Whether there was an answer; otherwise the time must be logged first.
+    func deliver(to origin: Origin, _ shift: MomentShift, isOfTransaction: Bool) -> Bool {
+        switch reply {
+        case nil: return false
+        case .failure(let error): origin.fail(error)
+        case .success(let owned): owned.lend { shift.complete(origin, $0, isOfTransaction: isOfTransaction) }
+        }
+        return true
+    }
+}

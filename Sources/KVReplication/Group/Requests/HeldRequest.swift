@@ -1,0 +1,45 @@
+import KVBase
+import KVService
+
+/// A read or a program that is kept for later, with its own bytes.
+struct HeldRequest: Sendable {
+    let bytes: [UInt8]
+    private(set) var item: RequestBatch.Item
+    let shard: ShardID
+    let epoch: Epoch
+    let origin: Origin
+
+    init(_ request: RoutedRequest, _ origin: Origin) {
+        bytes = Array(request.bytes)
+        item = request.item
+        shard = request.shard
+        epoch = request.epoch
+        self.origin = origin
+    }
+
+    /// The request to submit once the time is logged.
+    ///
+    /// A view of many keys goes through the log. As a plain read it could find another key expired, and wait again.
+    /// Reads of collections may be too long for the log, so they go by the time that was logged for them.
+    var judged: HeldRequest {
+        var judged = self
+        if item.usesCollections {
+            judged.item.hasWaitedForTime = true
+        } else if item.operation == .transaction {
+            judged.item.isWrite = true
+        }
+        return judged
+    }
+
+    var mayReadManyRows: Bool {
+        guard item.operation == .collectionRead else { return item.operation == .transaction }
+        return bytes.withUnsafeBytes { bytes in
+            guard case .collection(let request) = try? Request(bytes, from: .logged).body else { return false }
+            return !request.command.isQuick
+        }
+    }
+
+    func withRequest(_ body: (RoutedRequest) -> Void) {
+        bytes.withUnsafeBytes { body(RoutedRequest(bytes: $0, item: item, shard: shard, epoch: epoch)) }
+    }
+}

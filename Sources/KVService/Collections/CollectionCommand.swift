@@ -1,0 +1,139 @@
+// docs/formats/request.md lists these numbers. They are logged, so a number keeps its meaning forever.
+
+/// A command that `KVCollections` runs; it takes the arguments of the Redis command with the same name.
+package enum CollectionCommand: UInt8, Sendable, CaseIterable {
+    // Hashes.
+    case hset = 1
+    case hsetnx = 2
+    case hmset = 3
+    case hdel = 4
+    case hincrby = 5
+    case hincrbyfloat = 6
+    case hexpire = 7
+    case hpexpire = 8
+    case hexpireat = 9
+    case hpexpireat = 10
+    case hpersist = 11
+    case hget = 12
+    case hmget = 13
+    case hgetall = 14
+    case hkeys = 15
+    case hvals = 16
+    case hlen = 17
+    case hexists = 18
+    case hstrlen = 19
+    case hscan = 20
+    case hrandfield = 21
+    /// Also serves HTTL, HPTTL and HEXPIRETIME, which only show its moments differently.
+    case hpexpiretime = 22
+
+    // Lists.
+    case lpush = 32
+    case rpush = 33
+    case lpushx = 34
+    case rpushx = 35
+    case lpop = 36
+    case rpop = 37
+    case lset = 38
+    case lrem = 39
+    case ltrim = 40
+    case linsert = 41
+    case lmove = 42
+    case rpoplpush = 43
+    case lmpop = 44
+    case llen = 45
+    case lrange = 46
+    case lindex = 47
+    case lpos = 48
+
+    // Sets.
+    case sadd = 64
+    case srem = 65
+    case spop = 66
+    case smove = 67
+    case sinterstore = 68
+    case sunionstore = 69
+    case sdiffstore = 70
+    case smembers = 71
+    case sismember = 72
+    case smismember = 73
+    case scard = 74
+    case srandmember = 75
+    case sscan = 76
+    case sinter = 77
+    case sintercard = 78
+    case sunion = 79
+    case sdiff = 80
+
+    // Sorted sets.
+    case zadd = 96
+    case zincrby = 97
+    case zrem = 98
+    case zrangestore = 99
+    case zremrangebyscore = 100
+    case zremrangebyrank = 101
+    case zremrangebylex = 102
+    case zpopmin = 103
+    case zpopmax = 104
+    case zmpop = 105
+    case zinterstore = 106
+    case zunionstore = 107
+    case zdiffstore = 108
+    case zscore = 109
+    case zmscore = 110
+    case zcard = 111
+    case zcount = 112
+    case zlexcount = 113
+    case zrank = 114
+    case zrevrank = 115
+    case zrange = 116
+    case zrevrange = 117
+    case zrangebyscore = 118
+    case zrevrangebyscore = 119
+    case zrangebylex = 120
+    case zrevrangebylex = 121
+    case zrandmember = 122
+    case zscan = 123
+    case zinter = 124
+    case zunion = 125
+    case zdiff = 126
+    case zintercard = 127
+
+    // Strings.
+    case setbit = 144
+    case bitop = 145
+    case bitfield = 146
+    case getbit = 147
+    case bitcount = 148
+    case bitpos = 149
+    case bitfieldRO = 150
+    case lcs = 151
+
+    // Any type.
+    case sort = 160
+    case sortRO = 161
+
+    // These have no counterpart in Redis.
+    /// `key type mode expiry-kind milliseconds element…`: writes a value from its elements; see `CollectionLoad`.
+    case load = 176
+    /// `key cursor count`: reads the next elements of a value; see `CollectionPage`.
+    case page = 177
+    /// `key`: the name that Redis would give the value's encoding.
+    case encoding = 178
+    /// `key`: an estimate of the bytes that the value takes.
+    case size = 179
+    /// `key`: removes some of the hash's expired fields.
+    case purge = 180
+
+    /// The type of collection in whose group of numbers it stands.
+    package var family: ValueType? { rawValue < 128 ? ValueType(rawValue: rawValue / 32 + 1) : nil }
+
+    /// The name in lower case.
+    package var name: String {
+        switch self {
+        case .bitfieldRO: "bitfield_ro"
+        case .sortRO: "sort_ro"
+        default: "\(self)"
+        }
+    }
+}

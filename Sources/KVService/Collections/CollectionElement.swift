@@ -1,0 +1,113 @@
+// Whole values as series of elements, the same for every type: for HTTP, gRPC, DUMP and RESTORE.
+
+/// One element of a collection; a string counts as one element.
+package struct CollectionElement: Equatable, Sendable {
+    /// The field of a hash, the member of a set or a sorted set, the element of a list, or the string.
+    package var member: [UInt8]
+    /// The value of a hash's field.
+    package var value: [UInt8]
+    /// The score in a sorted set.
+    package var score: Double
+    /// When a hash's field expires, in milliseconds since 1970; 0 for never.
+    package var expiresAt: UInt64
+
+    package init(_ member: [UInt8], value: [UInt8] = [], score: Double = 0, expiresAt: UInt64 = 0) {
+        self.member = member
+        self.value = value
+        self.score = score
+        self.expiresAt = expiresAt
+    }
+}
+
+/// The result of `CollectionCommand.page`.
+///
+/// Paging returns every field or member that exists throughout, exactly once. Lists are paged by index, so their pages fit
+/// together only while the key's version stays the same.
+package struct CollectionPage: Equatable, Sendable {
+    /// A page ends after about this many bytes, unless the count is 0, which asks for the whole value.
+    package static let bytesMax = 1 << 20
+
+    package var type: ValueType
+    /// The number of elements in the whole value.
+    package var count: UInt64
+    /// The cursor of the next page; 0 after the last page.
+    package var cursor: UInt64
+    /// About as many elements as were asked for; a page can have more, or none.
+    package var elements: [CollectionElement] = []
+
+    /// The arguments of the command; the first page has the cursor 0.
+    package static func arguments(key: [UInt8], cursor: UInt64, count: Int) -> [[UInt8]] {
+        [key, Array(String(cursor).utf8), Array(String(count).utf8)]
+    }
+
+    /// Decodes a reply; nil if the key is absent.
+    package init?(_ reply: OwnedReply) throws(ServiceError) {
+        guard let parts = try CollectionResult(reply).values else { return nil }
+        guard parts.count == 3, let count = parts[0].integer, let cursor = parts[1].integer,
+            let values = parts[2].values, values.count.isMultiple(of: reply.type.valuesPerElement)
+        else { throw ServiceError(.internalError, "the page of a collection cannot be read") }
+        (type, self.count, self.cursor) = (reply.type, UInt64(clamping: count), UInt64(clamping: cursor))
+        for index in stride(from: 0, to: values.count, by: type.valuesPerElement) {
+            var element = CollectionElement(values[index].bytes ?? [])
+            if type == .sortedSet { element.score = values[index + 1].score ?? 0 }
+            if type == .hash {
+                element.value = values[index + 1].bytes ?? []
+                element.expiresAt = UInt64(clamping: values[index + 2].integer ?? 0)
+            }
+            elements.append(element)
+        }
+    }
+}
+
+/// The arguments of `CollectionCommand.load`, which returns the number of elements that the value has afterwards.
+package struct CollectionLoad: Sendable {
+    /// What happens if the key exists.
+    package enum Mode: String, Sendable {
+        /// Nothing is written, and the result is null.
+        case create
+        /// The old value is dropped, whatever its type.
+        case replace
+        /// The elements are added to the old value, which must have the same type.
+        case extend
+    }
+
+    package var type: ValueType
+    package var mode: Mode
+    package var expiry: Expiry
+    package var elements: [CollectionElement]
+
+    package init(_ type: ValueType, _ elements: [CollectionElement], mode: Mode, expiry: Expiry) {
+        self.type = type
+        self.elements = elements
+        self.mode = mode
+        self.expiry = expiry
+    }
+
+    package func arguments(key: [UInt8]) -> [[UInt8]] {
+        let (kind, milliseconds): (String, UInt64) =
+            switch expiry {
+            case .none: ("none", 0)
+            case .keep: ("keep", 0)
+            case .after(let milliseconds): ("in", milliseconds)
+            case .at(let milliseconds): ("at", milliseconds)
+            }
+        var arguments = [key] + [type.name, mode.rawValue, kind, String(milliseconds)].map { Array($0.utf8) }
+        for element in elements {
+            arguments.append(element.member)
+            if type == .sortedSet { arguments.append(Array(ScoreText.write(element.score).utf8)) }
+            if type == .hash { arguments += [element.value, Array(String(element.expiresAt).utf8)] }
+        }
+        return arguments
+    }
+}
+
+extension ValueType {
+    /// How many values describe one element in a page or a load.
+    package var valuesPerElement: Int {
+        switch self {
+        case .string, .list, .set: 1
+        case .sortedSet: 2
+        case .hash: 3
+        }
+    }
+}

@@ -1,0 +1,122 @@
+import KVBase
+
+// The fields of the operations `collection read` and `collection write`. docs/formats/request.md
+//
+//   u8 command · u8 packed limit · varint milliseconds ahead · varint seed · repeated: varint length · argument
+
+/// Limits of collections that clients can observe.
+package enum CollectionLimits {
+    /// The most elements that a collection keeps in its key's own row.
+    package static let packedElementsMax = 128
+    /// The longest reply that is built in one piece, in bytes.
+    package static let replyBytesMax = Limits.valueBytesMax + 4_096
+}
+
+/// A command on collections, decoded.
+///
+/// SAFETY: the arguments are a view; whoever decodes keeps the bytes alive while using them.
+package struct CollectionRequest {
+    package let command: CollectionCommand
+    /// A collection is spread over rows once it has more elements than this.
+    package let packedElementsMax: Int
+    /// How far the log's time is ahead of real time; moments in the arguments are later by this much.
+    package let millisecondsAhead: UInt64
+    package let seed: UInt64
+    /// The arguments after the command's name, each with its length before it.
+    package let encodedArguments: UnsafeRawBufferPointer
+
+    init(_ reader: inout ByteReader) throws(DecodingError) {
+        let start = reader.offset
+        let number = try reader.readByte()
+        guard let command = CollectionCommand(rawValue: number) else {
+            throw .invalid(offset: start, what: "collection command \(number)")
+        }
+        self.command = command
+        packedElementsMax = min(Int(try reader.readByte()), CollectionLimits.packedElementsMax)
+        millisecondsAhead = try reader.readVarint()
+        seed = try reader.readVarint()
+        encodedArguments = try reader.readBytes(reader.remaining)
+        var (arguments, count) = (ByteReader(encodedArguments), 0)
+        while !arguments.isAtEnd {
+            _ = try Request.readValue(&arguments)
+            count += 1
+        }
+        guard command.accepts(argumentCount: count) else {
+            throw .invalid(offset: start, what: "\(count) arguments for \(command.name)")
+        }
+    }
+
+    /// The arguments after the command's name.
+    package var arguments: [UnsafeRawBufferPointer] {
+        var (reader, arguments) = (ByteReader(encodedArguments), [UnsafeRawBufferPointer]())
+        // The initializer has read them before.
+        while !reader.isAtEnd, let argument = try? reader.readLengthPrefixed() { arguments.append(argument) }
+        return arguments
+    }
+
+    /// Whether it can read keys that its arguments do not name.
+    package var hasKeyPatterns: Bool { command.keyLayout == .sort }
+
+    /// Visits the keys that the arguments name; `first` is the key in the request's header.
+    package func forEachKey<Failure>(
+        first: UnsafeRawBufferPointer,
+        _ body: (UnsafeRawBufferPointer) throws(Failure) -> Void
+    ) throws(Failure) {
+        guard command.keyLayout != .first else { return try body(first) }
+        let arguments = arguments
+        for index in command.keyIndices(count: arguments.count, { arguments[$0] }) { try body(arguments[index]) }
+    }
+
+    /// Whether the header's operation, key and slot agree with the command, so that the header can be trusted.
+    func agrees(with operation: Operation, _ key: UnsafeRawBufferPointer, _ slot: Slot) -> Bool {
+        guard command.isWrite == (operation == .collectionWrite) else { return false }
+        guard command.keyLayout == .first else {
+            var agrees = true
+            forEachKey(first: key) { agrees = agrees && $0.count <= Limits.keyBytesMax && Slot(key: $0) == slot }
+            return agrees
+        }
+        var reader = ByteReader(encodedArguments)
+        return (try? reader.readLengthPrefixed())?.elementsEqual(key) == true
+    }
+}
+
+extension CollectionCommand {
+    /// The positions of the keys among the `count` arguments after the name; none if a count of keys is invalid.
+    package func keyIndices(count: Int, _ argument: (Int) -> UnsafeRawBufferPointer) -> [Int] {
+        func counted(at index: Int) -> [Int] {
+            guard let keys = decimal(argument(index)), keys > 0, keys < count - index else { return [] }
+            return Array(index + 1...index + Int(keys))
+        }
+        return switch keyLayout {
+        case .first: [0]
+        case .firstTwo: [0, 1]
+        case .all: Array(0..<count)
+        case .allButFirst: Array(1..<count)
+        case .counted: counted(at: 0)
+        case .firstAndCounted: [0] + counted(at: 1)
+        case .sort: [0] + (self == .sort ? SortKeys(count: count, argument).destination.map { [$0] } ?? [] : [])
+        }
+    }
+}
+
+/// The positions of the arguments of SORT that refer to other keys.
+struct SortKeys {
+    private(set) var destination: Int?
+    private(set) var patterns: [Int] = []
+
+    init(count: Int, _ argument: (Int) -> UnsafeRawBufferPointer) {
+        var index = 1
+        while index + 1 < count {
+            let word = argument(index)
+            if isWord(word, "STORE") {
+                destination = index + 1
+                index += 2
+            } else if isWord(word, "BY") || isWord(word, "GET") {
+                patterns.append(index + 1)
+                index += 2
+            } else {
+                index += isWord(word, "LIMIT") ? 3 : 1
+            }
+        }
+    }
+}

@@ -1,0 +1,99 @@
+package import KVBase
+
+extension RequestBatch {
+    /// Adds a command on collections, with the `count` arguments that follow its name.
+    ///
+    /// The reply has the outcome `result`, and the type, version and expiry of the first key after the command.
+    /// - Precondition: the command accepts that many arguments, and its keys are in one slot. Every receiver refuses it otherwise.
+    package mutating func collection(
+        _ command: CollectionCommand,
+        count: Int,
+        tag: UInt64,
+        consistency: Consistency = .linearizable,
+        seed: UInt64 = 0,
+        packedElementsMax: Int = CollectionLimits.packedElementsMax,
+        _ argument: (Int) -> UnsafeRawBufferPointer
+    ) {
+        let first = command.keyLayout == .first ? 0 : command.keyIndices(count: count, argument).first
+        let key = first.map(argument) ?? .empty
+        add(command.isWrite ? .collectionWrite : .collectionRead, [], key, Slot(key: key), tag: tag) { bytes in
+            bytes.append(command.rawValue)
+            bytes.append(UInt8(clamping: packedElementsMax))
+            bytes.append(varint: 0)
+            bytes.append(varint: seed)
+            for index in 0..<count { bytes.append(lengthPrefixed: argument(index)) }
+        }
+        items[items.count - 1].consistency = consistency
+        markLastAsCollection()
+    }
+
+    /// Adds a command on collections from owned arguments.
+    package mutating func collection(
+        _ command: CollectionCommand,
+        _ arguments: [[UInt8]],
+        tag: UInt64,
+        consistency: Consistency = .linearizable,
+        seed: UInt64 = 0,
+        packedElementsMax: Int = CollectionLimits.packedElementsMax
+    ) {
+        let ends = arguments.reduce(into: [0]) { $0.append($0[$0.count - 1] + $1.count) }
+        Array(arguments.joined()).withUnsafeBytes { bytes in
+            collection(
+                command,
+                count: arguments.count,
+                tag: tag,
+                consistency: consistency,
+                seed: seed,
+                packedElementsMax: packedElementsMax
+            ) { UnsafeRawBufferPointer(rebasing: bytes[ends[$0]..<ends[$0 + 1]]) }
+        }
+    }
+
+    /// Adds a request for the next part of a long reply; `number` is the `integer` of the part before.
+    package mutating func readOn(_ number: Int64, _ slot: Slot, tag: UInt64, consistency: Consistency) {
+        add(.readOn, [], .empty, slot, tag: tag) { $0.append(littleEndian: number) }
+        items[items.count - 1].consistency = consistency
+    }
+
+    /// Adds a program that the leader runs; `key` is any of its keys.
+    package mutating func program(_ program: [UInt8], key: UnsafeRawBufferPointer, tag: UInt64) {
+        add(.program, [], key, Slot(key: key), tag: tag) { $0.append(contentsOf: program) }
+        markLastAsCollection()
+    }
+
+    mutating func markLastAsCollection() {
+        items[items.count - 1].usesCollections = true
+        usesCollections = true
+    }
+
+    /// Takes out the requests that use collections, with all requests that are joined to them; `refuse` hears of each.
+    package func withoutCollections(refuse: (_ tag: UInt64) -> Void) -> RequestBatch {
+        var rest = RequestBatch()
+        rest.redirects = redirects
+        var start = 0
+        while start < items.count {
+            let end = items[(start + 1)...].firstIndex { !$0.joinsPrevious } ?? items.count
+            if items[start..<end].contains(where: \.usesCollections) {
+                for item in items[start..<end] { refuse(item.tag) }
+            } else {
+                append(start..<end, to: &rest)
+            }
+            start = end
+        }
+        return rest
+    }
+}
+
+extension Request {
+    /// Whether only nodes that know collections can decode it.
+    var usesCollections: Bool {
+        switch body {
+        case .collection, .program: true
+        case .transaction(let inner):
+            (try? Self.requests(ofTransaction: inner))?.contains(where: \.usesCollections) == true
+        case .inSession(_, let inner), .once(_, _, let inner):
+            (try? Request(inner, from: .logged))?.usesCollections == true
+        default: false
+        }
+    }
+}

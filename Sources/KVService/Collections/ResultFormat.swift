@@ -1,0 +1,93 @@
+package import KVBase
+
+// The reply to a command on collections: a flat series of tokens, so that a long reply can be cut between any two.
+// Sessions store these bytes. docs/formats/request.md
+//
+//   0 null · 1 null array · 2 ok · 3 pair     no fields
+//   4 integer                                 zigzag varint
+//   5 bytes                                   varint length · bytes
+//   6 score                                   8 bytes, IEEE 754
+//   7 array · 8 map · 9 set · 10 pairs        varint count
+//   11 moment                                 varint milliseconds since 1970
+
+/// One piece of a result.
+///
+/// SAFETY: `bytes` is a view into the encoded result.
+package enum ResultToken {
+    case null
+    case nullArray
+    case ok
+    /// The next two values belong together.
+    case pair
+    case integer(Int64)
+    case bytes(UnsafeRawBufferPointer)
+    case score(Double)
+    /// This many values follow.
+    case array(Int)
+    /// This many keys follow, each with its value.
+    case map(Int)
+    case set(Int)
+    /// This many pairs follow; RESP2 shows them as one flat array.
+    case pairs(Int)
+    /// A time since 1970, which is shifted if the log's time is ahead of real time.
+    case moment(milliseconds: UInt64)
+}
+
+extension [UInt8] {
+    /// Appends the bytes of a token.
+    package mutating func append(token: ResultToken) {
+        switch token {
+        case .null: append(0)
+        case .nullArray: append(1)
+        case .ok: append(2)
+        case .pair: append(3)
+        case .integer(let number): append(tag: 4, UInt64(bitPattern: (number << 1) ^ (number >> 63)))
+        case .bytes(let bytes):
+            append(5)
+            append(lengthPrefixed: bytes)
+        case .score(let score):
+            append(6)
+            append(littleEndian: score.bitPattern)
+        case .array(let count): append(tag: 7, UInt64(count))
+        case .map(let count): append(tag: 8, UInt64(count))
+        case .set(let count): append(tag: 9, UInt64(count))
+        case .pairs(let count): append(tag: 10, UInt64(count))
+        case .moment(let milliseconds): append(tag: 11, milliseconds)
+        }
+    }
+
+    private mutating func append(tag: UInt8, _ number: UInt64) {
+        append(tag)
+        append(varint: number)
+    }
+}
+
+extension ByteReader {
+    /// The next token of a result.
+    package mutating func readToken() throws(DecodingError) -> ResultToken {
+        let tag = try readByte()
+        switch tag {
+        case 0: return .null
+        case 1: return .nullArray
+        case 2: return .ok
+        case 3: return .pair
+        case 4:
+            let zigzag = try readVarint()
+            return .integer(Int64(bitPattern: zigzag >> 1) ^ -Int64(zigzag & 1))
+        case 5: return .bytes(try readLengthPrefixed())
+        case 6: return .score(Double(bitPattern: try readLittleEndian()))
+        case 7: return .array(try readCount())
+        case 8: return .map(try readCount())
+        case 9: return .set(try readCount())
+        case 10: return .pairs(try readCount())
+        case 11: return .moment(milliseconds: try readVarint())
+        default: throw .invalid(offset: offset - 1, what: "result token \(tag)")
+        }
+    }
+
+    private mutating func readCount() throws(DecodingError) -> Int {
+        let count = try readVarint()
+        guard count < 1 << 60 else { throw .invalid(offset: offset, what: "a count of \(count)") }
+        return Int(count)
+    }
+}

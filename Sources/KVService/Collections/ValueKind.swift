@@ -1,0 +1,48 @@
+/// The type of a key's value.
+///
+/// The number is stored and sent.
+package enum ValueType: UInt8, Sendable, CaseIterable {
+    case string = 0
+    case hash = 1
+    case list = 2
+    case set = 3
+    case sortedSet = 4
+
+    /// The name in all protocols, which is the one that Redis's TYPE returns.
+    package var name: String {
+        switch self {
+        case .string: "string"
+        case .hash: "hash"
+        case .list: "list"
+        case .set: "set"
+        case .sortedSet: "zset"
+        }
+    }
+
+    /// The type with this name, in any letter case.
+    package init?(name: String) {
+        guard let type = Self.allCases.first(where: { $0.name == name.lowercased() }) else { return nil }
+        self = type
+    }
+}
+
+/// The part of a key's row that says how to read its bytes.
+package struct ValueKind: Equatable, Sendable {
+    package var type: ValueType
+    /// Whether the elements of the collection are in rows of their own.
+    package var isSpread = false
+    /// When the first field of a hash expires, in milliseconds since 1970; 0 if none does.
+    package var firstFieldExpiry: UInt64 = 0
+    /// When the last field expires, and the key with it; 0 if any field is permanent.
+    package var lastFieldExpiry: UInt64 = 0
+
+    package static var string: ValueKind { ValueKind(.string) }
+
+    package init(_ type: ValueType) { self.type = type }
+
+    /// Whether all fields have expired at `time`, so that the key counts as absent.
+    package func hasEnded(at time: UInt64) -> Bool { lastFieldExpiry != 0 && lastFieldExpiry <= time }
+
+    /// Whether any field has expired at `time`.
+    package func hasExpiredFields(at time: UInt64) -> Bool { firstFieldExpiry != 0 && firstFieldExpiry <= time }
+}

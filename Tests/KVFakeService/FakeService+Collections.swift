@@ -1,0 +1,93 @@
+import KVBase
+import KVCollections
+package import KVService
+
+// Commands on collections run on the real engine, over the dictionaries.
+
+extension FakeService.State: CollectionRows {
+    func row(of key: Bytes) -> KeyRow? {
+        rows[Array(key)].map { KeyRow(kind: $0.kind, expiresAt: $0.expiresAt, bytes: $0.value, version: $0.version) }
+            .flatMap { $0.isExpired(at: now) ? nil : $0 }
+    }
+
+    func page(_ key: PageKey) -> [UInt8]? { pages[key] }
+
+    var context: CommandContext {
+        var context = CommandContext(time: now)
+        context.revision = revision
+        return context
+    }
+
+    /// Runs a command; a read outside of a transaction may be answered in parts.
+    mutating func serve(
+        _ collection: CollectionRequest,
+        _ request: Request,
+        isInParts: Bool = false
+    ) throws -> FakeReply {
+        var context = context
+        if isInParts { context.partBytes = partBytes }
+        var reply = store(try CollectionEngine.run(collection, in: request.slot, on: self, context))
+        if reply.outcome == .result, let row = row(of: Bytes(request.key)) {
+            (reply.version, reply.expiresAt, reply.type) = (row.version, row.expiresAt, row.kind.type)
+        }
+        return reply
+    }
+
+    /// The next part of a long reply; unlike a real node, this one reads the present rows.
+    mutating func readOn(_ number: Int64) throws -> FakeReply {
+        guard let listing = listings.removeValue(forKey: number) else {
+            return failure(.cursorExpired, "no such reply")
+        }
+        var context = context
+        context.partBytes = partBytes
+        return store(try CollectionEngine.resume(listing, on: self, context))
+    }
+
+    mutating func store(_ outcome: CommandOutcome) -> FakeReply {
+        let lastID = revision + outcome.changes.idsUsed
+        for (key, page) in outcome.changes.pages { pages[key] = page }
+        for (key, row) in outcome.changes.keys {
+            revision += 1
+            rows[Array(key)] = row.map {
+                FakeService.Stored(value: $0.bytes, version: revision, expiresAt: $0.expiresAt, kind: $0.kind)
+            }
+        }
+        revision = max(revision, lastID)
+        switch outcome.result {
+        case .failure(let error): return FakeReply(outcome: .failed, error: error)
+        case .success(let result):
+            guard let rest = outcome.rest else { return FakeReply(outcome: .result, value: result) }
+            lastListing += 1
+            listings[lastListing] = rest
+            return FakeReply(outcome: .result, integer: lastListing, value: result)
+        }
+    }
+
+    mutating func run(_ program: [UInt8]) -> FakeReply {
+        guard let runner else { return failure(.unavailable, "no runner") }
+        let keys = FakeProgramKeys(self)
+        let (answer, isCommitted) = runner.run(program, on: keys)
+        if isCommitted { self = keys.state }
+        return FakeReply(outcome: .done, value: answer)
+    }
+}
+
+private final class FakeProgramKeys: ProgramKeys {
+    var state: FakeService.State
+
+    init(_ state: FakeService.State) { self.state = state }
+
+    var time: UInt64 { state.now }
+
+    func serve(_ request: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) {
+        state.serve(request, isInParts: false).lend(body)
+    }
+}
+
+extension FakeService {
+    /// From now on programs are run by this.
+    package func run(programsWith runner: any ProgramRunner) { state.withLock { $0.runner = runner } }
+
+    /// From now on listings are answered in parts of about this size.
+    package func answer(inPartsOf bytes: Int) { state.withLock { $0.partBytes = bytes } }
+}

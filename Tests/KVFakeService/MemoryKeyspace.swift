@@ -1,0 +1,71 @@
+import KVBase
+package import KVCollections
+package import KVService
+
+/// Keys and pages in dictionaries, on which the engine runs one command after the other.
+package final class MemoryKeyspace: CollectionRows {
+    package var keys: [[UInt8]: KeyRow] = [:]
+    package var pages: [PageKey: [UInt8]] = [:]
+    package var context = CommandContext(time: 1_000_000)
+    package var packedElementsMax: Int
+    /// The outcome of the last command.
+    package private(set) var last: CommandOutcome?
+
+    /// With `hasTinyPages`, a few dozen elements already make a deep tree.
+    package init(packedElementsMax: Int = CollectionLimits.packedElementsMax, hasTinyPages: Bool = false) {
+        self.packedElementsMax = packedElementsMax
+        if hasTinyPages { (context.pageLimits.leafBytesMax, context.pageLimits.branchBytesMax) = (48, 40) }
+    }
+
+    package func row(of key: Bytes) -> KeyRow? {
+        keys[Array(key)].flatMap { $0.isExpired(at: context.time) ? nil : $0 }
+    }
+
+    package func page(_ key: PageKey) -> [UInt8]? { pages[key] }
+
+    package func advance(milliseconds: UInt64) {
+        context.time += milliseconds
+        context.wallTime = context.time
+    }
+
+    /// Runs a command, and joins the parts of its reply.
+    ///
+    /// - Throws: the command's refusal, or whatever the engine throws.
+    @discardableResult
+    package func run(_ command: CollectionCommand, _ arguments: [[UInt8]]) throws -> CollectionResult {
+        var batch = RequestBatch()
+        batch.collection(command, arguments, tag: 0, seed: context.secret, packedElementsMax: packedElementsMax)
+        var outcome = try batch.bytes.withUnsafeBytes { bytes in
+            let request = try Request(bytes)
+            guard case .collection(let collection) = request.body else { preconditionFailure("another request") }
+            return try CollectionEngine.run(collection, in: request.slot, on: self, context)
+        }
+        last = outcome
+        context.secret &+= 1
+        context.revision += max(outcome.changes.idsUsed, UInt64(outcome.changes.keys.count))
+        for (key, row) in outcome.changes.keys { keys[Array(key)] = row }
+        for (key, page) in outcome.changes.pages { pages[key] = page }
+        var tokens = try outcome.result.get()
+        while let rest = outcome.rest {
+            outcome = try CollectionEngine.resume(rest, on: self, context)
+            tokens += try outcome.result.get()
+        }
+        return try CollectionResult(OwnedReply(.result, value: tokens))
+    }
+
+    @discardableResult
+    package func run(_ command: CollectionCommand, words: [String]) throws -> CollectionResult {
+        try run(command, words.map { Array($0.utf8) })
+    }
+
+    /// Verifies every collection, and that every page under its id is in use.
+    package func verify() throws {
+        for (key, row) in keys where row.kind.type != .string {
+            let used = try CollectionEngine.verify(row, of: key[...], on: self)
+            let stored = pages.keys.count { $0.id == row.collectionID }
+            guard stored == used.count else {
+                throw DecodingError.invalid(offset: 0, what: "\(stored) pages, of which \(used.count) are in use")
+            }
+        }
+    }
+}
