@@ -189,7 +189,10 @@ let modules: [Module] = [
     Module(
         "KVInspection",
         .library,
-        ["KVBase", "KVEnvironment", "KVLog", "KVRaft", "KVReplication", "KVService", "KVStandalone", "KVStorage"]
+        [
+            "KVBase", "KVCollections", "KVEnvironment", "KVLog", "KVRaft", "KVReplication", "KVService", "KVStandalone",
+            "KVStorage",
+        ]
     ),
     Module(
         "KVBackup",

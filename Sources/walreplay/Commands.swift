@@ -21,7 +21,8 @@ extension WALReplayTool {
         @Option(help: "Stop after this entry index.") var to: UInt64?
         @Option(help: "Show only entries of this term.") var term: UInt64?
         @Option(help: "Show only records of this type, such as raft-entries or raft-state.") var type: String?
-        @Flag(help: "Show values, not only their lengths.") var values = false
+        @Flag(help: "Show values and the arguments of commands on collections, not only their lengths.") var values =
+            false
         @Argument(help: "Read these log directories, log files or data directories.") var paths: [String]
 
         func run() throws {

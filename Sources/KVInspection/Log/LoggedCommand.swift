@@ -1,18 +1,28 @@
 import KVBase
+import KVCollections
 import KVRaft
 import KVReplication
 import KVService
 
 /// A command of a log entry as people read it.
 struct LoggedCommand {
+    /// No node logs deeper nesting than a transaction in a session.
+    private static let depthMax = 2
+
     let shard: ShardID
     let epoch: Epoch
-    let operation: String
+    private(set) var operation: String
     let key: [UInt8]
     /// The bytes that the command carries, where it carries any.
     var value: [UInt8]?
     /// Condition, expiry and the like, where they are not the usual ones.
     var details: [(name: String, value: JSONValue)] = []
+    /// The arguments of a command on collections, as they follow the name of the Redis command.
+    private var arguments: [[UInt8]]?
+    /// The other keys that the command names.
+    private var otherKeys: [[UInt8]] = []
+    /// The requests of a transaction, or the request that a session or a token protects.
+    private var requests: [LoggedCommand] = []
 
     /// The commands of an entry; none where it is not an entry of shards, and those before the first that does not read.
     static func commands(of entry: Entry, group: GroupID) -> [LoggedCommand] {
@@ -30,7 +40,7 @@ struct LoggedCommand {
         }
     }
 
-    private init(_ command: EntryCommand, _ request: Request) {
+    private init(_ command: EntryCommand, _ request: Request, depth: Int = 0) {
         shard = command.shard
         epoch = command.epoch
         operation = "\(request.operation)"
@@ -45,8 +55,36 @@ struct LoggedCommand {
         case .expire(let expiry, _): note(expiry)
         case .increment(let amount): details.append(("amount", .text("\(amount)")))
         case .sweep(let version): details.append(("version", .number(version)))
+        case .collection(let collection): note(collection, request)
+        case .collect(let fields):
+            if let orphan = try? Collector.Orphan(fields, in: request.slot) { note(orphan) }
+        case .transaction(let bytes) where depth < Self.depthMax:
+            let inner = (try? Request.requests(ofTransaction: bytes)) ?? []
+            requests = inner.map { LoggedCommand(command, $0, depth: depth + 1) }
+        case .inSession(_, let bytes) where depth < Self.depthMax, .once(_, _, let bytes) where depth < Self.depthMax:
+            guard let inner = try? Request(bytes, from: .logged) else { break }
+            requests = [LoggedCommand(command, inner, depth: depth + 1)]
         default: break
         }
+    }
+
+    /// Whether the command, or a request inside it, names this key.
+    func names(_ wanted: [UInt8]) -> Bool {
+        key == wanted || otherKeys.contains(wanted) || requests.contains { $0.names(wanted) }
+    }
+
+    private mutating func note(_ collection: CollectionRequest, _ request: Request) {
+        operation = collection.command.name
+        arguments = collection.arguments.map { Array($0) }
+        var keys: [[UInt8]] = []
+        collection.forEachKey(first: request.key) { keys.append(Array($0)) }
+        otherKeys = keys.filter { $0 != key }
+    }
+
+    private mutating func note(_ orphan: Collector.Orphan) {
+        details.append(("collection", .number(orphan.head.id)))
+        details.append(("slot", .number(UInt64(orphan.head.slot.rawValue))))
+        details.append(("pages", orphan.pages.map { .count($0.count) } ?? .text("all")))
     }
 
     private mutating func note(_ condition: Condition) {
@@ -72,11 +110,30 @@ struct LoggedCommand {
             fields.append(("valueBytes", .count(value.count)))
             if showsValue { fields.append(("value", .bytes(value))) }
         }
+        if let arguments {
+            fields.append(("argumentCount", .count(arguments.count)))
+            if showsValue { fields.append(("arguments", .list(arguments.map { .bytes($0) }))) }
+        }
+        if !requests.isEmpty {
+            fields.append(("requests", .list(requests.map { .object($0.fields(showsValue: showsValue, output)) })))
+        }
         return fields + details.map { ($0.name, $0.value) }
     }
 
     func text(showsValue: Bool, _ output: Output) -> String {
-        var text = "shard \(shard) \(operation) \(output.keyFormat.show(key))"
+        "shard \(shard) " + requestText(showsValue: showsValue, output)
+    }
+
+    private func requestText(showsValue: Bool, _ output: Output) -> String {
+        var text = "\(operation) \(output.keyFormat.show(key))"
+        if let arguments, showsValue {
+            text = ([operation] + arguments.map(output.keyFormat.show)).joined(separator: " ")
+        } else if let arguments {
+            text += " (\(SSTDump.count(arguments.count, "argument")), \(arguments.reduce(0) { $0 + $1.count }) bytes)"
+        }
+        if !requests.isEmpty {
+            text += "[" + requests.map { $0.requestText(showsValue: showsValue, output) }.joined(separator: "; ") + "]"
+        }
         if let value {
             text += " \(value.count) bytes"
             if showsValue { text += "  " + output.keyFormat.show(value) }

@@ -4,6 +4,8 @@ package enum JSONValue: Sendable {
     case flag(Bool)
     case number(UInt64)
     case real(Double)
+    /// A score as `kvctl export` writes it: no fraction if it is whole, and as text if it is infinite.
+    case score(Double)
     case text(String)
     /// Any bytes: an object of their base64 and, where they are UTF-8, their text.
     case bytes([UInt8])
@@ -24,6 +26,9 @@ package enum JSONValue: Sendable {
         case .number(let number): text += Array("\(number)".utf8)
         // JSON has no words for what is not finite.
         case .real(let number): text += Array((number.isFinite ? "\(number)" : "null").utf8)
+        case .score(let score):
+            let digits = score.description.hasSuffix(".0") ? String(score.description.dropLast(2)) : score.description
+            if score.isFinite { text += digits.utf8 } else { Self.write(digits, to: &text) }
         case .text(let string): Self.write(string, to: &text)
         case .bytes(let bytes):
             var fields: [(String, JSONValue)] = [("base64", .text(ByteText.base64(bytes)))]

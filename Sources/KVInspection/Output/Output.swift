@@ -1,4 +1,7 @@
+import KVBase
+package import KVCollections
 import KVReplication
+import KVService
 import KVStorage
 
 /// Where a tool's results go: text for a person or lines of JSON, the verdict always first.
@@ -77,13 +80,24 @@ package final class Output {
 
     /// A key and its value as `kvctl export` writes them.
     package func record(key: [UInt8], value: [UInt8], expiresAt: UInt64?) {
-        func member(_ name: String, _ bytes: [UInt8]) -> (String, JSONValue) {
-            String(validating: bytes, as: UTF8.self).map { (name, .text($0)) }
-                ?? (name + "64", .text(ByteText.base64(bytes)))
-        }
-        var fields = [member("key", key), member("value", value)]
+        var fields = [Self.exported("key", key), Self.exported("value", value)]
         if let expiresAt { fields.append(("expiresAt", .number(expiresAt))) }
         put(.object(fields))
+    }
+
+    /// A part of a collection as `kvctl export` writes it; the first part has the number 1.
+    func record(key: [UInt8], _ row: KeyRow, part: Int, _ elements: ArraySlice<CollectionElement>) {
+        let type = row.kind.type
+        var fields = [Self.exported("key", key), ("type", .text(type.name)), ("part", .count(part))]
+        fields.append(("elements", .list(elements.map { .object($0.fields(as: type, bytes: Self.exported)) })))
+        if row.expiresAt != 0 { fields.append(("expiresAt", .number(row.expiresAt))) }
+        put(.object(fields))
+    }
+
+    private static func exported(_ name: String, _ bytes: [UInt8]) -> (String, JSONValue) {
+        String(validating: bytes, as: UTF8.self).map { (name, .text($0)) } ?? (
+            name + "64", .text(ByteText.base64(bytes))
+        )
     }
 
     /// Something worth knowing that is no damage.
@@ -113,7 +127,7 @@ package final class Output {
         case .null: "-"
         case .flag(let flag): flag ? "yes" : "no"
         case .number(let number): "\(number)"
-        case .real(let number): Self.shown(number)
+        case .real(let number), .score(let number): Self.shown(number)
         case .text(let text): ByteText.escaped(Array(text.utf8))
         case .bytes(let bytes): keyFormat.show(bytes)
         case .list(let values): values.map(cell).joined(separator: ",")
@@ -151,6 +165,9 @@ package final class Output {
         switch StoredKey(stored, isRaw: showsRawKeys) {
         case .user(let key), .raw(let key): keyFormat.show(key)
         case .system(let name): "(system) " + keyFormat.show(name)
+        case .collection(let page):
+            "(collection \(page.id), slot \(page.slot.rawValue)) \(page.part)"
+                + (page.part == .head ? "" : " \(page.number)")
         }
     }
 
@@ -159,6 +176,12 @@ package final class Output {
         switch StoredKey(stored, isRaw: showsRawKeys) {
         case .user(let key), .raw(let key): [(name, .bytes(key))]
         case .system(let key): [(name, .bytes(key)), ("system", .flag(true))]
+        case .collection(let page):
+            [
+                (name, .bytes(stored)), ("system", .flag(true)), ("collection", .number(page.id)),
+                ("slot", .number(UInt64(page.slot.rawValue))), ("part", .text("\(page.part)")),
+                ("number", .number(page.number)),
+            ]
         }
     }
 
@@ -167,7 +190,7 @@ package final class Output {
         guard let stored else { return .null }
         switch StoredKey(stored, isRaw: showsRawKeys) {
         case .user(let key), .raw(let key): return .bytes(key)
-        case .system(let key): return format == .json ? .bytes(stored) : .text("(system) " + keyFormat.show(key))
+        case .system, .collection: return format == .json ? .bytes(stored) : .text(shownKey(stored))
         }
     }
 }
@@ -178,6 +201,8 @@ package enum StoredKey: Equatable, Sendable {
     case user([UInt8])
     /// The system's own.
     case system([UInt8])
+    /// The head or a page of a spread collection.
+    case collection(PageKey)
     /// A key of a tablet that does not stand in a node.
     case raw([UInt8])
 
@@ -186,7 +211,9 @@ package enum StoredKey: Equatable, Sendable {
         switch stored.first {
         case TabletRows.userPrefix where !isRaw: self = .user(Array(stored.dropFirst()))
         case TabletRows.internalPrefix where !isRaw: self = .system(Array(stored.dropFirst()))
-        default: self = .raw(stored)
+        default:
+            let page = isRaw ? nil : stored.withUnsafeBytes { PageKey(rowKey: $0) }
+            self = page.map { .collection($0) } ?? .raw(stored)
         }
     }
 }

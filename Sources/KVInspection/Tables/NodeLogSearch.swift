@@ -80,7 +80,7 @@ extension NodeLogSearch {
         about key: [UInt8]
     ) {
         for entry in entries {
-            for command in LoggedCommand.commands(of: entry, group: group) where command.key == key {
+            for command in LoggedCommand.commands(of: entry, group: group) where command.names(key) {
                 commands.append(
                     Command(
                         location: "segment \(location.number), offset \(location.offset)",

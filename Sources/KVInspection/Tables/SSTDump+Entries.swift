@@ -1,6 +1,8 @@
 import KVBase
+import KVCollections
 import KVEnvironment
 import KVReplication
+import KVService
 import KVStandalone
 import KVStorage
 
@@ -69,64 +71,6 @@ extension SSTDump {
         fileName(of: parentDirectory(of: path)) + "/" + fileName(of: path)
     }
 
-    /// What a reader of the tables sees now, as the lines that `kvctl export` writes and `kvctl import` reads.
-    ///
-    /// The verdict is returned, not written, since the lines are all that the output may hold. It says where a node's log has more.
-    package func export(_ names: [String], _ host: ToolEnvironment) throws(ToolFailure) -> Verdict {
-        let targets = newestOfEachShard(try paths.targets(names))
-        var merge = TargetMerge(targets, from: [TabletRows.userPrefix], to: [TabletRows.userPrefix + 1])
-        let now = host.clock.wallMilliseconds
-        var count = 0
-        while let (target, key) = merge.next() {
-            guard let entry = key.visible, !target.hasExpired(entry) else { continue }
-            let row = StoredRow(key: entry.key, value: entry.value, isRaw: false)
-            if let expiresAt = row.expiresAt, expiresAt <= now { continue }
-            output.record(key: Array(entry.key.dropFirst()), value: row.bytes, expiresAt: row.expiresAt)
-            count += 1
-        }
-        return Verdict(
-            targets.flatMap(\.findings),
-            tornTails: targets.flatMap(\.tornTails),
-            "\(Self.count(count, "key"))" + whatLogsHave(beyond: targets)
-        )
-    }
-
-    /// Without the tablets whose shard another group of the same node has taken over since: what they hold is out of date.
-    private func newestOfEachShard(_ targets: [SSTableTarget]) -> [SSTableTarget] {
-        /// The shard within its node, and at which epoch of it: `GroupManifestState.TabletName` in a group's directory.
-        func shardAndEpoch(_ target: SSTableTarget) -> (shard: String, epoch: UInt64)? {
-            guard let directory = target.directory else { return nil }
-            let parts = fileName(of: directory).split(separator: "-")
-            guard parts.count == 3, let epoch = UInt64(parts[1]) else { return nil }
-            return ("\(parentDirectory(of: parentDirectory(of: directory)))/\(parts[0])", epoch)
-        }
-        var newest: [String: UInt64] = [:]
-        for case (let shard, let epoch)? in targets.map(shardAndEpoch) {
-            newest[shard] = max(newest[shard] ?? 0, epoch)
-        }
-        return targets.filter { target in shardAndEpoch(target).map { newest[$0.shard] == $0.epoch } ?? true }
-    }
-
-    /// What to do where the logs of the targets' nodes have entries that the tables lack; nothing where they do not.
-    private func whatLogsHave(beyond targets: [SSTableTarget]) -> String {
-        var logs: [String: OfflineNodeLog] = [:]
-        var behind: Set<String> = []
-        for target in targets {
-            guard let directory = target.directory, let manifest = target.manifest else { continue }
-            let group = parentDirectory(of: directory)
-            let data = parentDirectory(of: parentDirectory(of: group))
-            guard fileSystem.exists(data + "/node.yaml"), let number = UInt32(fileName(of: group)) else { continue }
-            // Without a log that reads there is nothing to compare with; `walreplay verify` says why.
-            if logs[data] == nil { logs[data] = try? OfflineNodeLog(fileSystem, directory: data + "/log") }
-            let last = logs[data]?.groups[GroupID(number)]?.lastIndex ?? 0
-            if last > manifest.mark.appliedIndex { behind.insert("\(data) --group \(number)") }
-        }
-        guard !behind.isEmpty else { return "" }
-        return
-            " in the tables; the node's log may hold newer writes. To include them, export the result of 'walreplay replay' on "
-            + behind.sorted().joined(separator: " and ")
-    }
-
     func show(
         _ entry: InspectedEntry,
         _ type: String,
@@ -138,11 +82,13 @@ extension SSTDump {
         fields += [("sequence", .number(entry.sequence)), ("operation", .text(entry.isDeletion ? "delete" : "put"))]
         var text = "\(output.shownKey(entry.key))  @\(entry.sequence) \(entry.isDeletion ? "delete" : "put")"
         if !entry.isDeletion {
-            fields += row.fields + [("valueBytes", .count(row.bytes.count))]
-            text += " \(row.bytes.count) bytes" + row.text
+            let about = row.description(output.keyFormat)
+            fields += about.fields + [("valueBytes", .count(row.bytes.count))]
+            text += " \(row.bytes.count) bytes" + about.text
             if showsValues {
-                fields.append(("value", .bytes(row.bytes)))
-                text += "  " + output.keyFormat.show(row.bytes)
+                let content = row.content(output.keyFormat)
+                fields += content.fields
+                text += content.text
             }
         }
         if let table {
@@ -223,6 +169,11 @@ extension SSTDump {
                 + (newer == 0 ? "" : " in the tables, and the log has \(Self.count(newer, "newer command")) for it")
         )
         if let best { show(best.entry, hasExpired ? "expired" : "value", nil, true) }
+        if let entry = best?.entry, !hasExpired,
+            StoredRow(key: key, value: entry.value, isRaw: output.showsRawKeys).keyRow?.kind.isSpread == true
+        {
+            output.note("the elements of this collection are in rows of their own; list them with sstdump export")
+        }
         if best == nil, output.format == .json { output.row("absent", output.keyFields(key), "") }
         if newer > 0 {
             output.note("use sstdump find to show the commands, or walreplay replay to apply the committed ones")

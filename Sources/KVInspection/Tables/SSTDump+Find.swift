@@ -107,13 +107,14 @@ extension SSTDump {
         }
         for (entry, _) in found {
             let row = StoredRow(key: key, value: entry.value, isRaw: output.showsRawKeys)
-            let what = entry.isDeletion ? "delete" : "put \(row.bytes.count) bytes" + row.text
+            let about = row.description(output.keyFormat)
+            let what = entry.isDeletion ? "delete" : "put \(row.bytes.count) bytes" + about.text
             let fields: [(String, JSONValue)] = [
                 ("sequence", .number(entry.sequence)),
                 ("operation", .text(entry.isDeletion ? "delete" : "put")),
                 ("valueBytes", .count(row.bytes.count)),
             ]
-            traces.append(location.trace("@\(entry.sequence) \(what)", fields + row.fields, isHit: true))
+            traces.append(location.trace("@\(entry.sequence) \(what)", fields + about.fields, isHit: true))
         }
         for range in inspector.ranges where range.covers(key) {
             let bounds = "from \(output.shownKey(range.start)) to \(output.shownKey(range.end))"

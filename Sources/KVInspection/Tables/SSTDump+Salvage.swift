@@ -20,7 +20,7 @@ extension SSTDump {
         }
         try fileSystem.makeNewDirectory(directory)
         let manifest = targets.compactMap(\.manifest).first
-        var keys = 0
+        var (keys, hasSpreadCollections) = (0, false)
         do throws(StorageError) {
             let tablet = try OfflineTablet(
                 host,
@@ -35,7 +35,11 @@ extension SSTDump {
             while let key = merge.next() {
                 guard let entry = key.visible else { continue }
                 batch.put(entry.key, entry.value)
-                keys += 1
+                if case .collection = StoredKey(entry.key, isRaw: output.showsRawKeys) {
+                    hasSpreadCollections = true
+                } else {
+                    keys += 1
+                }
                 bytes += entry.key.count + entry.value.count
                 guard bytes >= OfflineTablet.batchBytes else { continue }
                 try tablet.write(batch, mark: mark)
@@ -80,6 +84,11 @@ extension SSTDump {
             output.note(
                 "keys from \(output.shownKey(expected.smallest)) to \(output.shownKey(expected.largest)) may be missing or stale, and deleted keys"
                     + " may reappear: \(table.path) is unreadable"
+            )
+        }
+        if hasSpreadCollections, !findings.isEmpty {
+            output.note(
+                "large collections may be incomplete; 'sstdump export \(directory)' names those that lack elements"
             )
         }
         output.findings(findings.advised())

@@ -1,3 +1,4 @@
+import KVCollections
 import KVEnvironment
 import KVLog
 import KVReplication
@@ -46,7 +47,7 @@ struct SSTableTarget {
     /// A table by itself knows of none.
     func hasExpired(_ entry: InspectedEntry, isRaw: Bool = false) -> Bool {
         guard let time = manifest?.mark.loggedTime else { return false }
-        return StoredRow(key: entry.key, value: entry.value, isRaw: isRaw).expiresAt.map { $0 <= time } ?? false
+        return StoredRow(key: entry.key, value: entry.value, isRaw: isRaw).keyRow?.isExpired(at: time) ?? false
     }
 }
 

@@ -1,39 +1,68 @@
+import KVCollections
 import KVReplication
 import KVService
 import KVStorage
 
-/// A stored value as people think of it: the user's bytes, and version and expiry where it is a row of a node.
+/// A stored value, decoded according to its row's key.
 struct StoredRow {
+    /// The string, or the encoding of a collection or of a page.
     let bytes: [UInt8]
-    var version: UInt64?
-    var expiresAt: UInt64?
+    /// Nil unless this is the readable row of a user's key.
+    let keyRow: KeyRow?
+    private let key: StoredKey
 
     init(key: [UInt8], value: [UInt8], isRaw: Bool) {
-        if case .user = StoredKey(key, isRaw: isRaw),
-            let row = value.withUnsafeBytes({ row in try? Self.decode(row) })
-        {
-            self = row
-        } else {
-            bytes = value
+        self.key = StoredKey(key, isRaw: isRaw)
+        if case .user = self.key { keyRow = value.withUnsafeBytes(Self.decode) } else { keyRow = nil }
+        bytes = keyRow?.bytes ?? value
+    }
+
+    private static func decode(_ row: UnsafeRawBufferPointer) -> KeyRow? {
+        guard let stored = try? StoredValue(row) else { return nil }
+        let bytes = Array(stored.bytes)
+        return KeyRow(kind: stored.kind, expiresAt: stored.expiresAt, bytes: bytes, version: stored.version)
+    }
+
+    /// What the row says about its value, for programs and for people.
+    func description(_ keyFormat: KeyFormat) -> (fields: [(String, JSONValue)], text: String) {
+        if case .collection(let page) = key, page.part == .head {
+            return ([("owner", .bytes(bytes))], " owner \(keyFormat.show(bytes))")
         }
+        guard let row = keyRow else { return ([], "") }
+        var fields: [(String, JSONValue)] = [("version", .number(row.version))]
+        var text = " version \(row.version)"
+        if row.expiresAt != 0 {
+            fields.append(("expiresAt", .number(row.expiresAt)))
+            text += " expires at \(UTCTime.text(row.expiresAt))"
+        }
+        fields.append(("valueType", .text(row.kind.type.name)))
+        if row.kind.type != .string { text += " type \(row.kind.type.name)" }
+        if let id = row.collectionID {
+            fields.append(("collection", .number(id)))
+            text += " spread as collection \(id)"
+        }
+        if row.kind.firstFieldExpiry != 0 {
+            fields.append(("firstFieldExpiresAt", .number(row.kind.firstFieldExpiry)))
+            text += " first field expires at \(UTCTime.text(row.kind.firstFieldExpiry))"
+        }
+        return (fields, text)
     }
 
-    private init(_ stored: StoredValue) {
-        bytes = Array(stored.bytes)
-        version = stored.version
-        expiresAt = stored.expiresAt == 0 ? nil : stored.expiresAt
-    }
-
-    private static func decode(_ row: UnsafeRawBufferPointer) throws -> StoredRow { StoredRow(try StoredValue(row)) }
-
-    var fields: [(String, JSONValue)] {
-        var fields: [(String, JSONValue)] = []
-        if let version { fields.append(("version", .number(version))) }
-        if let expiresAt { fields.append(("expiresAt", .number(expiresAt))) }
-        return fields
-    }
-
-    var text: String {
-        (version.map { " version \($0)" } ?? "") + (expiresAt.map { " expires at \(UTCTime.text($0))" } ?? "")
+    /// The bytes, or the elements of a packed collection; nothing if the elements are in other rows.
+    func content(_ keyFormat: KeyFormat) -> (fields: [(String, JSONValue)], text: String) {
+        if case .collection(let page) = key, page.part == .head { return ([], "") }
+        guard case .user(let name) = key, let row = keyRow, row.kind.type != .string else {
+            return ([("value", .bytes(bytes))], "  " + keyFormat.show(bytes))
+        }
+        guard !row.kind.isSpread else { return ([], "") }
+        var elements: [CollectionElement] = []
+        // At time 0 no field has expired, so all stored ones are shown.
+        let collection = TableCollection(key: name, row: row, tables: TableLookup([]))
+        if let problem = collection.forEachPage(at: 0, { elements += $0 }) {
+            return ([("encoding", .bytes(bytes))], "  (\(problem)) " + keyFormat.show(bytes))
+        }
+        let objects = elements.map { JSONValue.object($0.fields(as: row.kind.type) { ($0, .bytes($1)) }) }
+        let texts = elements.map { $0.text(as: row.kind.type, keyFormat) }
+        return ([("elements", .list(objects))], "  " + texts.joined(separator: ", "))
     }
 }

@@ -110,10 +110,11 @@ extension EntryBuilder {
 extension ShardStateMachine {
     /// Removes the rows of a collection, unless a key names it.
     func collect(_ fields: UnsafeRawBufferPointer, in slot: Slot) throws(ApplyError) -> StagedReply {
-        let (head, pages): (PageKey, [PageKey]?)
-        do { (head, pages) = try Self.readOrphan(fields, slot) } catch {
+        let orphan: Collector.Orphan
+        do { orphan = try Collector.Orphan(fields, in: slot) } catch {
             throw .unreadableEntry(index: staged.appliedIndex, error)
         }
+        let (head, pages) = (orphan.head, orphan.pages)
         let isOrphan = try unlessInterrupted {
             try page(head).map { try storedRow(of: $0[...])?.collectionID != head.id } ?? false
         }
@@ -124,11 +125,11 @@ extension ShardStateMachine {
         if pages == nil { batch.deleteRange(head.pageBounds.lower, head.pageBounds.upper) }
         return StagedReply(outcome: .done)
     }
+}
 
-    private static func readOrphan(
-        _ fields: UnsafeRawBufferPointer,
-        _ slot: Slot
-    ) throws(DecodingError) -> (PageKey, [PageKey]?) {
+extension Collector.Orphan {
+    /// Decodes the fields of a `collect` request.
+    package init(_ fields: UnsafeRawBufferPointer, in slot: Slot) throws(DecodingError) {
         var reader = ByteReader(fields)
         let id: UInt64 = try reader.readLittleEndian()
         let isWhole = try reader.readByte() != 0
@@ -138,6 +139,6 @@ extension ShardStateMachine {
             guard let part = PageKey.Part(rawValue: number) else { throw .invalid(offset: 0, what: "part \(number)") }
             pages.append(PageKey(slot: slot, id: id, part: part, number: try reader.readVarint()))
         }
-        return (PageKey(slot: slot, id: id, part: .head), isWhole ? nil : pages)
+        self.init(head: PageKey(slot: slot, id: id, part: .head), pages: isWhole ? nil : pages)
     }
 }

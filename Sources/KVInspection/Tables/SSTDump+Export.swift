@@ -1,0 +1,111 @@
+import KVBase
+import KVCollections
+import KVEnvironment
+import KVReplication
+import KVService
+import KVStorage
+
+extension SSTDump {
+    /// The verdict names at most this many incomplete keys.
+    private static let namedKeysMax = 20
+    /// A line holds at most this many bytes of elements, or one element, so that an import can send it in one request.
+    private static let partBytesMax = 1 << 20
+
+    /// What a reader of the tables sees now, as the lines that `kvctl export` writes and `kvctl import` reads.
+    ///
+    /// The verdict is returned, not written, since the lines are all that the output may hold. It says where a node's log has more.
+    package func export(_ names: [String], _ host: ToolEnvironment) throws(ToolFailure) -> Verdict {
+        let targets = newestOfEachShard(try paths.targets(names))
+        var merge = TargetMerge(targets, from: [TabletRows.userPrefix], to: [TabletRows.userEnd])
+        let now = host.clock.wallMilliseconds
+        var lookups: [String: TableLookup] = [:]
+        var (count, incompleteCount, incomplete) = (0, 0, [String]())
+        while let (target, key) = merge.next() {
+            guard let entry = key.visible else { continue }
+            let time = max(now, target.manifest?.mark.loggedTime ?? 0)
+            let stored = StoredRow(key: entry.key, value: entry.value, isRaw: false)
+            if stored.keyRow?.isExpired(at: time) == true { continue }
+            let name = Array(entry.key.dropFirst())
+            count += 1
+            guard let row = stored.keyRow, row.kind.type != .string else {
+                let expiresAt = stored.keyRow?.expiresAt ?? 0
+                output.record(key: name, value: stored.bytes, expiresAt: expiresAt == 0 ? nil : expiresAt)
+                continue
+            }
+            let path = target.directory ?? target.tables[0].path
+            let tables = lookups[path] ?? TableLookup(target.inspectors)
+            lookups[path] = tables
+            guard let problem = export(TableCollection(key: name, row: row, tables: tables), at: time) else { continue }
+            incompleteCount += 1
+            guard incomplete.count < Self.namedKeysMax else { continue }
+            incomplete.append("the \(row.kind.type.name) '\(ByteText.escaped(name))' in \(path) (\(problem))")
+        }
+        let verdict = Verdict(
+            targets.flatMap(\.findings),
+            tornTails: targets.flatMap(\.tornTails),
+            "\(Self.count(count, "key"))" + whatLogsHave(beyond: targets)
+        )
+        guard incompleteCount > 0 else { return verdict }
+        return Verdict(
+            verdict.kind == .unreadable ? .unreadable : .damaged,
+            "\(verdict.message); \(Self.count(incompleteCount, "collection")) could be exported only in part, because rows are"
+                + " missing or stale. Export a whole tablet of a healthy replica if you can. Incomplete: "
+                + incomplete.joined(separator: ", ") + (incompleteCount > incomplete.count ? ", and others" : "")
+        )
+    }
+
+    /// Writes the readable elements, and returns what is wrong with the collection.
+    private func export(_ collection: TableCollection, at time: UInt64) -> String? {
+        var part = 0
+        return collection.forEachPage(at: time) { elements in
+            var rest = elements[...]
+            while !rest.isEmpty {
+                var bytes = 0
+                let fitting = rest.prefix {
+                    bytes += $0.member.count + $0.value.count
+                    return bytes <= Self.partBytesMax
+                }
+                let count = max(1, fitting.count)
+                part += 1
+                output.record(key: collection.key, collection.row, part: part, rest.prefix(count))
+                rest = rest.dropFirst(count)
+            }
+        }
+    }
+
+    /// Without the tablets whose shard another group of the same node has taken over since: what they hold is out of date.
+    private func newestOfEachShard(_ targets: [SSTableTarget]) -> [SSTableTarget] {
+        /// The shard within its node, and at which epoch of it: `GroupManifestState.TabletName` in a group's directory.
+        func shardAndEpoch(_ target: SSTableTarget) -> (shard: String, epoch: UInt64)? {
+            guard let directory = target.directory else { return nil }
+            let parts = fileName(of: directory).split(separator: "-")
+            guard parts.count == 3, let epoch = UInt64(parts[1]) else { return nil }
+            return ("\(parentDirectory(of: parentDirectory(of: directory)))/\(parts[0])", epoch)
+        }
+        var newest: [String: UInt64] = [:]
+        for case (let shard, let epoch)? in targets.map(shardAndEpoch) {
+            newest[shard] = max(newest[shard] ?? 0, epoch)
+        }
+        return targets.filter { target in shardAndEpoch(target).map { newest[$0.shard] == $0.epoch } ?? true }
+    }
+
+    /// What to do where the logs of the targets' nodes have entries that the tables lack; nothing where they do not.
+    private func whatLogsHave(beyond targets: [SSTableTarget]) -> String {
+        var logs: [String: OfflineNodeLog] = [:]
+        var behind: Set<String> = []
+        for target in targets {
+            guard let directory = target.directory, let manifest = target.manifest else { continue }
+            let group = parentDirectory(of: directory)
+            let data = parentDirectory(of: parentDirectory(of: group))
+            guard fileSystem.exists(data + "/node.yaml"), let number = UInt32(fileName(of: group)) else { continue }
+            // Without a log that reads there is nothing to compare with; `walreplay verify` says why.
+            if logs[data] == nil { logs[data] = try? OfflineNodeLog(fileSystem, directory: data + "/log") }
+            let last = logs[data]?.groups[GroupID(number)]?.lastIndex ?? 0
+            if last > manifest.mark.appliedIndex { behind.insert("\(data) --group \(number)") }
+        }
+        guard !behind.isEmpty else { return "" }
+        return
+            " in the tables; the node's log may hold newer writes. To include them, export the result of 'walreplay replay' on "
+            + behind.sorted().joined(separator: " and ")
+    }
+}

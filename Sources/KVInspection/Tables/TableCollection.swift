@@ -1,0 +1,54 @@
+import KVBase
+import KVCollections
+import KVService
+
+/// A collection in a tablet's tables, read by the node's own engine.
+struct TableCollection: CollectionRows {
+    /// Well below the 5,000 elements that `kvctl import` accepts on a line, because a page can be longer than requested.
+    private static let pageElements = 1_000
+
+    let key: [UInt8]
+    let row: KeyRow
+    let tables: TableLookup
+
+    func row(of key: Bytes) -> KeyRow? { row }
+
+    func page(_ key: PageKey) -> [UInt8]? { tables.value(of: key.rowKey) }
+
+    /// Hands over the elements that have not expired at `time`, about 1 MiB at most in each call.
+    ///
+    /// - Returns: what is wrong with the collection; nil if all its elements were read.
+    func forEachPage(at time: UInt64, _ body: ([CollectionElement]) -> Void) -> String? {
+        var (cursor, count): (UInt64, UInt64) = (0, 0)
+        while true {
+            let page: CollectionPage?
+            do { page = try self.page(from: cursor, at: time) } catch {
+                return "only \(count) elements are readable: \(error)"
+            }
+            guard let page else { return nil }
+            if !page.elements.isEmpty { body(page.elements) }
+            count += UInt64(page.elements.count)
+            // A lost bucket looks like an empty one, so only the count reveals it.
+            guard page.cursor == 0 || page.cursor == cursor else {
+                cursor = page.cursor
+                continue
+            }
+            return count == page.count ? nil : "\(count) elements were found instead of \(page.count)"
+        }
+    }
+
+    private func page(from cursor: UInt64, at time: UInt64, count: Int = Self.pageElements) throws -> CollectionPage? {
+        var batch = RequestBatch()
+        batch.collection(.page, CollectionPage.arguments(key: key, cursor: cursor, count: count), tag: 0)
+        let outcome = try batch.bytes.withUnsafeBytes { bytes in
+            let request = try Request(bytes)
+            guard case .collection(let command) = request.body else { preconditionFailure("it was just encoded") }
+            return try CollectionEngine.run(command, in: request.slot, on: self, CommandContext(time: time))
+        }
+        // An element near the size limit fits only into a page of its own.
+        if case .failure(let refusal) = outcome.result, refusal.code == .tooLarge, count > 1 {
+            return try page(from: cursor, at: time, count: 1)
+        }
+        return try CollectionPage(OwnedReply(.result, value: try outcome.result.get(), type: row.kind.type))
+    }
+}

@@ -1,0 +1,62 @@
+import KVStorage
+
+/// Looks up single rows in the tables of one tablet, and keeps recently decoded blocks.
+///
+/// Blocks that cannot be read are skipped, and become findings of their table.
+final class TableLookup {
+    private struct Table {
+        let inspector: SSTableInspector
+        /// The data blocks, each with a key that is not before any of its own.
+        let blocks: [(block: InspectedBlock, bound: [UInt8])]
+    }
+
+    /// The cache is emptied when it exceeds this size.
+    private static let cachedBytesMax = 4 << 20
+
+    private let inspectors: [SSTableInspector]
+    private lazy var tables = inspectors.map(Self.table)
+    private lazy var ranges = inspectors.flatMap(\.ranges)
+    private var cache: [SIMD2<Int>: [InspectedEntry]] = [:]
+    private var cachedBytes = 0
+
+    init(_ inspectors: [SSTableInspector]) { self.inspectors = inspectors }
+
+    /// The value that a reader sees.
+    func value(of key: [UInt8]) -> [UInt8]? {
+        let newest = tables.indices.compactMap { entry(of: key, inTable: $0) }.max { $0.sequence < $1.sequence }
+        guard let newest, !newest.isDeletion else { return nil }
+        return ranges.contains { $0.sequence >= newest.sequence && $0.covers(key) } ? nil : newest.value
+    }
+
+    private static func table(_ inspector: SSTableInspector) -> Table {
+        let blocks = inspector.blocks.filter { $0.kind == .data }.compactMap { block in
+            // If the index is damaged, only the block itself tells its keys.
+            (block.separator ?? inspector.entries(of: block)?.last?.key).map { (block, $0) }
+        }
+        return Table(inspector: inspector, blocks: blocks)
+    }
+
+    private func entry(of key: [UInt8], inTable number: Int) -> InspectedEntry? {
+        let table = tables[number]
+        guard table.inspector.filterMayContain(key) != false else { return nil }
+        var (low, high) = (0, table.blocks.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if table.blocks[middle].bound.lexicographicallyPrecedes(key) { low = middle + 1 } else { high = middle }
+        }
+        for index in low..<table.blocks.count {
+            if let entry = entries(ofBlock: index, inTable: number).first(where: { $0.key == key }) { return entry }
+            guard table.blocks[index].bound == key else { break }
+        }
+        return nil
+    }
+
+    private func entries(ofBlock index: Int, inTable number: Int) -> [InspectedEntry] {
+        if let entries = cache[SIMD2(number, index)] { return entries }
+        if cachedBytes > Self.cachedBytesMax { (cache, cachedBytes) = ([:], 0) }
+        let entries = tables[number].inspector.entries(of: tables[number].blocks[index].block) ?? []
+        cachedBytes += entries.reduce(0) { $0 + $1.key.count + $1.value.count + MemoryLayout<InspectedEntry>.stride }
+        cache[SIMD2(number, index)] = entries
+        return entries
+    }
+}
