@@ -48,7 +48,8 @@ struct CrossOrigin {
         response.headers[.vary] = Self.varies
         guard let origin = allowed(request) else { return }
         response.headers[.accessControlAllowOrigin] = origin
-        response.headers[.accessControlExposeHeaders] = "etag, kv-expires-at, location, retry-after, x-request-id"
+        response.headers[.accessControlExposeHeaders] =
+            "etag, kv-expires-at, kv-type, location, retry-after, x-request-id"
     }
 
     /// What `Access-Control-Allow-Origin` says to this request.

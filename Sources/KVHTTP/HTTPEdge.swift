@@ -107,6 +107,7 @@ struct HTTPEdge: HTTPResponder {
             default: throw notAllowed("GET, HEAD, PUT, DELETE" + (rest.hasSuffix("/increment") ? ", POST" : ""))
             }
         }
+        if let response = try await collectionRoute(request, context, target, &endpoint) { return response }
         if let response = try await dataRoute(request, context, target, &endpoint) { return response }
         if let found = adminEndpoint(path) {
             endpoint = found
@@ -146,13 +147,13 @@ struct HTTPEdge: HTTPResponder {
         case .key, .increment, .batch, .session, .openapi, .query, .members, .member, .leadership, .stop, .users, .user,
             .shards, .shardMoves, .groups, .groupRecovery, .authentication, .unknown, .logLevel, .slowRequests,
             .snapshots, .snapshot,
-            .log, .config, .compact, .placement, .placementPlan:
+            .log, .config, .compact, .placement, .placementPlan, .collection, .collectionByQuery:
             throw HTTPFailure(.notFound, "not_found", "unknown path '\(target.path)'")
         }
     }
 
     /// A key from its place in the path, percent-decoded once.
-    private func key(_ raw: Substring) throws(HTTPFailure) -> [UInt8] {
+    func key(_ raw: Substring) throws(HTTPFailure) -> [UInt8] {
         guard let key = percentDecoded(raw.utf8) else {
             throw .badRequest("invalid percent escape in the key '\(raw)'")
         }

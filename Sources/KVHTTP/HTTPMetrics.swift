@@ -8,6 +8,8 @@ enum Endpoint: String, CaseIterable {
     case key = "/v1/kv/{key}"
     case increment = "/v1/kv/{key}/increment"
     case scan = "/v1/kv"
+    case collection = "/v1/collections/{key}"
+    case collectionByQuery = "/v1/collections"
     case batch = "/v1/batch"
     case session = "/v1/session"
     case openapi = "/openapi.json"

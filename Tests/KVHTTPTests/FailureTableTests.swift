@@ -19,6 +19,7 @@ import Testing
         .notAnInteger: Row(status: 409),
         .notANumber: Row(status: 409),
         .outOfRange: Row(status: 409),
+        .wrongType: Row(status: 409),
         .noLeader: Row(status: 503, waits: true, isRetryable: true),
         .notLeader: Row(status: 503, waits: true, isRetryable: true),
         .moving: Row(status: 503, waits: true, isRetryable: true),
@@ -42,12 +43,13 @@ import Testing
     func `an error of the service has its status`(code: ServiceError.Code) throws {
         let row = try #require(Self.rows[code], "no row for \(code.rawValue)")
         let failure = HTTPFailure(ServiceError(code, "why", leader: NodeID(3)))
+        let message = code == .wrongType ? "why; GET /v1/collections/{key} shows the key's type and elements" : "why"
         #expect(failure.status.code == row.status)
         #expect(failure.isRetryable == row.isRetryable)
         #expect(failure.headers.contains { $0.0 == .retryAfter && $0.1 == "1" } == row.waits)
         #expect(
             failure.json(requestID: "r")
-                == #"{"code":"\#(code.rawValue)","message":"why","retryable":\#(row.isRetryable),"#
+                == #"{"code":"\#(code.rawValue)","message":"\#(message)","retryable":\#(row.isRetryable),"#
                 + #""leader":{"id":"3"},"requestId":"r"}"#
         )
     }

@@ -126,6 +126,20 @@ private struct Connection {
         }
     }
 
+    @Test func `a collection is not served as a string, but can be deleted`() throws {
+        let connection = try Connection(FakeService())
+        var batch = RequestBatch()
+        batch.collection(.sadd, ["a", "member"].map { Array($0.utf8) }, tag: 0)
+        connection.service.submit(batch, to: GatheringSink(count: 1) { _ in })
+        try connection.send(.GET, "/v1/kv/a")
+        let answer = try #require(try connection.answer())
+        #expect(answer.status == 409 && answer.body.hasPrefix(#"{"code":"wrong_type""#))
+        try connection.send(.DELETE, "/v1/kv/a")
+        #expect(try connection.answer()?.status == 204)
+        try connection.send(.GET, "/v1/kv/a")
+        #expect(try connection.answer()?.status == 404)
+    }
+
     @Test func `a key that expires says when`() throws {
         let connection = try Connection(FakeService())
         var batch = RequestBatch()

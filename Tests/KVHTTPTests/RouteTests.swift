@@ -11,6 +11,7 @@ import Testing
         (HTTPRequest.Method.post, "/v1/kv/a", "GET, HEAD, PUT, DELETE"), (.patch, "/v1/kv/a", "GET, HEAD, PUT, DELETE"),
         (.put, "/v1/kv", "GET, HEAD"), (.post, "/status", "GET, HEAD"), (.delete, "/metrics", "GET, HEAD"),
         (.post, "/openapi.json", "GET, HEAD"), (.post, "/admin/v1/log-level", "GET, HEAD, PUT"),
+        (.patch, "/v1/collections/a", "GET, HEAD, PUT, POST, DELETE"), (.post, "/v1/collections", "GET, HEAD"),
     ])
     func `a method that a route does not take is 405 with Allow`(
         method: HTTPRequest.Method,

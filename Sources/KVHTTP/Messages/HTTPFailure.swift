@@ -27,11 +27,14 @@ struct HTTPFailure: Error {
     /// The failure for what the service answered: the one table from codes to HTTP.
     init(_ error: ServiceError) {
         self.init(Self.status(of: error.code), error.code.rawValue, error.message)
+        if error.code == .wrongType { message += Self.wrongTypeRemedy }
         isRetryable = error.isRetryable
         leader = error.leader.map(\.description)
         if status == .serviceUnavailable || status == .tooManyRequests { headers.append((.retryAfter, "1")) }
         if status == .unauthorized { headers.append((.wwwAuthenticate, #"Basic realm="kv", charset="UTF-8""#)) }
     }
+
+    static let wrongTypeRemedy = "; GET /v1/collections/{key} shows the key's type and elements"
 
     private static func status(of code: ServiceError.Code) -> HTTPResponse.Status {
         switch code {
@@ -42,7 +45,7 @@ struct HTTPFailure: Error {
         case .accessConflict: .conflict
         case .tooLarge: .contentTooLarge
         case .notFound: .notFound
-        case .notAnInteger, .notANumber, .outOfRange, .conflict: .conflict
+        case .notAnInteger, .notANumber, .outOfRange, .conflict, .wrongType: .conflict
         case .noLeader, .notLeader, .moving, .unavailable: .serviceUnavailable
         case .overloaded: .tooManyRequests
         case .diskFull: HTTPResponse.Status(code: 507, reasonPhrase: "Insufficient Storage")

@@ -42,6 +42,12 @@ struct JSONText {
         raw(String(value))
     }
 
+    /// A number that is already written as JSON.
+    mutating func field(_ name: String, number: String) {
+        key(name)
+        raw(number)
+    }
+
     mutating func null(_ name: String) {
         key(name)
         raw("null")

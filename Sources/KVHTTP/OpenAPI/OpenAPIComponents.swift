@@ -75,6 +75,7 @@ let openAPIComponents = #"""
       },
       "schemas": {
         \#(openAPIPlacementSchemas),
+        \#(openAPICollectionSchemas),
         "Error": {
           "type": "object",
           "required": ["code", "message", "retryable", "requestId"],
@@ -174,6 +175,10 @@ let openAPIComponents = #"""
                   "keyUtf8": {"type": "string"},
                   "value": {"type": "string"},
                   "valueUtf8": {"type": "string"},
+                  "type": {
+                    "$ref": "#/components/schemas/CollectionType",
+                    "description": "Only for a collection, which is listed without its value"
+                  },
                   "version": {"type": "string"},
                   "expiresAt": {"type": "integer"}
                 }
@@ -211,15 +216,16 @@ let openAPIComponents = #"""
                 "properties": {
                   "op": {
                     "type": "string",
-                    "enum": ["get", "put", "delete", "increment", "append", "expire"]
+                    "enum": ["get", "put", "delete", "increment", "append", "expire", "read", "replace", "add", "remove", "pop"]
                   },
+                  \#(openAPICollectionReadFields),
+                  \#(openAPICollectionChangeFields),
                   "key": {"type": "string"},
                   "keyUtf8": {"type": "string"},
                   "value": {"type": "string"},
                   "valueUtf8": {"type": "string"},
                   "ttl": {"type": "string"},
                   "return": {"type": "string", "enum": ["previous"]},
-                  "by": {"type": ["integer", "string"]},
                   "ifVersion": {"type": "string"},
                   "ifAbsent": {"type": "boolean"},
                   "ifPresent": {"type": "boolean"}
@@ -245,7 +251,7 @@ let openAPIComponents = #"""
                   "valueUtf8": {"type": "string"},
                   "previous": {"type": "string"},
                   "previousUtf8": {"type": "string"},
-                  "number": {"type": "integer"},
+                  \#(openAPICollectionResultFields),
                   "expiresAt": {"type": "integer"}
                 }
               }

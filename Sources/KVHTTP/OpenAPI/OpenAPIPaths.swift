@@ -5,7 +5,7 @@ let openAPIKeyPaths = #"""
       "get": {
         "operationId": "getKey",
         "tags": ["keys"],
-        "summary": "Reads a value",
+        "summary": "Reads a string",
         "parameters": [
           {"$ref": "#/components/parameters/consistency"},
           {"$ref": "#/components/parameters/redirect"},
@@ -22,6 +22,7 @@ let openAPIKeyPaths = #"""
           "307": {"$ref": "#/components/responses/Error"},
           "400": {"$ref": "#/components/responses/Error"},
           "404": {"$ref": "#/components/responses/Error"},
+          "409": {"$ref": "#/components/responses/Error"},
           "412": {"$ref": "#/components/responses/Error"},
           "429": {"$ref": "#/components/responses/Error"},
           "503": {"$ref": "#/components/responses/Error"},
@@ -31,7 +32,7 @@ let openAPIKeyPaths = #"""
       "head": {
         "operationId": "headKey",
         "tags": ["keys"],
-        "summary": "Reads a value's length and version",
+        "summary": "Reads a key's type and version, and a string's length",
         "parameters": [
           {"$ref": "#/components/parameters/consistency"},
           {"$ref": "#/components/parameters/redirect"},
@@ -41,7 +42,10 @@ let openAPIKeyPaths = #"""
         "responses": {
           "200": {
             "description": "The key exists",
-            "headers": {"ETag": {"description": "The key's version in quotes", "schema": {"type": "string"}}}
+            "headers": {
+              "ETag": {"description": "The key's version in quotes", "schema": {"type": "string"}},
+              "Kv-Type": {"schema": {"type": "string", "enum": ["string", "hash", "list", "set", "zset"]}}
+            }
           },
           "304": {"description": "The key's version matches If-None-Match"},
           "412": {"description": "The key's version does not match If-Match"},

@@ -23,30 +23,48 @@ extension HTTPEdge {
         let plan = try BatchPlan(try JSONValue(bytes), service.requestLimits)
         let reply = try await write(request, target) { $0 = plan.batch($0) }
         if reply.outcome == .conditionFailed { throw plan.failure(reply) }
-        var results: [OwnedReply] = []
-        (reply.value ?? []).withUnsafeBytes { bytes in
-            // What the service encoded can be read; a result that is missing would show in the count.
-            try? ReplyFormat.decode(bytes) { tag, reply in
-                guard Int(tag) >= plan.conditionCount else { return }
-                results.append(OwnedReply(copying: reply))
-            }
-        }
+        let results = reply.transactionReplies(from: plan.conditionCount)
         guard results.count == plan.names.count else {
             // What a session keeps by its sequence number is the reply to whatever was asked first.
             throw .badRequest(
                 "the batch was not applied: the session already used this sequence number for a different request"
             )
         }
+        var answers: [Int: CollectionAnswer] = [:]
+        for (index, operation) in plan.collections {
+            answers[index] = try CollectionAnswer(results[index], to: operation)
+        }
         var body = JSONText()
         body.object {
             $0.key("results")
-            $0.array(zip(plan.names, results)) { $1.1.write(to: &$0, after: $1.0) }
+            $0.array(results.indices) { json, index in
+                guard let answer = answers[index] else {
+                    return results[index].write(to: &json, after: plan.names[index])
+                }
+                json.object {
+                    $0.field("op", plan.names[index])
+                    if plan.names[index] == "read" { $0.field("found", answer.version != 0) }
+                    answer.write(to: &$0)
+                }
+            }
         }
         return json(.ok, body.text)
     }
 }
 
 extension OwnedReply {
+    /// The replies to a transaction's requests, without the first `start` of them.
+    func transactionReplies(from start: Int) -> [OwnedReply] {
+        var replies: [OwnedReply] = []
+        (value ?? []).withUnsafeBytes { bytes in
+            // What the service encoded can be read; a reply that is missing would show in the count.
+            try? ReplyFormat.decode(bytes) { tag, reply in
+                if tag >= start { replies.append(OwnedReply(copying: reply)) }
+            }
+        }
+        return replies
+    }
+
     fileprivate func write(to json: inout JSONText, after operation: String) {
         json.object {
             $0.field("op", operation)
@@ -69,6 +87,8 @@ private struct BatchPlan {
     private(set) var conditionCount = 0
     /// What the operations are.
     private(set) var names: [String] = []
+    /// The operations on collections, by their index.
+    private(set) var collections: [Int: CollectionOperation] = [:]
     private var requests = RequestBatch()
 
     init(_ json: JSONValue, _ limits: RequestLimits) throws(HTTPFailure) {
@@ -77,11 +97,11 @@ private struct BatchPlan {
             throw .badRequest("unknown field '\(name)'; allowed: conditions, operations")
         }
         for (index, condition) in try Self.list(members["conditions"], "conditions").enumerated() {
-            try add(condition: BatchMember(condition, "condition \(index)", limits))
+            try add(condition: RequestFields(condition, "condition \(index)", limits))
             conditionCount += 1
         }
         for (index, operation) in try Self.list(members["operations"], "operations").enumerated() {
-            try add(operation: BatchMember(operation, "operation \(index)", limits))
+            try add(operation: RequestFields(operation, "operation \(index)", limits))
         }
         let count = requests.items.count
         guard (1...SessionLimits.transactionRequestsMax).contains(count) else {
@@ -122,7 +142,7 @@ private struct BatchPlan {
         }
     }
 
-    private mutating func add(condition member: BatchMember) throws(HTTPFailure) {
+    private mutating func add(condition member: RequestFields) throws(HTTPFailure) {
         try member.check(["key", "keyUtf8", "ifVersion", "ifAbsent", "ifPresent"])
         let condition = try member.condition()
         guard condition != .none else {
@@ -131,10 +151,16 @@ private struct BatchPlan {
         try member.key().withUnsafeBytes { requests.check($0, condition, tag: 0) }
     }
 
-    private mutating func add(operation member: BatchMember) throws(HTTPFailure) {
+    private mutating func add(operation member: RequestFields) throws(HTTPFailure) {
         let name = try member.text("op") ?? ""
         let key = try member.key()
         let known: Set<String> = ["op", "key", "keyUtf8"]
+        if let kind = CollectionOperation.Kind(rawValue: name), kind != .increment || member.has("type") {
+            let operation = try CollectionOperation(kind, key: key, member, otherFields: known)
+            requests.collection(operation.command, operation.arguments, tag: 0)
+            collections[names.count] = operation
+            return names.append(name)
+        }
         switch name {
         case "get":
             try member.check(known)
@@ -170,112 +196,10 @@ private struct BatchPlan {
             key.withUnsafeBytes { requests.expire($0, expiry, tag: 0) }
         default:
             throw .badRequest(
-                "\(member.location): 'op' is '\(name)'; expected get, put, delete, increment, append or expire"
+                "\(member.location): 'op' is '\(name)'; expected get, put, delete, increment, append or expire, "
+                    + "or for a collection read, replace, add, remove or pop"
             )
         }
         names.append(name)
-    }
-}
-
-/// One condition or operation of a batch.
-private struct BatchMember {
-    let location: String
-    private let members: [String: JSONValue]
-    private let limits: RequestLimits
-
-    init(_ json: JSONValue, _ location: String, _ limits: RequestLimits) throws(HTTPFailure) {
-        guard case .object(let members) = json else { throw .badRequest("\(location) must be a JSON object") }
-        self.members = members
-        self.location = location
-        self.limits = limits
-    }
-
-    func check(_ known: Set<String>) throws(HTTPFailure) {
-        for name in members.keys.sorted() where !known.contains(name) {
-            throw .badRequest(
-                "\(location): unknown field '\(name)'; allowed: \(known.sorted().joined(separator: ", "))"
-            )
-        }
-    }
-
-    func text(_ name: String) throws(HTTPFailure) -> String? {
-        switch members[name] {
-        case nil: return nil
-        case .string(let text): return text
-        default: throw .badRequest("\(location): '\(name)' must be a string")
-        }
-    }
-
-    /// Bytes in base64 under `name`, or as text under `name` and Utf8.
-    private func bytes(_ name: String) throws(HTTPFailure) -> [UInt8]? {
-        let (encoded, plain) = (try text(name), try text(name + "Utf8"))
-        guard let encoded else { return plain.map { Array($0.utf8) } }
-        guard plain == nil else { throw .badRequest("\(location) cannot have both \(name) and \(name)Utf8") }
-        guard let bytes = Base64.decode(encoded) else { throw .badRequest("\(location): '\(name)' is not base64") }
-        return bytes
-    }
-
-    func key() throws(HTTPFailure) -> [UInt8] {
-        guard let key = try bytes("key"), !key.isEmpty else {
-            throw .badRequest("\(location) needs a key (key or keyUtf8)")
-        }
-        guard key.count <= limits.keyBytesMax else {
-            throw .badRequest("\(location): the key has \(key.count) bytes; the limit is \(limits.keyBytesMax)")
-        }
-        return key
-    }
-
-    func value() throws(HTTPFailure) -> [UInt8] {
-        guard let value = try bytes("value") else {
-            throw .badRequest("\(location) needs a value (value or valueUtf8)")
-        }
-        return value
-    }
-
-    private func flag(_ name: String) throws(HTTPFailure) -> Bool {
-        switch members[name] {
-        case nil, .bool(false): return false
-        case .bool(true): return true
-        default: throw .badRequest("\(location): '\(name)' must be true or false")
-        }
-    }
-
-    func condition() throws(HTTPFailure) -> Condition {
-        var found: [Condition] = []
-        if let text = try text("ifVersion") {
-            guard let version = UInt64(text) else {
-                throw .badRequest("\(location): 'ifVersion' must be a version number in a string")
-            }
-            found.append(.version(version))
-        }
-        if try flag("ifAbsent") { found.append(.absent) }
-        if try flag("ifPresent") { found.append(.present) }
-        guard found.count <= 1 else {
-            throw .badRequest("\(location) can have only one of ifVersion, ifAbsent and ifPresent")
-        }
-        return found.first ?? .none
-    }
-
-    func expiry() throws(HTTPFailure) -> Expiry? {
-        try text("ttl").map { (text) throws(HTTPFailure) in try duration(text, named: "\(location): 'ttl'") }
-    }
-
-    func returnsPrevious() throws(HTTPFailure) -> Bool {
-        switch try text("return") {
-        case nil: return false
-        case "previous": return true
-        case let other?: throw .badRequest("\(location): 'return' is '\(other)'; expected 'previous'")
-        }
-    }
-
-    func amount() throws(HTTPFailure) -> Int64 {
-        switch members["by"] {
-        case nil: return 1
-        case .number(let text), .string(let text):
-            guard let number = Int64(text) else { break }
-            return number
-        default: break
-        }
-        throw .badRequest("\(location): 'by' must be a 64-bit integer")
     }
 }

@@ -37,7 +37,10 @@ extension HTTPEdge {
             return Response(status: status, headers: [.eTag: entityTag(reply.version)])
         }
         var response = Response(status: .ok, headers: headers(reply))
-        response.headers[.contentLength] = String(reply.integer)
+        response.headers[.kvType] = reply.type.name
+        // A collection has no bytes at this path. Without any length, the server would end the response with an empty chunk.
+        response.headers[.contentLength] = reply.type == .string ? String(reply.integer) : "0"
+        if reply.type != .string { response.headers[.contentType] = nil }
         return response
     }
 
@@ -153,7 +156,7 @@ extension HTTPEdge {
         return headers
     }
 
-    private func preconditionFailed(_ reply: OwnedReply) -> HTTPFailure {
+    func preconditionFailed(_ reply: OwnedReply) -> HTTPFailure {
         let now = reply.version == 0 ? "the key is absent" : "the key has version \(reply.version)"
         var failure = HTTPFailure(.preconditionFailed, "precondition_failed", "nothing was changed: \(now)")
         if reply.version != 0 { failure.headers.append((.eTag, entityTag(reply.version))) }
@@ -182,4 +185,6 @@ extension JSONText {
 extension HTTPField.Name {
     /// `Kv-Expires-At`: when the key expires, in milliseconds since 1970.
     static let expiresAt = field("kv-expires-at")
+    /// `Kv-Type`: the type of the key's value.
+    static let kvType = field("kv-type")
 }

@@ -57,7 +57,11 @@ extension HTTPEdge {
             $0.array(page.rows) { json, row in
                 json.object {
                     $0.bytes("key", row.key)
-                    if !request.keysOnly { $0.bytes("value", row.value) }
+                    if row.type != .string {
+                        $0.field("type", row.type.name)
+                    } else if !request.keysOnly {
+                        $0.bytes("value", row.value)
+                    }
                     $0.field("version", String(row.version))
                     if row.expiresAt != 0 { $0.field("expiresAt", row.expiresAt) }
                 }
