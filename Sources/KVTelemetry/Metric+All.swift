@@ -30,6 +30,7 @@ extension Metric {
         .shardsMoving, .alarm, .certificateExpiry, .logLinesDroppedTotal, .featureLevel,
         .placementStepsTotal, .placementStepsUnderWay, .placementMovedBytesTotal, .placementUnmetSeconds,
         .placementUnderReplicatedGroups, .multiSlotRequestsTotal,
+        .keys, .dataBytes, .orphanedBytes, .orphansFoundTotal, .leaderScriptsTotal,
         .diskFreeBytes, .diskSizeBytes, .memoryLimitBytes, .processMaxDescriptors, .processThreads,
         .processVirtualBytes, .droppedTotal,
     ]

@@ -37,6 +37,8 @@ package struct LabelName: Hashable, Sendable, RawRepresentable {
     package static let queue = LabelName("queue")
     /// A goal of the placement driver.
     package static let goal = LabelName("goal")
+    /// The type of a key's value.
+    package static let type = LabelName("type")
     /// An alarm's name.
     package static let alarm = LabelName("alarm")
     /// What a disk holds: `data`, `log`.

@@ -1,6 +1,7 @@
 import KVBase
 import KVNode
 import KVPeer
+import KVReplication
 import KVService
 import KVTLS
 import KVTelemetry
@@ -20,7 +21,7 @@ final class NodeMetrics: Sendable {
         .raftReplicationLag, .peerConnected, .peerQueueBytes, .shardBytes, .shardMemtableBytes, .raftState, .raftTerm,
         .raftIsLeader, .raftLeaderID, .raftCommittedIndex, .raftAppliedIndex, .raftLogSize, .raftLogBytes,
         .raftElectionsTotal, .raftLeaderChangesTotal, .raftMessagesRefusedTotal, .raftLeaseReadsTotal,
-        .writeStallSecondsTotal,
+        .writeStallSecondsTotal, .keys, .dataBytes, .orphanedBytes, .orphansFoundTotal, .leaderScriptsTotal,
     ]
 
     private let last = Mutex<Last?>(nil)
@@ -114,6 +115,14 @@ final class NodeMetrics: Sendable {
         registry.counter(.raftMessagesRefusedTotal, id, "stray").set(group.strayMessages)
         registry.counter(.raftLeaseReadsTotal, id).set(group.leaseReads)
         registry.counter(.writeStallSecondsTotal, id).set(group.stalledNanoseconds)
+        registry.counter(.leaderScriptsTotal, id).set(group.programs)
+        registry.counter(.orphansFoundTotal, id).set(group.orphans)
+        guard let counts = group.keyCounts else { return }
+        registry.gauge(.orphanedBytes, id).set(Double(counts.orphanedBytes))
+        for type in ValueType.allCases {
+            registry.gauge(.keys, id, type.name).set(Double(counts.keys[type] ?? 0))
+            registry.gauge(.dataBytes, id, type.name).set(Double(counts.bytes[type] ?? 0))
+        }
     }
 
     private func show(_ peer: NodeID, _ numbers: PeerStatistics, in registry: MetricRegistry) {

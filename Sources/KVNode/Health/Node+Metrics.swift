@@ -55,7 +55,10 @@ extension Node {
                 damagedMessages: group.damagedEntriesReceived,
                 strayMessages: group.strayMessages,
                 leaseReads: group.leaseReads,
-                stalledNanoseconds: group.stalledTicks * settings.group.tickNanoseconds
+                stalledNanoseconds: group.stalledTicks * settings.group.tickNanoseconds,
+                programs: group.programsRun,
+                orphans: group.orphansFound,
+                keyCounts: group.keyCounts
             )
         )
         let queues = group.queues

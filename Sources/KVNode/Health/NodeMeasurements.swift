@@ -20,6 +20,12 @@ package struct NodeMeasurements: Sendable {
         package var leaseReads: UInt64
         /// For how long nothing was proposed because storage is behind, in nanoseconds.
         package var stalledNanoseconds: UInt64
+        /// Scripts that this replica ran as leader.
+        package var programs: UInt64
+        /// Orphaned collections that it found as leader.
+        package var orphans: UInt64
+        /// The group's keys by type; nil unless this replica leads and has counted them.
+        package var keyCounts: KeyCounts?
     }
 
     /// One shard's tablet.

@@ -127,6 +127,6 @@ extension TabletMark.Flags {
     package static let holdsExpiries = TabletMark.Flags(rawValue: 2)
     /// A session or a token was recorded at some time: without this flag there is none to sweep.
     package static let holdsRecords = TabletMark.Flags(rawValue: 4)
-    /// A collection was spread at some time: without this flag there are no rows after the users' own.
+    /// A collection was stored at some time: without this flag all keys are strings, and no rows follow theirs.
     package static let holdsCollections = TabletMark.Flags(rawValue: 16)
 }

@@ -32,6 +32,8 @@ extension GroupReplica {
     package var isOwnDiskFull: Bool { pressure.local.isDiskFull }
     /// Whether writes wait because memtables are not flushed fast enough.
     package var isStorageBehind: Bool { pressure.local.isBehind }
+    /// As leader: the last complete count of the group's keys, if it has one.
+    package var keyCounts: KeyCounts? { core.role == .leader ? expirySweep.census.counts : nil }
 
     // MARK: Counters since the node started
 
@@ -39,6 +41,8 @@ extension GroupReplica {
     package var strayMessages: UInt64 { counters.strayMessages }
     package var stalledTicks: UInt64 { counters.stalledTicks }
     package var leaseReads: UInt64 { counters.leaseReads }
+    package var programsRun: UInt64 { counters.programs }
+    package var orphansFound: UInt64 { counters.collections }
     package var rebuilds: UInt64 { counters.rebuilds }
     package var electionsBegun: UInt64 { leadership.electionsBegun }
     package var leaderChanges: UInt64 { leadership.leaderChanges }

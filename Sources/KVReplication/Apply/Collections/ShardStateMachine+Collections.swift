@@ -109,6 +109,7 @@ extension ShardStateMachine {
         if let row {
             arena.replaceSubrange(start..<start + count, with: row.bytes)
             after = KnownRow(version: 0, expiresAt: row.expiresAt, bytes: 0..<0, kind: row.kind)
+            if row.kind.type != .string { staged.flags.insert(.holdsCollections) }
             if row.expiresAt != 0 || row.kind.firstFieldExpiry != 0 { staged.flags.insert(.holdsExpiries) }
         }
         (after.version, after.bytes, after.deferredCapacity) = (staged.revision, start..<start + count, capacity)

@@ -19,6 +19,8 @@ struct ExpirySweep {
     private(set) var isRunning = false
     /// Whether the last round found so many keys that the next round stays in the same shard.
     private(set) var hasBacklog = false
+    /// Advances along with the sweep, on the same worker.
+    var census = KeyCensus()
     private var shardsVisited = 0
     private var sweepers: [ShardID: Sweeper] = [:]
     private var collectors: [ShardID: Collector] = [:]

@@ -5,6 +5,7 @@ import KVService
 import KVStorage
 
 // The leader scans for expired keys and orphaned collections, and logs their removal, so that all replicas remove the same rows.
+// The same background job counts keys by type for the metrics.
 
 extension GroupReplica {
     /// Scans the next part of the next shard; called about once a second.
@@ -12,6 +13,8 @@ extension GroupReplica {
     /// Calls with `isGoingOn` may come five times as often. They only continue a shard that had many expired keys.
     package func sweep(on workers: any WorkerPool, isGoingOn: Bool = false) {
         if isGoingOn, !expirySweep.hasBacklog { return }
+        // If this replica leads again, it must not report what it counted long before.
+        if core.role != .leader { expirySweep.census = KeyCensus() }
         guard core.role == .leader, stopReason == nil, !expirySweep.isRunning,
             let shards = machine as? ShardGroupMachine
         else {
@@ -24,7 +27,8 @@ extension GroupReplica {
         let before = (expirySweep.sweeper(of: shard.shard), expirySweep.collector(of: shard.shard))
         // The sweep is logged later than now, so what has expired by now has expired by then.
         let time = logTime
-        workers.submit { [weak self, home = host.home] in
+        let counted = isGoingOn ? nil : pinned.filter { !$0.mark.flags.contains(.released) }
+        workers.submit { [weak self, home = host.home, census = expirySweep.census] in
             var (sweeper, collector) = before
             let result = Result<ExpirySweep.Findings, any Error> {
                 let (keys, isAtEnd) = try sweeper.round(shard, time: time)
@@ -34,8 +38,12 @@ extension GroupReplica {
                 findings.collector = collector
                 return findings
             }
-            // Reads report an unreadable shard; the sweep just moves on to the next one.
-            home.execute { [weak self] in self?.swept(shard.shard, epoch, try? result.get()) }
+            // Reads report an unreadable shard; the sweep just moves on to the next one, and the census tries again.
+            let census = try? counted.map { try census.afterRound(over: $0) }
+            home.execute { [weak self] in
+                if let census { self?.expirySweep.census = census }
+                self?.swept(shard.shard, epoch, try? result.get())
+            }
         }
     }
 

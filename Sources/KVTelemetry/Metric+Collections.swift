@@ -1,0 +1,36 @@
+// The metrics of hashes, lists, sets and sorted sets.
+
+extension Metric {
+    package static let keys = Metric(
+        "kv_keys",
+        .gauge,
+        labels: [.group, .type],
+        help: "Stored keys by type; an estimate from the leader's background count, only in groups with collections."
+    )
+    package static let dataBytes = Metric(
+        "kv_data_bytes",
+        .gauge,
+        .bytes,
+        labels: [.group, .type],
+        help: "Uncompressed size of keys and values by type; an estimate from the same count as kv_keys."
+    )
+    package static let orphanedBytes = Metric(
+        "kv_orphaned_bytes",
+        .gauge,
+        .bytes,
+        labels: [.group],
+        help: "Size of deleted collections that wait for the collector; an estimate from the same count as kv_keys."
+    )
+    package static let orphansFoundTotal = Metric(
+        "kv_orphans_found_total",
+        .counter,
+        labels: [.group],
+        help: "Deleted, replaced or expired collections whose rows the collector found on this node."
+    )
+    package static let leaderScriptsTotal = Metric(
+        "kv_leader_scripts_total",
+        .counter,
+        labels: [.group],
+        help: "Scripts that this node ran as the group's leader, while other writes to the group waited."
+    )
+}
