@@ -120,7 +120,7 @@ extension EndToEnd {
             )
         }
 
-        private func restore(
+        func restore(
             _ backup: String,
             into cluster: TestCluster,
             _ folder: TemporaryFolder,
@@ -136,7 +136,7 @@ extension EndToEnd {
         }
 
         @discardableResult
-        private func succeed(_ command: Command) throws -> Command {
+        func succeed(_ command: Command) throws -> Command {
             try #require(command.code == 0, "\(command.everything)")
             return command
         }
