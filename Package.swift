@@ -146,11 +146,13 @@ let modules: [Module] = [
     ),
     Module("KVAccess", .library, ["CLibCrypt", "KVBase", "KVService", "Crypto"]),
     Module("KVScript", .library),
+    Module("KVRedisFormat", .library, ["KVBase"]),
     Module(
         "KVRESP",
         .library,
         [
-            "KVAccess", "KVBase", "KVListening", "KVScript", "KVService", "KVTelemetry", "Crypto", "Logging", "NIOCore",
+            "KVAccess", "KVBase", "KVListening", "KVRedisFormat", "KVScript", "KVService", "KVTelemetry", "Crypto",
+            "Logging", "NIOCore",
             "NIOPosix",
         ]
     ),
@@ -205,7 +207,7 @@ let modules: [Module] = [
         .executable,
         [
             "KVBackup", "KVBase", "KVClient", "KVConfiguration", "KVEnvironment", "KVInspection", "KVPosix",
-            "ArgumentParser", "SystemPackage",
+            "KVRedisFormat", "ArgumentParser", "SystemPackage",
         ]
     ),
     Module("sstdump", .executable, ["KVBase", "KVInspection", "KVOfflineTool", "KVPosix", "ArgumentParser"]),
@@ -234,8 +236,8 @@ let modules: [Module] = [
         "KVClusterSimulation",
         .library,
         [
-            "KVBase", "KVController", "KVEnvironment", "KVLinearizability", "KVNode", "KVRaft", "KVReplication",
-            "KVService", "KVSimulation", "Logging",
+            "KVBase", "KVCollections", "KVController", "KVEnvironment", "KVLinearizability", "KVNode", "KVRaft",
+            "KVReplication", "KVService", "KVSimulation", "KVStorage", "Logging",
         ],
         in: "Tests/KVClusterSimulation"
     ),
@@ -246,8 +248,10 @@ let modules: [Module] = [
         "KVFuzzing",
         .library,
         [
-            "KVBase", "KVConfiguration", "KVController", "KVEnvironment", "KVFakeService", "KVHTTP", "KVLog", "KVNode",
-            "KVPeer", "KVPlacement", "KVRESP", "KVRaft", "KVReplication", "KVScript", "KVService", "KVSimulation",
+            "KVBase", "KVCollections", "KVConfiguration", "KVController", "KVEnvironment", "KVFakeService", "KVHTTP",
+            "KVLog", "KVNode",
+            "KVPeer", "KVPlacement", "KVRESP", "KVRaft", "KVRedisFormat", "KVReplication", "KVScript", "KVService",
+            "KVSimulation",
             "KVStandalone", "KVStorage", "KVTelemetry", "Logging", "NIOCore", "NIOEmbedded",
         ],
         in: "Tests/KVFuzzing"
@@ -286,6 +290,7 @@ let modules: [Module] = [
     Module("KVBaseTests", .test, ["CCRC32C", "KVBase"]),
     Module("KVBenchTests", .test, ["kvbench"]),
     Module("KVClientTests", .test, ["KVBase", "KVClient", "NIOCore", "NIOPosix"]),
+    Module("KVCollectionsTests", .test, ["KVBase", "KVCollections", "KVFakeService", "KVService"]),
     Module("KVConfigurationTests", .test, ["KVBase", "KVConfiguration"]),
     Module("KVControllerTests", .test, ["KVBase", "KVController"]),
     Module("KVCtlTests", .test, ["KVClient", "kvctl", "ArgumentParser"]),
@@ -328,11 +333,13 @@ let modules: [Module] = [
         "KVRESPTests",
         .test,
         [
-            "KVAccess", "KVBase", "KVFakeService", "KVRESP", "KVService", "KVTelemetry", "Logging", "NIOCore",
+            "KVAccess", "KVBase", "KVFakeService", "KVRESP", "KVRedisFormat", "KVService", "KVTelemetry", "Logging",
+            "NIOCore",
             "NIOEmbedded", "NIOPosix",
         ]
     ),
     Module("KVRaftTests", .test, ["KVBase", "KVRaft"]),
+    Module("KVRedisFormatTests", .test, ["KVRedisFormat"]),
     Module(
         "KVReplicationTests",
         .test,
@@ -412,7 +419,9 @@ let needed: Set<String> = {
 /// Tests compute with these modules for minutes, so debug builds optimize them too, and keep their assertions.
 let computing: Set<String> = [
     "KVBase", "KVEnvironment", "KVLog", "KVStorage", "KVRaft", "KVController", "KVService", "KVReplication", "KVNode",
-    "KVCollections", "KVPlacement", "KVScript", "KVStandalone", "KVSimulation", "KVLinearizability", "KVClusterSimulation",
+    "KVCollections", "KVPlacement", "KVScript", "KVStandalone", "KVSimulation", "KVLinearizability",
+    "KVClusterSimulation",
+    "KVRedisFormat",
 ]
 
 /// These modules are on no hot path, so they are optimized for size.

@@ -1,0 +1,119 @@
+import KVBase
+
+/// A whole value as DUMP returns it and RESTORE takes it.
+package struct DumpPayload: Equatable, Sendable {
+    /// Why a payload is refused.
+    package enum Failure: Error, Equatable {
+        case wrongVersionOrChecksum
+        case badData
+        /// A stream or the value of a module.
+        case unsupportedType
+        case tooLarge
+    }
+
+    /// Each element counts as this many bytes more than it has, which bounds the number of elements too.
+    package static let bytesPerElement = 32
+    /// The largest value that is decoded.
+    package static let bytesMax = Limits.valueBytesMax + bytesPerElement
+
+    package var type: RedisType
+    /// At least one, and exactly one for a string.
+    package var elements: [RedisElement]
+
+    package init(_ type: RedisType, _ elements: [RedisElement]) {
+        self.type = type
+        self.elements = elements
+    }
+
+    package init(decoding payload: [UInt8]) throws(Failure) {
+        guard payload.count >= RDBFormat.payloadFooterBytes else { throw .wrongVersionOrChecksum }
+        let footer = payload.suffix(RDBFormat.payloadFooterBytes)
+        guard Self.littleEndian(footer.prefix(2)) <= RDBFormat.versionMax,
+            Self.littleEndian(footer.suffix(8)) == CRC64.of(payload.dropLast(8))
+        else { throw .wrongVersionOrChecksum }
+
+        var pieces = [Array(payload.dropLast(footer.count))]
+        var reader = RDBReader(payloadOf: RedisKey([])) { pieces.popLast() ?? [] }
+        var bytes = 0
+        self.init(.string, [])
+        while true {
+            let item: RDBItem?
+            do { item = try reader.next() } catch { throw .badData }
+            switch item {
+            case .part(let part):
+                bytes += part.elements.reduce(0) { $0 + $1.byteCount + Self.bytesPerElement }
+                guard bytes <= Self.bytesMax else { throw .tooLarge }
+                type = part.type
+                elements += part.elements
+                if part.isLast { return }
+            case .tooLarge: throw .tooLarge
+            case nil: throw .badData
+            default: throw .unsupportedType
+            }
+        }
+    }
+
+    private static func littleEndian(_ bytes: ArraySlice<UInt8>) -> UInt64 {
+        bytes.reversed().reduce(0) { $0 << 8 | UInt64($1) }
+    }
+
+    /// The payload in the oldest version that can express the value, so that as many servers as possible accept it.
+    package func encoded() -> [UInt8] {
+        let expiries = elements.lazy.map { min($0.expiresAt, RDBFormat.fieldExpiryMax) }
+        let firstExpiry = type == .hash ? expiries.filter { $0 != 0 }.min() : nil
+        let stored: RDBValueType =
+            switch type {
+            case .string: .string
+            case .list: .list
+            case .set: .set
+            case .sortedSet: .sortedSetWithTextScores
+            case .hash: firstExpiry == nil ? .hash : .expiringHash
+            }
+        var bytes = [stored.rawValue]
+        if let firstExpiry { bytes.append(littleEndian: firstExpiry) }
+        if type != .string { bytes.append(length: UInt64(elements.count)) }
+        for (element, expiry) in zip(elements, expiries) {
+            if let firstExpiry { bytes.append(length: expiry == 0 ? 0 : expiry - firstExpiry + 1) }
+            bytes.append(string: element.member)
+            if type == .hash { bytes.append(string: element.value) }
+            if type == .sortedSet { bytes.append(textScore: element.score) }
+        }
+        let version = firstExpiry == nil ? RDBFormat.firstVersionWithDump : RDBFormat.firstVersionWithFieldExpiry
+        bytes.append(littleEndian: version)
+        return Self.withChecksum(bytes)
+    }
+
+    /// Completes a payload that ends with its version.
+    package static func withChecksum(_ bytes: consuming [UInt8]) -> [UInt8] {
+        let checksum = CRC64.of(bytes[...])
+        bytes.append(littleEndian: checksum)
+        return bytes
+    }
+}
+
+extension [UInt8] {
+    fileprivate mutating func append(length: UInt64) {
+        switch length {
+        case 0..<0x40: append(UInt8(length))
+        case 0x40..<0x4000: append(littleEndian: UInt16(length | 0x4000).byteSwapped)
+        case 0x4000...0xffff_ffff:
+            append(0x80)
+            append(littleEndian: UInt32(length).byteSwapped)
+        default:
+            append(0x81)
+            append(littleEndian: length.byteSwapped)
+        }
+    }
+
+    fileprivate mutating func append(string: [UInt8]) {
+        append(length: UInt64(string.count))
+        append(contentsOf: string)
+    }
+
+    fileprivate mutating func append(textScore score: Double) {
+        guard score.isFinite else { return append(score < 0 ? RDBTextScore.negativeInfinity : RDBTextScore.infinity) }
+        let text = score.description.utf8
+        append(UInt8(text.count))
+        append(contentsOf: text)
+    }
+}

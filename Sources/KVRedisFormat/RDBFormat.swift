@@ -1,0 +1,107 @@
+import KVBase
+
+// Redis's format for snapshots (RDB) and for DUMP. docs/operations/from-redis.md says which parts are supported.
+//
+//   file      "REDIS" · 4 digits of version · records · 0xff · u64 CRC-64 (from version 5; 0 if not computed)
+//   record    opcode and its fields, or: value type · string key · value
+//   payload   value type · value · u16 version · u64 CRC-64
+//   length    00 + 6 bits, 01 + 14 bits, 0x80 + u32, 0x81 + u64, all big-endian
+//   string    length · bytes, or 0xc0 + i8, 0xc1 + i16, 0xc2 + i32, or 0xc3 · packed length · length · LZF
+
+/// The numbers of the format, and the limits of its reader.
+package enum RDBFormat {
+    /// The newest version that can be read, which Redis 7.4 writes.
+    package static let versionMax = 12
+    /// The length of the signature and the version.
+    package static let headerBytes = 9
+    /// The longest string, or block of packed elements, that is read into memory.
+    package static let stringBytesMax = Limits.valueBytesMax
+    /// The most elements in one part of a value.
+    package static let partElementsMax = 5_000
+    /// The most bytes in one part of a value, unless it has only one element.
+    package static let partBytesMax = 1 << 20
+
+    static let signature = Array("REDIS".utf8)
+    static let firstVersionWithChecksum = 5
+    /// The version of Redis 2.6, which introduced DUMP.
+    static let firstVersionWithDump: UInt16 = 6
+    static let firstVersionWithFieldExpiry: UInt16 = 12
+    static let payloadFooterBytes = 10
+    /// The latest expiry of a hash's field, in milliseconds since 1970.
+    static let fieldExpiryMax: UInt64 = (1 << 48) - 1
+
+    /// Whether `head` is the beginning of an RDB file; nil if more bytes are needed to tell.
+    package static func isHeader(_ head: [UInt8]) -> Bool? {
+        let digits = head.prefix(headerBytes).dropFirst(signature.count)
+        guard zip(head, signature).allSatisfy({ $0 == $1 }), digits.allSatisfy({ (0x30...0x39).contains($0) }) else {
+            return false
+        }
+        return head.count >= headerBytes ? true : nil
+    }
+}
+
+/// The first byte of a record that is not a key.
+enum RDBOpcode: UInt8 {
+    case slotSizes = 244
+    case functions = 245
+    case draftFunction = 246
+    case moduleData = 247
+    case idleTime = 248
+    case frequency = 249
+    case property = 250
+    case databaseSizes = 251
+    case expiryInMilliseconds = 252
+    case expiryInSeconds = 253
+    case database = 254
+    case end = 255
+}
+
+/// The type of a value together with its encoding; only release candidates of Redis wrote the drafts.
+enum RDBValueType: UInt8 {
+    case string = 0
+    case list = 1
+    case set = 2
+    case sortedSetWithTextScores = 3
+    case hash = 4
+    case sortedSet = 5
+    case draftModule = 6
+    case module = 7
+    case hashZipmap = 9
+    case listZiplist = 10
+    case intset = 11
+    case sortedSetZiplist = 12
+    case hashZiplist = 13
+    case quicklist = 14
+    case stream = 15
+    case hashListpack = 16
+    case sortedSetListpack = 17
+    case quicklist2 = 18
+    case stream2 = 19
+    case setListpack = 20
+    case stream3 = 21
+    case draftExpiringHash = 22
+    case draftExpiringHashListpack = 23
+    case expiringHash = 24
+    case expiringHashListpack = 25
+
+    /// Nil for the types that this store lacks.
+    var type: RedisType? {
+        switch self {
+        case .string: .string
+        case .list, .listZiplist, .quicklist, .quicklist2: .list
+        case .set, .intset, .setListpack: .set
+        case .sortedSetWithTextScores, .sortedSet, .sortedSetZiplist, .sortedSetListpack: .sortedSet
+        case .hash, .hashZipmap, .hashZiplist, .hashListpack, .draftExpiringHash, .draftExpiringHashListpack,
+            .expiringHash, .expiringHashListpack:
+            .hash
+        case .draftModule, .module, .stream, .stream2, .stream3: nil
+        }
+    }
+}
+
+/// The lengths that stand for special values in a score that is written as text.
+enum RDBTextScore {
+    static let notANumber: UInt8 = 253
+    static let infinity: UInt8 = 254
+    static let negativeInfinity: UInt8 = 255
+}

@@ -1,0 +1,92 @@
+/// The types that both Redis and this store have.
+package enum RedisType: Sendable, CaseIterable {
+    case string
+    case hash
+    case list
+    case set
+    case sortedSet
+}
+
+/// One element of a collection; a string counts as one element.
+package struct RedisElement: Equatable, Sendable {
+    /// The field of a hash, the member of a set or a sorted set, the element of a list, or the string.
+    package var member: [UInt8]
+    /// The value of a hash's field.
+    package var value: [UInt8]
+    /// The score in a sorted set; never NaN.
+    package var score: Double
+    /// When a hash's field expires, in milliseconds since 1970; 0 for never.
+    package var expiresAt: UInt64
+
+    package init(_ member: [UInt8], value: [UInt8] = [], score: Double = 0, expiresAt: UInt64 = 0) {
+        self.member = member
+        self.value = value
+        self.score = score
+        self.expiresAt = expiresAt
+    }
+
+    package var byteCount: Int { member.count + value.count }
+}
+
+/// A key of Redis, without its value.
+package struct RedisKey: Equatable, Sendable {
+    package var name: [UInt8]
+    package var database: UInt64
+    /// In milliseconds since 1970; 0 for never.
+    package var expiresAt: UInt64
+
+    package init(_ name: [UInt8], database: UInt64 = 0, expiresAt: UInt64 = 0) {
+        self.name = name
+        self.database = database
+        self.expiresAt = expiresAt
+    }
+}
+
+/// Consecutive elements of one value, at least one.
+package struct RDBPart: Equatable, Sendable {
+    package var key: RedisKey
+    package var type: RedisType
+    package var elements: [RedisElement]
+    package var isFirst: Bool
+    package var isLast: Bool
+}
+
+/// One thing that an RDB file contains.
+package enum RDBItem: Equatable, Sendable {
+    /// The parts of one value follow each other without other items between them.
+    case part(RDBPart)
+    case stream(RedisKey)
+    /// A value of the module type with this name.
+    case moduleValue(RedisKey, type: String)
+    /// A key with a string over `RDBFormat.stringBytesMax`; this replaces the remaining parts of its value.
+    case tooLarge(RedisKey)
+    /// Data that the module with this type keeps outside of keys.
+    case moduleData(type: String)
+    case functionLibrary(name: String)
+}
+
+/// Why an RDB file or a DUMP payload cannot be read.
+package enum RDBError: Error, CustomStringConvertible {
+    case notRDB
+    case unsupportedVersion(Int)
+    /// A record that has no length, so that the reader cannot skip it.
+    case unsupported(String, offset: UInt64)
+    case truncated(offset: UInt64)
+    case damaged(String, offset: UInt64)
+    case wrongChecksum
+    /// The source of the bytes threw this error.
+    case unreadable(any Error)
+
+    package var description: String {
+        switch self {
+        case .notRDB: "the data does not start with REDIS and a version"
+        case .unsupportedVersion(let version):
+            "the RDB version is \(version), but only versions 1 to \(RDBFormat.versionMax) (Redis 7.4) are supported"
+        case .unsupported(let what, let offset): "\(what) before byte \(offset) can be neither read nor skipped"
+        case .truncated(let offset): "the data ends too early, after \(offset) bytes"
+        case .damaged(let what, let offset): "the data is damaged before byte \(offset): \(what)"
+        case .wrongChecksum: "the data is damaged: its checksum is wrong"
+        case .unreadable(let error): "\(error)"
+        }
+    }
+}

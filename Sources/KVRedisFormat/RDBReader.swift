@@ -1,0 +1,162 @@
+/// Reads an RDB file as a series of items, with bounded memory.
+///
+/// It holds one piece of the input, one packed block and one part of a value. The checksum is at the end of the file,
+/// so damage can be reported after items that it affected. Do not use the reader after it has thrown.
+package struct RDBReader {
+    private enum Stage {
+        case header
+        case records(version: Int)
+        case payload(RedisKey)
+        case ended
+    }
+
+    /// A value of which more parts follow.
+    private struct OpenValue {
+        let key: RedisKey
+        var elements: ElementReader
+        /// The element that did not fit into the previous part; nil before the first part.
+        var carried: RedisElement?
+    }
+
+    private var input: RDBInput
+    private var stage: Stage
+    private var database: UInt64 = 0
+    private var open: OpenValue?
+
+    /// Reads a file; `source` returns its next bytes, or none at its end.
+    package init(_ source: @escaping () throws -> [UInt8]) {
+        (input, stage) = (RDBInput(source), .header)
+    }
+
+    /// Reads the value in a DUMP payload, and stops before its footer.
+    package init(payloadOf key: RedisKey, _ source: @escaping () throws -> [UInt8]) {
+        (input, stage) = (RDBInput(source), .payload(key))
+    }
+
+    /// How many bytes have been decoded.
+    package var offset: UInt64 { input.offset }
+
+    /// The bytes that the source has returned beyond `offset`.
+    package var unread: ArraySlice<UInt8> { input.unread }
+
+    /// The next item, or nil at the end; empty collections are left out, as Redis does.
+    package mutating func next() throws(RDBError) -> RDBItem? {
+        while true {
+            if let value = open.take(), let item = try readPart(of: value) { return item }
+            switch stage {
+            case .header: stage = .records(version: try readVersion())
+            case .records(let version): if let item = try readRecord(version: version) { return item }
+            case .payload(let key):
+                stage = .ended
+                let type = try valueType(input.readByte())
+                if let item = try beginValue(of: key, type) { return item }
+            case .ended: return nil
+            }
+        }
+    }
+
+    private mutating func readVersion() throws(RDBError) -> Int {
+        let header = try input.readBytes(RDBFormat.headerBytes)
+        guard RDBFormat.isHeader(header) == true else { throw .notRDB }
+        let version = header.dropFirst(RDBFormat.signature.count).reduce(0) { $0 * 10 + Int($1 - 0x30) }
+        guard (1...RDBFormat.versionMax).contains(version) else { throw .unsupportedVersion(version) }
+        return version
+    }
+
+    /// Reads up to the next item, the beginning of a value, or the end.
+    private mutating func readRecord(version: Int) throws(RDBError) -> RDBItem? {
+        var expiresAt: UInt64 = 0
+        while true {
+            let first = try input.readByte()
+            switch RDBOpcode(rawValue: first) {
+            case nil:
+                let type = try valueType(first)
+                input.hasSkippedString = false
+                let key = RedisKey(try input.readString(), database: database, expiresAt: expiresAt)
+                return try beginValue(of: key, type)
+            case .expiryInSeconds:
+                expiresAt = Self.moment(Int64(Int32(truncatingIfNeeded: try input.readLittleEndian(bytes: 4))) * 1_000)
+            case .expiryInMilliseconds: expiresAt = Self.moment(Int64(bitPattern: try input.readLittleEndian(bytes: 8)))
+            case .database: database = try input.readLength()
+            case .frequency: try input.skip(1)
+            case .idleTime: try input.skipLengths(1)
+            case .databaseSizes: try input.skipLengths(2)
+            case .slotSizes: try input.skipLengths(3)
+            case .property:
+                try input.skipString()
+                try input.skipString()
+            case .moduleData: return .moduleData(type: try input.skipModule())
+            case .functions: return .functionLibrary(name: Self.libraryName(try input.readString()))
+            case .draftFunction: throw .unsupported("a function of a Redis 7.0 release candidate", offset: offset)
+            case .end:
+                stage = .ended
+                if version >= RDBFormat.firstVersionWithChecksum { try verifyChecksum() }
+                return nil
+            }
+        }
+    }
+
+    private mutating func verifyChecksum() throws(RDBError) {
+        let computed = input.checksum
+        let stated = try input.readLittleEndian(bytes: 8)
+        guard stated == computed || stated == 0 else { throw .wrongChecksum }
+    }
+
+    private func valueType(_ byte: UInt8) throws(RDBError) -> RDBValueType {
+        guard let type = RDBValueType(rawValue: byte) else {
+            throw .unsupported("the unknown type \(byte)", offset: offset)
+        }
+        return type
+    }
+
+    /// Opens a value, or skips it and returns the item that says so.
+    private mutating func beginValue(of key: RedisKey, _ stored: RDBValueType) throws(RDBError) -> RDBItem? {
+        if let type = stored.type {
+            open = OpenValue(key: key, elements: try ElementReader(type, stored: stored, &input))
+            return nil
+        }
+        switch stored {
+        case .draftModule: throw .unsupported("a module value of a Redis 4.0 release candidate", offset: offset)
+        case .module: return .moduleValue(key, type: try input.skipModule())
+        default:
+            try input.skipStream(stored)
+            return .stream(key)
+        }
+    }
+
+    /// Nil if the value is empty.
+    private mutating func readPart(of value: consuming OpenValue) throws(RDBError) -> RDBItem? {
+        var part = RDBPart(
+            key: value.key,
+            type: value.elements.type,
+            elements: value.carried.map { [$0] } ?? [],
+            isFirst: value.carried == nil,
+            isLast: true
+        )
+        var bytes = value.carried?.byteCount ?? 0
+        while let element = try value.elements.next(&input) {
+            if input.hasSkippedString { continue }
+            bytes += element.byteCount
+            let isFull = bytes > RDBFormat.partBytesMax || part.elements.count == RDBFormat.partElementsMax
+            if isFull, !part.elements.isEmpty {
+                value.carried = element
+                open = value
+                part.isLast = false
+                return .part(part)
+            }
+            part.elements.append(element)
+        }
+        if input.hasSkippedString { return .tooLarge(part.key) }
+        return part.elements.isEmpty ? nil : .part(part)
+    }
+
+    /// Times before 1970 have passed like any other, but 0 would mean "never".
+    private static func moment(_ milliseconds: Int64) -> UInt64 { UInt64(max(1, milliseconds)) }
+
+    /// The name in a library's first line, which reads `#!lua name=…`.
+    private static func libraryName(_ code: [UInt8]) -> String {
+        let words = code.prefix(256).prefix { $0 != UInt8(ascii: "\n") }.split { $0 <= UInt8(ascii: " ") }
+        let name = words.first { $0.starts(with: "name=".utf8) }?.dropFirst(5)
+        return String(decoding: name ?? [], as: UTF8.self)
+    }
+}
