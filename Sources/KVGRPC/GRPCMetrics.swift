@@ -108,6 +108,12 @@ enum GRPCMethod: String, CaseIterable {
     case openSession = "OpenSession"
     case keepSession = "KeepSession"
     case endSession = "EndSession"
+    case readElements = "ReadElements"
+    case replaceElements = "ReplaceElements"
+    case addElements = "AddElements"
+    case removeElements = "RemoveElements"
+    case popElements = "PopElements"
+    case incrementElement = "IncrementElement"
     case check = "Check"
     case watch = "Watch"
     case reflection = "ServerReflectionInfo"
@@ -124,10 +130,10 @@ enum GRPCMethod: String, CaseIterable {
     /// What one call of it is, where it is one operation.
     var operation: GRPCMetrics.Operation? {
         switch self {
-        case .get: .get
-        case .put: .put
-        case .delete: .delete
-        case .increment: .increment
+        case .get, .readElements: .get
+        case .put, .replaceElements, .addElements: .put
+        case .delete, .removeElements, .popElements: .delete
+        case .increment, .incrementElement: .increment
         case .batch: .batch
         case .scan: .scan
         default: nil
@@ -141,6 +147,7 @@ enum GRPCMethod: String, CaseIterable {
     var isWrite: Bool {
         switch self {
         case .put, .delete, .increment, .batch, .pipeline, .openSession, .keepSession, .endSession: true
+        case .replaceElements, .addElements, .removeElements, .popElements, .incrementElement: true
         default: false
         }
     }

@@ -19,6 +19,7 @@ import Testing
         .tooLarge: Row(code: .invalidArgument),
         .notAnInteger: Row(code: .failedPrecondition),
         .notANumber: Row(code: .failedPrecondition),
+        .wrongType: Row(code: .failedPrecondition),
         .outOfRange: Row(code: .outOfRange),
         .noLeader: Row(code: .unavailable, waits: true, isRetryable: true),
         .notLeader: Row(code: .unavailable, waits: true, isRetryable: true),

@@ -117,6 +117,28 @@ def scans(node, other):
     print(f">>> Scan scan-, three before scan-2000, backwards, without values\n{[(row.key, row.value) for row in found]}")
 
 
+def collections(node, other):
+    print("# Collections")
+    board = {"key": b"board", "type": kv.VALUE_TYPE_ZSET}
+    scores = [kv.Element(member=b"ada", score=36), kv.Element(member=b"bob", score=7.5)]
+    create = kv.ReplaceElementsRequest(**board, elements=scores, condition=kv.Condition(absent=True))
+    show("ReplaceElements board, if absent", node.ReplaceElements(create, timeout=SECONDS))
+    refused("the same again", lambda: other.ReplaceElements(create, timeout=SECONDS))
+    show("IncrementElement board bob 40", other.IncrementElement(
+        kv.IncrementElementRequest(**board, member=b"bob", by=40, condition=kv.Condition(present=True)), timeout=SECONDS))
+    show("ReadElements board, highest first", node.ReadElements(
+        kv.ReadElementsRequest(**board, indexes=kv.ReadElementsRequest.IndexRange(reverse=True)), timeout=SECONDS))
+    show("RemoveElements board ada", node.RemoveElements(kv.RemoveElementsRequest(**board, members=[b"ada"]), timeout=SECONDS))
+    show("Get board, without its value", other.Get(kv.GetRequest(key=b"board", without_value=True), timeout=SECONDS))
+    refused("Get board", lambda: other.Get(kv.GetRequest(key=b"board"), timeout=SECONDS))
+    jobs = {"key": b"jobs", "type": kv.VALUE_TYPE_LIST}
+    show("AddElements jobs a b", node.AddElements(
+        kv.AddElementsRequest(**jobs, elements=[kv.Element(member=b"a"), kv.Element(member=b"b")]), timeout=SECONDS))
+    for stub, call in ((node, "PopElements jobs, with an idempotency key"), (other, "the same again")):
+        show(call, stub.PopElements(kv.PopElementsRequest(**jobs), metadata=(("idempotency-key", "pop-1"),), timeout=SECONDS))
+    show("ReadElements jobs", other.ReadElements(kv.ReadElementsRequest(key=b"jobs"), timeout=SECONDS))
+
+
 def once(node, other):
     print("# Writes that take effect once")
     token = (("idempotency-key", "order-7"),)
@@ -197,6 +219,7 @@ def main():
     errors(node)
     batches(node)
     scans(node, other)
+    collections(node, other)
     once(node, other)
     pipeline(other)
     standard(channels[0])

@@ -4,7 +4,7 @@ import NIOHPACK
 ///
 /// What has a session, a compression or metadata that is not known to change nothing is none; gRPC's own server answers that, and every other call.
 struct PlainCall {
-    /// Get, Put, Delete, Increment or Pipeline.
+    /// A call on one key, or Pipeline.
     let method: GRPCMethod
     /// The `authorization` field.
     private(set) var authorization: String?
@@ -12,7 +12,10 @@ struct PlainCall {
     private(set) var timeout: GRPCTimeout?
 
     private static let methods = Dictionary(
-        uniqueKeysWithValues: [GRPCMethod.get, .put, .delete, .increment, .pipeline].map { ($0.path, $0) }
+        uniqueKeysWithValues: [
+            GRPCMethod.get, .put, .delete, .increment, .pipeline, .readElements, .replaceElements, .addElements,
+            .removeElements, .popElements, .incrementElement,
+        ].map { ($0.path, $0) }
     )
     private static let ignored: Set<String> = [
         ":authority", ":scheme", "user-agent", "accept-encoding", "grpc-accept-encoding",

@@ -152,6 +152,18 @@ final class PlainCallHandler: ChannelDuplexHandler, ReplySink, @unchecked Sendab
         case .put: return try? reader.add(Kv_V1_PutRequest(serializedBytes: bytes), to: &batch, tag: 0)
         case .delete: return try? reader.add(Kv_V1_DeleteRequest(serializedBytes: bytes), to: &batch, tag: 0)
         case .increment: return try? reader.add(Kv_V1_IncrementRequest(serializedBytes: bytes), to: &batch, tag: 0)
+        case .readElements:
+            return try? reader.add(Kv_V1_ReadElementsRequest(serializedBytes: bytes), to: &batch, tag: 0)
+        case .replaceElements:
+            return try? reader.add(Kv_V1_ReplaceElementsRequest(serializedBytes: bytes), to: &batch, tag: 0)
+        case .addElements:
+            return try? reader.add(Kv_V1_AddElementsRequest(serializedBytes: bytes), to: &batch, tag: 0)
+        case .removeElements:
+            return try? reader.add(Kv_V1_RemoveElementsRequest(serializedBytes: bytes), to: &batch, tag: 0)
+        case .popElements:
+            return try? reader.add(Kv_V1_PopElementsRequest(serializedBytes: bytes), to: &batch, tag: 0)
+        case .incrementElement:
+            return try? reader.add(Kv_V1_IncrementElementRequest(serializedBytes: bytes), to: &batch, tag: 0)
         default: return nil
         }
     }

@@ -150,6 +150,84 @@ internal enum Kv_V1_KV: Sendable {
                 type: .unary
             )
         }
+        /// Namespace for "ReadElements" metadata.
+        internal enum ReadElements: Sendable {
+            /// Request type for "ReadElements".
+            internal typealias Input = Kv_V1_ReadElementsRequest
+            /// Response type for "ReadElements".
+            internal typealias Output = Kv_V1_ReadElementsResponse
+            /// Descriptor for "ReadElements".
+            internal static let descriptor = GRPCCore.MethodDescriptor(
+                service: GRPCCore.ServiceDescriptor(fullyQualifiedService: "kv.v1.KV"),
+                method: "ReadElements",
+                type: .unary
+            )
+        }
+        /// Namespace for "ReplaceElements" metadata.
+        internal enum ReplaceElements: Sendable {
+            /// Request type for "ReplaceElements".
+            internal typealias Input = Kv_V1_ReplaceElementsRequest
+            /// Response type for "ReplaceElements".
+            internal typealias Output = Kv_V1_ReplaceElementsResponse
+            /// Descriptor for "ReplaceElements".
+            internal static let descriptor = GRPCCore.MethodDescriptor(
+                service: GRPCCore.ServiceDescriptor(fullyQualifiedService: "kv.v1.KV"),
+                method: "ReplaceElements",
+                type: .unary
+            )
+        }
+        /// Namespace for "AddElements" metadata.
+        internal enum AddElements: Sendable {
+            /// Request type for "AddElements".
+            internal typealias Input = Kv_V1_AddElementsRequest
+            /// Response type for "AddElements".
+            internal typealias Output = Kv_V1_AddElementsResponse
+            /// Descriptor for "AddElements".
+            internal static let descriptor = GRPCCore.MethodDescriptor(
+                service: GRPCCore.ServiceDescriptor(fullyQualifiedService: "kv.v1.KV"),
+                method: "AddElements",
+                type: .unary
+            )
+        }
+        /// Namespace for "RemoveElements" metadata.
+        internal enum RemoveElements: Sendable {
+            /// Request type for "RemoveElements".
+            internal typealias Input = Kv_V1_RemoveElementsRequest
+            /// Response type for "RemoveElements".
+            internal typealias Output = Kv_V1_RemoveElementsResponse
+            /// Descriptor for "RemoveElements".
+            internal static let descriptor = GRPCCore.MethodDescriptor(
+                service: GRPCCore.ServiceDescriptor(fullyQualifiedService: "kv.v1.KV"),
+                method: "RemoveElements",
+                type: .unary
+            )
+        }
+        /// Namespace for "PopElements" metadata.
+        internal enum PopElements: Sendable {
+            /// Request type for "PopElements".
+            internal typealias Input = Kv_V1_PopElementsRequest
+            /// Response type for "PopElements".
+            internal typealias Output = Kv_V1_PopElementsResponse
+            /// Descriptor for "PopElements".
+            internal static let descriptor = GRPCCore.MethodDescriptor(
+                service: GRPCCore.ServiceDescriptor(fullyQualifiedService: "kv.v1.KV"),
+                method: "PopElements",
+                type: .unary
+            )
+        }
+        /// Namespace for "IncrementElement" metadata.
+        internal enum IncrementElement: Sendable {
+            /// Request type for "IncrementElement".
+            internal typealias Input = Kv_V1_IncrementElementRequest
+            /// Response type for "IncrementElement".
+            internal typealias Output = Kv_V1_IncrementElementResponse
+            /// Descriptor for "IncrementElement".
+            internal static let descriptor = GRPCCore.MethodDescriptor(
+                service: GRPCCore.ServiceDescriptor(fullyQualifiedService: "kv.v1.KV"),
+                method: "IncrementElement",
+                type: .unary
+            )
+        }
         /// Descriptors for all methods in the "kv.v1.KV" service.
         internal static let descriptors: [GRPCCore.MethodDescriptor] = [
             Get.descriptor,
@@ -161,7 +239,13 @@ internal enum Kv_V1_KV: Sendable {
             Pipeline.descriptor,
             OpenSession.descriptor,
             KeepSession.descriptor,
-            EndSession.descriptor
+            EndSession.descriptor,
+            ReadElements.descriptor,
+            ReplaceElements.descriptor,
+            AddElements.descriptor,
+            RemoveElements.descriptor,
+            PopElements.descriptor,
+            IncrementElement.descriptor
         ]
     }
 }
@@ -208,7 +292,7 @@ extension Kv_V1_KV {
         ///
         /// > Source IDL Documentation:
         /// >
-        /// > Reads a key.
+        /// > Reads a string. With without_value, it finds a key of any type.
         ///
         /// - Parameters:
         ///   - request: A streaming request of `Kv_V1_GetRequest` messages.
@@ -226,7 +310,7 @@ extension Kv_V1_KV {
         ///
         /// > Source IDL Documentation:
         /// >
-        /// > Writes a key.
+        /// > Writes a string, replacing a value of any type.
         ///
         /// - Parameters:
         ///   - request: A streaming request of `Kv_V1_PutRequest` messages.
@@ -244,7 +328,7 @@ extension Kv_V1_KV {
         ///
         /// > Source IDL Documentation:
         /// >
-        /// > Removes a key.
+        /// > Removes a key of any type.
         ///
         /// - Parameters:
         ///   - request: A streaming request of `Kv_V1_DeleteRequest` messages.
@@ -384,6 +468,114 @@ extension Kv_V1_KV {
             request: GRPCCore.StreamingServerRequest<Kv_V1_EndSessionRequest>,
             context: GRPCCore.ServerContext
         ) async throws -> GRPCCore.StreamingServerResponse<Kv_V1_EndSessionResponse>
+
+        /// Handle the "ReadElements" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Reads a page, a range or one element of a hash, a list, a set or a sorted set.
+        ///
+        /// - Parameters:
+        ///   - request: A streaming request of `Kv_V1_ReadElementsRequest` messages.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A streaming response of `Kv_V1_ReadElementsResponse` messages.
+        func readElements(
+            request: GRPCCore.StreamingServerRequest<Kv_V1_ReadElementsRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.StreamingServerResponse<Kv_V1_ReadElementsResponse>
+
+        /// Handle the "ReplaceElements" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Creates a collection from its elements, replacing a value of any type.
+        ///
+        /// - Parameters:
+        ///   - request: A streaming request of `Kv_V1_ReplaceElementsRequest` messages.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A streaming response of `Kv_V1_ReplaceElementsResponse` messages.
+        func replaceElements(
+            request: GRPCCore.StreamingServerRequest<Kv_V1_ReplaceElementsRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.StreamingServerResponse<Kv_V1_ReplaceElementsResponse>
+
+        /// Handle the "AddElements" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Extends a collection, or creates it if the key is absent. The key keeps its expiry.
+        ///
+        /// - Parameters:
+        ///   - request: A streaming request of `Kv_V1_AddElementsRequest` messages.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A streaming response of `Kv_V1_AddElementsResponse` messages.
+        func addElements(
+            request: GRPCCore.StreamingServerRequest<Kv_V1_AddElementsRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.StreamingServerResponse<Kv_V1_AddElementsResponse>
+
+        /// Handle the "RemoveElements" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Removes the named elements. The key is removed with its last element.
+        ///
+        /// - Parameters:
+        ///   - request: A streaming request of `Kv_V1_RemoveElementsRequest` messages.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A streaming response of `Kv_V1_RemoveElementsResponse` messages.
+        func removeElements(
+            request: GRPCCore.StreamingServerRequest<Kv_V1_RemoveElementsRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.StreamingServerResponse<Kv_V1_RemoveElementsResponse>
+
+        /// Handle the "PopElements" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Removes elements from a list, a set or a sorted set, and returns them.
+        ///
+        /// - Parameters:
+        ///   - request: A streaming request of `Kv_V1_PopElementsRequest` messages.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A streaming response of `Kv_V1_PopElementsResponse` messages.
+        func popElements(
+            request: GRPCCore.StreamingServerRequest<Kv_V1_PopElementsRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.StreamingServerResponse<Kv_V1_PopElementsResponse>
+
+        /// Handle the "IncrementElement" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Adds to a hash's field or to a member's score; an absent one counts as 0.
+        ///
+        /// - Parameters:
+        ///   - request: A streaming request of `Kv_V1_IncrementElementRequest` messages.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A streaming response of `Kv_V1_IncrementElementResponse` messages.
+        func incrementElement(
+            request: GRPCCore.StreamingServerRequest<Kv_V1_IncrementElementRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.StreamingServerResponse<Kv_V1_IncrementElementResponse>
     }
 
     /// Service protocol for the "kv.v1.KV" service.
@@ -414,7 +606,7 @@ extension Kv_V1_KV {
         ///
         /// > Source IDL Documentation:
         /// >
-        /// > Reads a key.
+        /// > Reads a string. With without_value, it finds a key of any type.
         ///
         /// - Parameters:
         ///   - request: A request containing a single `Kv_V1_GetRequest` message.
@@ -432,7 +624,7 @@ extension Kv_V1_KV {
         ///
         /// > Source IDL Documentation:
         /// >
-        /// > Writes a key.
+        /// > Writes a string, replacing a value of any type.
         ///
         /// - Parameters:
         ///   - request: A request containing a single `Kv_V1_PutRequest` message.
@@ -450,7 +642,7 @@ extension Kv_V1_KV {
         ///
         /// > Source IDL Documentation:
         /// >
-        /// > Removes a key.
+        /// > Removes a key of any type.
         ///
         /// - Parameters:
         ///   - request: A request containing a single `Kv_V1_DeleteRequest` message.
@@ -590,6 +782,114 @@ extension Kv_V1_KV {
             request: GRPCCore.ServerRequest<Kv_V1_EndSessionRequest>,
             context: GRPCCore.ServerContext
         ) async throws -> GRPCCore.ServerResponse<Kv_V1_EndSessionResponse>
+
+        /// Handle the "ReadElements" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Reads a page, a range or one element of a hash, a list, a set or a sorted set.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Kv_V1_ReadElementsRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A response containing a single `Kv_V1_ReadElementsResponse` message.
+        func readElements(
+            request: GRPCCore.ServerRequest<Kv_V1_ReadElementsRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.ServerResponse<Kv_V1_ReadElementsResponse>
+
+        /// Handle the "ReplaceElements" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Creates a collection from its elements, replacing a value of any type.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Kv_V1_ReplaceElementsRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A response containing a single `Kv_V1_ReplaceElementsResponse` message.
+        func replaceElements(
+            request: GRPCCore.ServerRequest<Kv_V1_ReplaceElementsRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.ServerResponse<Kv_V1_ReplaceElementsResponse>
+
+        /// Handle the "AddElements" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Extends a collection, or creates it if the key is absent. The key keeps its expiry.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Kv_V1_AddElementsRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A response containing a single `Kv_V1_AddElementsResponse` message.
+        func addElements(
+            request: GRPCCore.ServerRequest<Kv_V1_AddElementsRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.ServerResponse<Kv_V1_AddElementsResponse>
+
+        /// Handle the "RemoveElements" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Removes the named elements. The key is removed with its last element.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Kv_V1_RemoveElementsRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A response containing a single `Kv_V1_RemoveElementsResponse` message.
+        func removeElements(
+            request: GRPCCore.ServerRequest<Kv_V1_RemoveElementsRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.ServerResponse<Kv_V1_RemoveElementsResponse>
+
+        /// Handle the "PopElements" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Removes elements from a list, a set or a sorted set, and returns them.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Kv_V1_PopElementsRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A response containing a single `Kv_V1_PopElementsResponse` message.
+        func popElements(
+            request: GRPCCore.ServerRequest<Kv_V1_PopElementsRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.ServerResponse<Kv_V1_PopElementsResponse>
+
+        /// Handle the "IncrementElement" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Adds to a hash's field or to a member's score; an absent one counts as 0.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Kv_V1_IncrementElementRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A response containing a single `Kv_V1_IncrementElementResponse` message.
+        func incrementElement(
+            request: GRPCCore.ServerRequest<Kv_V1_IncrementElementRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.ServerResponse<Kv_V1_IncrementElementResponse>
     }
 
     /// Simple service protocol for the "kv.v1.KV" service.
@@ -618,7 +918,7 @@ extension Kv_V1_KV {
         ///
         /// > Source IDL Documentation:
         /// >
-        /// > Reads a key.
+        /// > Reads a string. With without_value, it finds a key of any type.
         ///
         /// - Parameters:
         ///   - request: A `Kv_V1_GetRequest` message.
@@ -636,7 +936,7 @@ extension Kv_V1_KV {
         ///
         /// > Source IDL Documentation:
         /// >
-        /// > Writes a key.
+        /// > Writes a string, replacing a value of any type.
         ///
         /// - Parameters:
         ///   - request: A `Kv_V1_PutRequest` message.
@@ -654,7 +954,7 @@ extension Kv_V1_KV {
         ///
         /// > Source IDL Documentation:
         /// >
-        /// > Removes a key.
+        /// > Removes a key of any type.
         ///
         /// - Parameters:
         ///   - request: A `Kv_V1_DeleteRequest` message.
@@ -796,6 +1096,114 @@ extension Kv_V1_KV {
             request: Kv_V1_EndSessionRequest,
             context: GRPCCore.ServerContext
         ) async throws -> Kv_V1_EndSessionResponse
+
+        /// Handle the "ReadElements" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Reads a page, a range or one element of a hash, a list, a set or a sorted set.
+        ///
+        /// - Parameters:
+        ///   - request: A `Kv_V1_ReadElementsRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A `Kv_V1_ReadElementsResponse` to respond with.
+        func readElements(
+            request: Kv_V1_ReadElementsRequest,
+            context: GRPCCore.ServerContext
+        ) async throws -> Kv_V1_ReadElementsResponse
+
+        /// Handle the "ReplaceElements" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Creates a collection from its elements, replacing a value of any type.
+        ///
+        /// - Parameters:
+        ///   - request: A `Kv_V1_ReplaceElementsRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A `Kv_V1_ReplaceElementsResponse` to respond with.
+        func replaceElements(
+            request: Kv_V1_ReplaceElementsRequest,
+            context: GRPCCore.ServerContext
+        ) async throws -> Kv_V1_ReplaceElementsResponse
+
+        /// Handle the "AddElements" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Extends a collection, or creates it if the key is absent. The key keeps its expiry.
+        ///
+        /// - Parameters:
+        ///   - request: A `Kv_V1_AddElementsRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A `Kv_V1_AddElementsResponse` to respond with.
+        func addElements(
+            request: Kv_V1_AddElementsRequest,
+            context: GRPCCore.ServerContext
+        ) async throws -> Kv_V1_AddElementsResponse
+
+        /// Handle the "RemoveElements" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Removes the named elements. The key is removed with its last element.
+        ///
+        /// - Parameters:
+        ///   - request: A `Kv_V1_RemoveElementsRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A `Kv_V1_RemoveElementsResponse` to respond with.
+        func removeElements(
+            request: Kv_V1_RemoveElementsRequest,
+            context: GRPCCore.ServerContext
+        ) async throws -> Kv_V1_RemoveElementsResponse
+
+        /// Handle the "PopElements" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Removes elements from a list, a set or a sorted set, and returns them.
+        ///
+        /// - Parameters:
+        ///   - request: A `Kv_V1_PopElementsRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A `Kv_V1_PopElementsResponse` to respond with.
+        func popElements(
+            request: Kv_V1_PopElementsRequest,
+            context: GRPCCore.ServerContext
+        ) async throws -> Kv_V1_PopElementsResponse
+
+        /// Handle the "IncrementElement" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Adds to a hash's field or to a member's score; an absent one counts as 0.
+        ///
+        /// - Parameters:
+        ///   - request: A `Kv_V1_IncrementElementRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A `Kv_V1_IncrementElementResponse` to respond with.
+        func incrementElement(
+            request: Kv_V1_IncrementElementRequest,
+            context: GRPCCore.ServerContext
+        ) async throws -> Kv_V1_IncrementElementResponse
     }
 }
 
@@ -913,6 +1321,72 @@ extension Kv_V1_KV.StreamingServiceProtocol {
                 )
             }
         )
+        router.registerHandler(
+            forMethod: Kv_V1_KV.Method.ReadElements.descriptor,
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Kv_V1_ReadElementsRequest>(),
+            serializer: GRPCProtobuf.ProtobufSerializer<Kv_V1_ReadElementsResponse>(),
+            handler: { request, context in
+                try await self.readElements(
+                    request: request,
+                    context: context
+                )
+            }
+        )
+        router.registerHandler(
+            forMethod: Kv_V1_KV.Method.ReplaceElements.descriptor,
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Kv_V1_ReplaceElementsRequest>(),
+            serializer: GRPCProtobuf.ProtobufSerializer<Kv_V1_ReplaceElementsResponse>(),
+            handler: { request, context in
+                try await self.replaceElements(
+                    request: request,
+                    context: context
+                )
+            }
+        )
+        router.registerHandler(
+            forMethod: Kv_V1_KV.Method.AddElements.descriptor,
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Kv_V1_AddElementsRequest>(),
+            serializer: GRPCProtobuf.ProtobufSerializer<Kv_V1_AddElementsResponse>(),
+            handler: { request, context in
+                try await self.addElements(
+                    request: request,
+                    context: context
+                )
+            }
+        )
+        router.registerHandler(
+            forMethod: Kv_V1_KV.Method.RemoveElements.descriptor,
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Kv_V1_RemoveElementsRequest>(),
+            serializer: GRPCProtobuf.ProtobufSerializer<Kv_V1_RemoveElementsResponse>(),
+            handler: { request, context in
+                try await self.removeElements(
+                    request: request,
+                    context: context
+                )
+            }
+        )
+        router.registerHandler(
+            forMethod: Kv_V1_KV.Method.PopElements.descriptor,
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Kv_V1_PopElementsRequest>(),
+            serializer: GRPCProtobuf.ProtobufSerializer<Kv_V1_PopElementsResponse>(),
+            handler: { request, context in
+                try await self.popElements(
+                    request: request,
+                    context: context
+                )
+            }
+        )
+        router.registerHandler(
+            forMethod: Kv_V1_KV.Method.IncrementElement.descriptor,
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Kv_V1_IncrementElementRequest>(),
+            serializer: GRPCProtobuf.ProtobufSerializer<Kv_V1_IncrementElementResponse>(),
+            handler: { request, context in
+                try await self.incrementElement(
+                    request: request,
+                    context: context
+                )
+            }
+        )
     }
 }
 
@@ -1012,6 +1486,72 @@ extension Kv_V1_KV.ServiceProtocol {
         context: GRPCCore.ServerContext
     ) async throws -> GRPCCore.StreamingServerResponse<Kv_V1_EndSessionResponse> {
         let response = try await self.endSession(
+            request: GRPCCore.ServerRequest(stream: request),
+            context: context
+        )
+        return GRPCCore.StreamingServerResponse(single: response)
+    }
+
+    internal func readElements(
+        request: GRPCCore.StreamingServerRequest<Kv_V1_ReadElementsRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.StreamingServerResponse<Kv_V1_ReadElementsResponse> {
+        let response = try await self.readElements(
+            request: GRPCCore.ServerRequest(stream: request),
+            context: context
+        )
+        return GRPCCore.StreamingServerResponse(single: response)
+    }
+
+    internal func replaceElements(
+        request: GRPCCore.StreamingServerRequest<Kv_V1_ReplaceElementsRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.StreamingServerResponse<Kv_V1_ReplaceElementsResponse> {
+        let response = try await self.replaceElements(
+            request: GRPCCore.ServerRequest(stream: request),
+            context: context
+        )
+        return GRPCCore.StreamingServerResponse(single: response)
+    }
+
+    internal func addElements(
+        request: GRPCCore.StreamingServerRequest<Kv_V1_AddElementsRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.StreamingServerResponse<Kv_V1_AddElementsResponse> {
+        let response = try await self.addElements(
+            request: GRPCCore.ServerRequest(stream: request),
+            context: context
+        )
+        return GRPCCore.StreamingServerResponse(single: response)
+    }
+
+    internal func removeElements(
+        request: GRPCCore.StreamingServerRequest<Kv_V1_RemoveElementsRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.StreamingServerResponse<Kv_V1_RemoveElementsResponse> {
+        let response = try await self.removeElements(
+            request: GRPCCore.ServerRequest(stream: request),
+            context: context
+        )
+        return GRPCCore.StreamingServerResponse(single: response)
+    }
+
+    internal func popElements(
+        request: GRPCCore.StreamingServerRequest<Kv_V1_PopElementsRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.StreamingServerResponse<Kv_V1_PopElementsResponse> {
+        let response = try await self.popElements(
+            request: GRPCCore.ServerRequest(stream: request),
+            context: context
+        )
+        return GRPCCore.StreamingServerResponse(single: response)
+    }
+
+    internal func incrementElement(
+        request: GRPCCore.StreamingServerRequest<Kv_V1_IncrementElementRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.StreamingServerResponse<Kv_V1_IncrementElementResponse> {
+        let response = try await self.incrementElement(
             request: GRPCCore.ServerRequest(stream: request),
             context: context
         )
@@ -1153,6 +1693,84 @@ extension Kv_V1_KV.SimpleServiceProtocol {
     ) async throws -> GRPCCore.ServerResponse<Kv_V1_EndSessionResponse> {
         return GRPCCore.ServerResponse<Kv_V1_EndSessionResponse>(
             message: try await self.endSession(
+                request: request.message,
+                context: context
+            ),
+            metadata: [:]
+        )
+    }
+
+    internal func readElements(
+        request: GRPCCore.ServerRequest<Kv_V1_ReadElementsRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.ServerResponse<Kv_V1_ReadElementsResponse> {
+        return GRPCCore.ServerResponse<Kv_V1_ReadElementsResponse>(
+            message: try await self.readElements(
+                request: request.message,
+                context: context
+            ),
+            metadata: [:]
+        )
+    }
+
+    internal func replaceElements(
+        request: GRPCCore.ServerRequest<Kv_V1_ReplaceElementsRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.ServerResponse<Kv_V1_ReplaceElementsResponse> {
+        return GRPCCore.ServerResponse<Kv_V1_ReplaceElementsResponse>(
+            message: try await self.replaceElements(
+                request: request.message,
+                context: context
+            ),
+            metadata: [:]
+        )
+    }
+
+    internal func addElements(
+        request: GRPCCore.ServerRequest<Kv_V1_AddElementsRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.ServerResponse<Kv_V1_AddElementsResponse> {
+        return GRPCCore.ServerResponse<Kv_V1_AddElementsResponse>(
+            message: try await self.addElements(
+                request: request.message,
+                context: context
+            ),
+            metadata: [:]
+        )
+    }
+
+    internal func removeElements(
+        request: GRPCCore.ServerRequest<Kv_V1_RemoveElementsRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.ServerResponse<Kv_V1_RemoveElementsResponse> {
+        return GRPCCore.ServerResponse<Kv_V1_RemoveElementsResponse>(
+            message: try await self.removeElements(
+                request: request.message,
+                context: context
+            ),
+            metadata: [:]
+        )
+    }
+
+    internal func popElements(
+        request: GRPCCore.ServerRequest<Kv_V1_PopElementsRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.ServerResponse<Kv_V1_PopElementsResponse> {
+        return GRPCCore.ServerResponse<Kv_V1_PopElementsResponse>(
+            message: try await self.popElements(
+                request: request.message,
+                context: context
+            ),
+            metadata: [:]
+        )
+    }
+
+    internal func incrementElement(
+        request: GRPCCore.ServerRequest<Kv_V1_IncrementElementRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.ServerResponse<Kv_V1_IncrementElementResponse> {
+        return GRPCCore.ServerResponse<Kv_V1_IncrementElementResponse>(
+            message: try await self.incrementElement(
                 request: request.message,
                 context: context
             ),

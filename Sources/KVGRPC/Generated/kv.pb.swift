@@ -76,6 +76,96 @@ nonisolated enum Kv_V1_Consistency: SwiftProtobuf.Enum, Swift.CaseIterable {
 
 }
 
+/// The type of a key's value. A request for another type fails with FAILED_PRECONDITION and the reason WRONG_TYPE.
+nonisolated enum Kv_V1_ValueType: SwiftProtobuf.Enum, Swift.CaseIterable {
+  typealias RawValue = Int
+  case string // = 0
+  case hash // = 1
+  case list // = 2
+  case set // = 3
+
+  /// A sorted set.
+  case zset // = 4
+  case UNRECOGNIZED(Int)
+
+  init() {
+    self = .string
+  }
+
+  init?(rawValue: Int) {
+    switch rawValue {
+    case 0: self = .string
+    case 1: self = .hash
+    case 2: self = .list
+    case 3: self = .set
+    case 4: self = .zset
+    default: self = .UNRECOGNIZED(rawValue)
+    }
+  }
+
+  var rawValue: Int {
+    switch self {
+    case .string: return 0
+    case .hash: return 1
+    case .list: return 2
+    case .set: return 3
+    case .zset: return 4
+    case .UNRECOGNIZED(let i): return i
+    }
+  }
+
+  // The compiler won't synthesize support with the UNRECOGNIZED case.
+  static let allCases: [Kv_V1_ValueType] = [
+    .string,
+    .hash,
+    .list,
+    .set,
+    .zset,
+  ]
+
+}
+
+/// One end of a list or a sorted set. The first element has the index 0, and the lowest score.
+nonisolated enum Kv_V1_End: SwiftProtobuf.Enum, Swift.CaseIterable {
+  typealias RawValue = Int
+
+  /// The last end for adding and the first end for popping, so that a list works as a queue.
+  case unspecified // = 0
+  case first // = 1
+  case last // = 2
+  case UNRECOGNIZED(Int)
+
+  init() {
+    self = .unspecified
+  }
+
+  init?(rawValue: Int) {
+    switch rawValue {
+    case 0: self = .unspecified
+    case 1: self = .first
+    case 2: self = .last
+    default: self = .UNRECOGNIZED(rawValue)
+    }
+  }
+
+  var rawValue: Int {
+    switch self {
+    case .unspecified: return 0
+    case .first: return 1
+    case .last: return 2
+    case .UNRECOGNIZED(let i): return i
+    }
+  }
+
+  // The compiler won't synthesize support with the UNRECOGNIZED case.
+  static let allCases: [Kv_V1_End] = [
+    .unspecified,
+    .first,
+    .last,
+  ]
+
+}
+
 /// When a write takes effect; where it does not, the call fails with FAILED_PRECONDITION and the reason CONDITION_FAILED.
 nonisolated struct Kv_V1_Condition: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
@@ -202,7 +292,7 @@ nonisolated struct Kv_V1_GetResponse: Sendable {
 
   var value: Data = Data()
 
-  /// The value's length in bytes.
+  /// The value's length in bytes; 0 for a collection.
   var length: UInt64 = 0
 
   /// Grows with every change of the key and never repeats.
@@ -210,6 +300,8 @@ nonisolated struct Kv_V1_GetResponse: Sendable {
 
   /// In milliseconds since 1970; 0 for never.
   var expiresAtMilliseconds: UInt64 = 0
+
+  var type: Kv_V1_ValueType = .string
 
   var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -437,6 +529,503 @@ nonisolated struct Kv_V1_ExpireResponse: Sendable {
   init() {}
 }
 
+/// One element of a collection.
+nonisolated struct Kv_V1_Element: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// The field of a hash, the element of a list, or the member of a set or a sorted set.
+  var member: Data = Data()
+
+  /// Only in a hash: the field's value.
+  var value: Data = Data()
+
+  /// Only in a sorted set. It may be infinite, but not NaN.
+  var score: Double = 0
+
+  /// Only in a hash: when the field expires, in milliseconds since 1970; 0 for never.
+  /// Only pages report it.
+  var expiresAtMilliseconds: UInt64 = 0
+
+  var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  init() {}
+}
+
+nonisolated struct Kv_V1_ReadElementsRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  var key: Data = Data()
+
+  /// Required unless a page is read.
+  var type: Kv_V1_ValueType = .string
+
+  var consistency: Kv_V1_Consistency = .unspecified
+
+  /// None: the first page.
+  var selection: Kv_V1_ReadElementsRequest.OneOf_Selection? = nil
+
+  var page: Kv_V1_ReadElementsRequest.Page {
+    get {
+      if case .page(let v)? = selection {return v}
+      return Kv_V1_ReadElementsRequest.Page()
+    }
+    set {selection = .page(newValue)}
+  }
+
+  /// One field of a hash, or one member of a set or a sorted set.
+  var member: Data {
+    get {
+      if case .member(let v)? = selection {return v}
+      return Data()
+    }
+    set {selection = .member(newValue)}
+  }
+
+  var indexes: Kv_V1_ReadElementsRequest.IndexRange {
+    get {
+      if case .indexes(let v)? = selection {return v}
+      return Kv_V1_ReadElementsRequest.IndexRange()
+    }
+    set {selection = .indexes(newValue)}
+  }
+
+  var scores: Kv_V1_ReadElementsRequest.ScoreRange {
+    get {
+      if case .scores(let v)? = selection {return v}
+      return Kv_V1_ReadElementsRequest.ScoreRange()
+    }
+    set {selection = .scores(newValue)}
+  }
+
+  var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  /// None: the first page.
+  nonisolated enum OneOf_Selection: Equatable, Sendable {
+    case page(Kv_V1_ReadElementsRequest.Page)
+    /// One field of a hash, or one member of a set or a sorted set.
+    case member(Data)
+    case indexes(Kv_V1_ReadElementsRequest.IndexRange)
+    case scores(Kv_V1_ReadElementsRequest.ScoreRange)
+
+  }
+
+  /// A part of a value of any type; a string counts as one element.
+  nonisolated struct Page: Sendable {
+    // SwiftProtobuf.Message conformance is added in an extension below. See the
+    // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+    // methods supported on all messages.
+
+    /// 0 for the first page, then the cursor of the response before.
+    var cursor: UInt64 = 0
+
+    /// About how many elements to return, at most 10,000; 0 for 100. A page can have more, or none.
+    var limit: UInt32 = 0
+
+    var unknownFields = SwiftProtobuf.UnknownStorage()
+
+    init() {}
+  }
+
+  /// The elements of a list or a sorted set from one index to another, both included. -1 is the last element.
+  nonisolated struct IndexRange: Sendable {
+    // SwiftProtobuf.Message conformance is added in an extension below. See the
+    // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+    // methods supported on all messages.
+
+    var start: Int64 = 0
+
+    /// None: -1.
+    var stop: Int64 {
+      get {_stop ?? 0}
+      set {_stop = newValue}
+    }
+    /// Returns true if `stop` has been explicitly set.
+    var hasStop: Bool {self._stop != nil}
+    /// Clears the value of `stop`. Subsequent reads from it will return its default value.
+    mutating func clearStop() {self._stop = nil}
+
+    /// Only for a sorted set: counts and returns from the highest score down.
+    var reverse: Bool = false
+
+    var unknownFields = SwiftProtobuf.UnknownStorage()
+
+    init() {}
+
+    fileprivate var _stop: Int64? = nil
+  }
+
+  /// The members of a sorted set whose scores are within bounds.
+  nonisolated struct ScoreRange: Sendable {
+    // SwiftProtobuf.Message conformance is added in an extension below. See the
+    // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+    // methods supported on all messages.
+
+    /// None: no lower bound.
+    var min: Double {
+      get {_min ?? 0}
+      set {_min = newValue}
+    }
+    /// Returns true if `min` has been explicitly set.
+    var hasMin: Bool {self._min != nil}
+    /// Clears the value of `min`. Subsequent reads from it will return its default value.
+    mutating func clearMin() {self._min = nil}
+
+    /// None: no upper bound.
+    var max: Double {
+      get {_max ?? 0}
+      set {_max = newValue}
+    }
+    /// Returns true if `max` has been explicitly set.
+    var hasMax: Bool {self._max != nil}
+    /// Clears the value of `max`. Subsequent reads from it will return its default value.
+    mutating func clearMax() {self._max = nil}
+
+    var excludesMin: Bool = false
+
+    var excludesMax: Bool = false
+
+    /// Returns the highest score first; min and max stay the lower and the upper bound.
+    var reverse: Bool = false
+
+    /// Skips this many members.
+    var offset: UInt32 = 0
+
+    /// How many members to return at most, up to 10,000; 0 for all.
+    var limit: UInt32 = 0
+
+    var unknownFields = SwiftProtobuf.UnknownStorage()
+
+    init() {}
+
+    fileprivate var _min: Double? = nil
+    fileprivate var _max: Double? = nil
+  }
+
+  init() {}
+}
+
+nonisolated struct Kv_V1_ReadElementsResponse: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// Whether the key exists, even if no element was selected.
+  var found: Bool = false
+
+  var type: Kv_V1_ValueType = .string
+
+  var elements: [Kv_V1_Element] = []
+
+  var version: UInt64 = 0
+
+  /// When the key expires, in milliseconds since 1970; 0 for never.
+  var expiresAtMilliseconds: UInt64 = 0
+
+  /// Only for a page: the number of elements in the whole value.
+  var count: UInt64 = 0
+
+  /// Only for a page: the cursor of the next page; 0 after the last page.
+  var cursor: UInt64 = 0
+
+  var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  init() {}
+}
+
+nonisolated struct Kv_V1_ReplaceElementsRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  var key: Data = Data()
+
+  var type: Kv_V1_ValueType = .string
+
+  /// 1 to 10,000.
+  var elements: [Kv_V1_Element] = []
+
+  /// With absent, the collection is only created.
+  var condition: Kv_V1_Condition {
+    get {_condition ?? Kv_V1_Condition()}
+    set {_condition = newValue}
+  }
+  /// Returns true if `condition` has been explicitly set.
+  var hasCondition: Bool {self._condition != nil}
+  /// Clears the value of `condition`. Subsequent reads from it will return its default value.
+  mutating func clearCondition() {self._condition = nil}
+
+  /// None: the key never expires.
+  var expiry: Kv_V1_Expiry {
+    get {_expiry ?? Kv_V1_Expiry()}
+    set {_expiry = newValue}
+  }
+  /// Returns true if `expiry` has been explicitly set.
+  var hasExpiry: Bool {self._expiry != nil}
+  /// Clears the value of `expiry`. Subsequent reads from it will return its default value.
+  mutating func clearExpiry() {self._expiry = nil}
+
+  var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  init() {}
+
+  fileprivate var _condition: Kv_V1_Condition? = nil
+  fileprivate var _expiry: Kv_V1_Expiry? = nil
+}
+
+nonisolated struct Kv_V1_ReplaceElementsResponse: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// The number of elements in the whole value.
+  var count: UInt64 = 0
+
+  var version: UInt64 = 0
+
+  /// In milliseconds since 1970; 0 for never.
+  var expiresAtMilliseconds: UInt64 = 0
+
+  var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  init() {}
+}
+
+nonisolated struct Kv_V1_AddElementsRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  var key: Data = Data()
+
+  var type: Kv_V1_ValueType = .string
+
+  /// 1 to 10,000. A field or a member that exists gets the new value or score.
+  var elements: [Kv_V1_Element] = []
+
+  var condition: Kv_V1_Condition {
+    get {_condition ?? Kv_V1_Condition()}
+    set {_condition = newValue}
+  }
+  /// Returns true if `condition` has been explicitly set.
+  var hasCondition: Bool {self._condition != nil}
+  /// Clears the value of `condition`. Subsequent reads from it will return its default value.
+  mutating func clearCondition() {self._condition = nil}
+
+  /// Only for a list. At either end, the elements keep their order.
+  var end: Kv_V1_End = .unspecified
+
+  var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  init() {}
+
+  fileprivate var _condition: Kv_V1_Condition? = nil
+}
+
+nonisolated struct Kv_V1_AddElementsResponse: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// The number of elements in the whole value.
+  var count: UInt64 = 0
+
+  var version: UInt64 = 0
+
+  var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  init() {}
+}
+
+nonisolated struct Kv_V1_RemoveElementsRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  var key: Data = Data()
+
+  var type: Kv_V1_ValueType = .string
+
+  /// 1 to 10,000 fields or members. For a list, one element, of which all occurrences are removed.
+  var members: [Data] = []
+
+  var condition: Kv_V1_Condition {
+    get {_condition ?? Kv_V1_Condition()}
+    set {_condition = newValue}
+  }
+  /// Returns true if `condition` has been explicitly set.
+  var hasCondition: Bool {self._condition != nil}
+  /// Clears the value of `condition`. Subsequent reads from it will return its default value.
+  mutating func clearCondition() {self._condition = nil}
+
+  var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  init() {}
+
+  fileprivate var _condition: Kv_V1_Condition? = nil
+}
+
+nonisolated struct Kv_V1_RemoveElementsResponse: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  var removed: UInt64 = 0
+
+  /// 0 if the key is absent afterwards.
+  var version: UInt64 = 0
+
+  var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  init() {}
+}
+
+nonisolated struct Kv_V1_PopElementsRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  var key: Data = Data()
+
+  var type: Kv_V1_ValueType = .string
+
+  /// How many elements to remove at most, up to 10,000; 0 for 1.
+  var count: UInt32 = 0
+
+  var condition: Kv_V1_Condition {
+    get {_condition ?? Kv_V1_Condition()}
+    set {_condition = newValue}
+  }
+  /// Returns true if `condition` has been explicitly set.
+  var hasCondition: Bool {self._condition != nil}
+  /// Clears the value of `condition`. Subsequent reads from it will return its default value.
+  mutating func clearCondition() {self._condition = nil}
+
+  /// Not for a set, whose members are drawn at random.
+  var end: Kv_V1_End = .unspecified
+
+  var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  init() {}
+
+  fileprivate var _condition: Kv_V1_Condition? = nil
+}
+
+nonisolated struct Kv_V1_PopElementsResponse: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// Empty if the key was absent.
+  var elements: [Kv_V1_Element] = []
+
+  /// 0 if the key is absent afterwards.
+  var version: UInt64 = 0
+
+  var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  init() {}
+}
+
+nonisolated struct Kv_V1_IncrementElementRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  var key: Data = Data()
+
+  /// A hash or a sorted set.
+  var type: Kv_V1_ValueType = .string
+
+  var member: Data = Data()
+
+  var condition: Kv_V1_Condition {
+    get {_condition ?? Kv_V1_Condition()}
+    set {_condition = newValue}
+  }
+  /// Returns true if `condition` has been explicitly set.
+  var hasCondition: Bool {self._condition != nil}
+  /// Clears the value of `condition`. Subsequent reads from it will return its default value.
+  mutating func clearCondition() {self._condition = nil}
+
+  /// None: 1.
+  var amount: Kv_V1_IncrementElementRequest.OneOf_Amount? = nil
+
+  var by: Int64 {
+    get {
+      if case .by(let v)? = amount {return v}
+      return 0
+    }
+    set {amount = .by(newValue)}
+  }
+
+  /// In a hash, the field may then hold a fraction, as with Redis's HINCRBYFLOAT.
+  var byNumber: Double {
+    get {
+      if case .byNumber(let v)? = amount {return v}
+      return 0
+    }
+    set {amount = .byNumber(newValue)}
+  }
+
+  var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  /// None: 1.
+  nonisolated enum OneOf_Amount: Equatable, Sendable {
+    case by(Int64)
+    /// In a hash, the field may then hold a fraction, as with Redis's HINCRBYFLOAT.
+    case byNumber(Double)
+
+  }
+
+  init() {}
+
+  fileprivate var _condition: Kv_V1_Condition? = nil
+}
+
+nonisolated struct Kv_V1_IncrementElementResponse: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  var sum: Kv_V1_IncrementElementResponse.OneOf_Sum? = nil
+
+  /// The new value of a hash's field, unless by_number was given.
+  var value: Int64 {
+    get {
+      if case .value(let v)? = sum {return v}
+      return 0
+    }
+    set {sum = .value(newValue)}
+  }
+
+  /// The new score in a sorted set, or the new value of a hash's field after by_number.
+  var number: Double {
+    get {
+      if case .number(let v)? = sum {return v}
+      return 0
+    }
+    set {sum = .number(newValue)}
+  }
+
+  var version: UInt64 = 0
+
+  var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  nonisolated enum OneOf_Sum: Equatable, Sendable {
+    /// The new value of a hash's field, unless by_number was given.
+    case value(Int64)
+    /// The new score in a sorted set, or the new value of a hash's field after by_number.
+    case number(Double)
+
+  }
+
+  init() {}
+}
+
 nonisolated struct Kv_V1_BatchRequest: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -528,6 +1117,55 @@ nonisolated struct Kv_V1_BatchRequest: Sendable {
       set {kind = .expire(newValue)}
     }
 
+    /// These must not have a condition of their own; use the batch's conditions.
+    var readElements: Kv_V1_ReadElementsRequest {
+      get {
+        if case .readElements(let v)? = kind {return v}
+        return Kv_V1_ReadElementsRequest()
+      }
+      set {kind = .readElements(newValue)}
+    }
+
+    var replaceElements: Kv_V1_ReplaceElementsRequest {
+      get {
+        if case .replaceElements(let v)? = kind {return v}
+        return Kv_V1_ReplaceElementsRequest()
+      }
+      set {kind = .replaceElements(newValue)}
+    }
+
+    var addElements: Kv_V1_AddElementsRequest {
+      get {
+        if case .addElements(let v)? = kind {return v}
+        return Kv_V1_AddElementsRequest()
+      }
+      set {kind = .addElements(newValue)}
+    }
+
+    var removeElements: Kv_V1_RemoveElementsRequest {
+      get {
+        if case .removeElements(let v)? = kind {return v}
+        return Kv_V1_RemoveElementsRequest()
+      }
+      set {kind = .removeElements(newValue)}
+    }
+
+    var popElements: Kv_V1_PopElementsRequest {
+      get {
+        if case .popElements(let v)? = kind {return v}
+        return Kv_V1_PopElementsRequest()
+      }
+      set {kind = .popElements(newValue)}
+    }
+
+    var incrementElement: Kv_V1_IncrementElementRequest {
+      get {
+        if case .incrementElement(let v)? = kind {return v}
+        return Kv_V1_IncrementElementRequest()
+      }
+      set {kind = .incrementElement(newValue)}
+    }
+
     var unknownFields = SwiftProtobuf.UnknownStorage()
 
     nonisolated enum OneOf_Kind: Equatable, Sendable {
@@ -537,6 +1175,13 @@ nonisolated struct Kv_V1_BatchRequest: Sendable {
       case increment(Kv_V1_IncrementRequest)
       case append(Kv_V1_AppendRequest)
       case expire(Kv_V1_ExpireRequest)
+      /// These must not have a condition of their own; use the batch's conditions.
+      case readElements(Kv_V1_ReadElementsRequest)
+      case replaceElements(Kv_V1_ReplaceElementsRequest)
+      case addElements(Kv_V1_AddElementsRequest)
+      case removeElements(Kv_V1_RemoveElementsRequest)
+      case popElements(Kv_V1_PopElementsRequest)
+      case incrementElement(Kv_V1_IncrementElementRequest)
 
     }
 
@@ -611,6 +1256,54 @@ nonisolated struct Kv_V1_BatchResponse: Sendable {
       set {kind = .expire(newValue)}
     }
 
+    var readElements: Kv_V1_ReadElementsResponse {
+      get {
+        if case .readElements(let v)? = kind {return v}
+        return Kv_V1_ReadElementsResponse()
+      }
+      set {kind = .readElements(newValue)}
+    }
+
+    var replaceElements: Kv_V1_ReplaceElementsResponse {
+      get {
+        if case .replaceElements(let v)? = kind {return v}
+        return Kv_V1_ReplaceElementsResponse()
+      }
+      set {kind = .replaceElements(newValue)}
+    }
+
+    var addElements: Kv_V1_AddElementsResponse {
+      get {
+        if case .addElements(let v)? = kind {return v}
+        return Kv_V1_AddElementsResponse()
+      }
+      set {kind = .addElements(newValue)}
+    }
+
+    var removeElements: Kv_V1_RemoveElementsResponse {
+      get {
+        if case .removeElements(let v)? = kind {return v}
+        return Kv_V1_RemoveElementsResponse()
+      }
+      set {kind = .removeElements(newValue)}
+    }
+
+    var popElements: Kv_V1_PopElementsResponse {
+      get {
+        if case .popElements(let v)? = kind {return v}
+        return Kv_V1_PopElementsResponse()
+      }
+      set {kind = .popElements(newValue)}
+    }
+
+    var incrementElement: Kv_V1_IncrementElementResponse {
+      get {
+        if case .incrementElement(let v)? = kind {return v}
+        return Kv_V1_IncrementElementResponse()
+      }
+      set {kind = .incrementElement(newValue)}
+    }
+
     var unknownFields = SwiftProtobuf.UnknownStorage()
 
     nonisolated enum OneOf_Kind: Equatable, Sendable {
@@ -620,6 +1313,12 @@ nonisolated struct Kv_V1_BatchResponse: Sendable {
       case increment(Kv_V1_IncrementResponse)
       case append(Kv_V1_AppendResponse)
       case expire(Kv_V1_ExpireResponse)
+      case readElements(Kv_V1_ReadElementsResponse)
+      case replaceElements(Kv_V1_ReplaceElementsResponse)
+      case addElements(Kv_V1_AddElementsResponse)
+      case removeElements(Kv_V1_RemoveElementsResponse)
+      case popElements(Kv_V1_PopElementsResponse)
+      case incrementElement(Kv_V1_IncrementElementResponse)
 
     }
 
@@ -684,12 +1383,15 @@ nonisolated struct Kv_V1_ScanResponse: Sendable {
 
     var key: Data = Data()
 
+    /// Empty for a collection.
     var value: Data = Data()
 
     var version: UInt64 = 0
 
     /// In milliseconds since 1970; 0 for never.
     var expiresAtMilliseconds: UInt64 = 0
+
+    var type: Kv_V1_ValueType = .string
 
     var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -840,6 +1542,54 @@ nonisolated struct Kv_V1_PipelineRequest: Sendable {
       set {kind = .batch(newValue)}
     }
 
+    var readElements: Kv_V1_ReadElementsRequest {
+      get {
+        if case .readElements(let v)? = kind {return v}
+        return Kv_V1_ReadElementsRequest()
+      }
+      set {kind = .readElements(newValue)}
+    }
+
+    var replaceElements: Kv_V1_ReplaceElementsRequest {
+      get {
+        if case .replaceElements(let v)? = kind {return v}
+        return Kv_V1_ReplaceElementsRequest()
+      }
+      set {kind = .replaceElements(newValue)}
+    }
+
+    var addElements: Kv_V1_AddElementsRequest {
+      get {
+        if case .addElements(let v)? = kind {return v}
+        return Kv_V1_AddElementsRequest()
+      }
+      set {kind = .addElements(newValue)}
+    }
+
+    var removeElements: Kv_V1_RemoveElementsRequest {
+      get {
+        if case .removeElements(let v)? = kind {return v}
+        return Kv_V1_RemoveElementsRequest()
+      }
+      set {kind = .removeElements(newValue)}
+    }
+
+    var popElements: Kv_V1_PopElementsRequest {
+      get {
+        if case .popElements(let v)? = kind {return v}
+        return Kv_V1_PopElementsRequest()
+      }
+      set {kind = .popElements(newValue)}
+    }
+
+    var incrementElement: Kv_V1_IncrementElementRequest {
+      get {
+        if case .incrementElement(let v)? = kind {return v}
+        return Kv_V1_IncrementElementRequest()
+      }
+      set {kind = .incrementElement(newValue)}
+    }
+
     var unknownFields = SwiftProtobuf.UnknownStorage()
 
     nonisolated enum OneOf_Kind: Equatable, Sendable {
@@ -850,6 +1600,12 @@ nonisolated struct Kv_V1_PipelineRequest: Sendable {
       case append(Kv_V1_AppendRequest)
       case expire(Kv_V1_ExpireRequest)
       case batch(Kv_V1_BatchRequest)
+      case readElements(Kv_V1_ReadElementsRequest)
+      case replaceElements(Kv_V1_ReplaceElementsRequest)
+      case addElements(Kv_V1_AddElementsRequest)
+      case removeElements(Kv_V1_RemoveElementsRequest)
+      case popElements(Kv_V1_PopElementsRequest)
+      case incrementElement(Kv_V1_IncrementElementRequest)
 
     }
 
@@ -944,6 +1700,54 @@ nonisolated struct Kv_V1_PipelineResponse: Sendable {
       set {kind = .batch(newValue)}
     }
 
+    var readElements: Kv_V1_ReadElementsResponse {
+      get {
+        if case .readElements(let v)? = kind {return v}
+        return Kv_V1_ReadElementsResponse()
+      }
+      set {kind = .readElements(newValue)}
+    }
+
+    var replaceElements: Kv_V1_ReplaceElementsResponse {
+      get {
+        if case .replaceElements(let v)? = kind {return v}
+        return Kv_V1_ReplaceElementsResponse()
+      }
+      set {kind = .replaceElements(newValue)}
+    }
+
+    var addElements: Kv_V1_AddElementsResponse {
+      get {
+        if case .addElements(let v)? = kind {return v}
+        return Kv_V1_AddElementsResponse()
+      }
+      set {kind = .addElements(newValue)}
+    }
+
+    var removeElements: Kv_V1_RemoveElementsResponse {
+      get {
+        if case .removeElements(let v)? = kind {return v}
+        return Kv_V1_RemoveElementsResponse()
+      }
+      set {kind = .removeElements(newValue)}
+    }
+
+    var popElements: Kv_V1_PopElementsResponse {
+      get {
+        if case .popElements(let v)? = kind {return v}
+        return Kv_V1_PopElementsResponse()
+      }
+      set {kind = .popElements(newValue)}
+    }
+
+    var incrementElement: Kv_V1_IncrementElementResponse {
+      get {
+        if case .incrementElement(let v)? = kind {return v}
+        return Kv_V1_IncrementElementResponse()
+      }
+      set {kind = .incrementElement(newValue)}
+    }
+
     var unknownFields = SwiftProtobuf.UnknownStorage()
 
     nonisolated enum OneOf_Kind: Equatable, Sendable {
@@ -955,6 +1759,12 @@ nonisolated struct Kv_V1_PipelineResponse: Sendable {
       case append(Kv_V1_AppendResponse)
       case expire(Kv_V1_ExpireResponse)
       case batch(Kv_V1_BatchResponse)
+      case readElements(Kv_V1_ReadElementsResponse)
+      case replaceElements(Kv_V1_ReplaceElementsResponse)
+      case addElements(Kv_V1_AddElementsResponse)
+      case removeElements(Kv_V1_RemoveElementsResponse)
+      case popElements(Kv_V1_PopElementsResponse)
+      case incrementElement(Kv_V1_IncrementElementResponse)
 
     }
 
@@ -1097,6 +1907,14 @@ fileprivate nonisolated let _protobuf_package = "kv.v1"
 
 nonisolated extension Kv_V1_Consistency: SwiftProtobuf._ProtoNameProviding {
   static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0CONSISTENCY_UNSPECIFIED\0\u{1}CONSISTENCY_LINEARIZABLE\0\u{1}CONSISTENCY_LEASE\0\u{1}CONSISTENCY_STALE\0")
+}
+
+nonisolated extension Kv_V1_ValueType: SwiftProtobuf._ProtoNameProviding {
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0VALUE_TYPE_STRING\0\u{1}VALUE_TYPE_HASH\0\u{1}VALUE_TYPE_LIST\0\u{1}VALUE_TYPE_SET\0\u{1}VALUE_TYPE_ZSET\0")
+}
+
+nonisolated extension Kv_V1_End: SwiftProtobuf._ProtoNameProviding {
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0END_UNSPECIFIED\0\u{1}END_FIRST\0\u{1}END_LAST\0")
 }
 
 nonisolated extension Kv_V1_Condition: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
@@ -1279,7 +2097,7 @@ nonisolated extension Kv_V1_GetRequest: SwiftProtobuf.Message, SwiftProtobuf._Me
 
 nonisolated extension Kv_V1_GetResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   static let protoMessageName: String = _protobuf_package + ".GetResponse"
-  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}found\0\u{1}value\0\u{1}length\0\u{1}version\0\u{3}expires_at_milliseconds\0")
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}found\0\u{1}value\0\u{1}length\0\u{1}version\0\u{3}expires_at_milliseconds\0\u{1}type\0")
 
   mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1292,6 +2110,7 @@ nonisolated extension Kv_V1_GetResponse: SwiftProtobuf.Message, SwiftProtobuf._M
       case 3: try { try decoder.decodeSingularUInt64Field(value: &self.length) }()
       case 4: try { try decoder.decodeSingularUInt64Field(value: &self.version) }()
       case 5: try { try decoder.decodeSingularUInt64Field(value: &self.expiresAtMilliseconds) }()
+      case 6: try { try decoder.decodeSingularEnumField(value: &self.type) }()
       default: break
       }
     }
@@ -1313,6 +2132,9 @@ nonisolated extension Kv_V1_GetResponse: SwiftProtobuf.Message, SwiftProtobuf._M
     if self.expiresAtMilliseconds != 0 {
       try visitor.visitSingularUInt64Field(value: self.expiresAtMilliseconds, fieldNumber: 5)
     }
+    if self.type != .string {
+      try visitor.visitSingularEnumField(value: self.type, fieldNumber: 6)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1322,6 +2144,7 @@ nonisolated extension Kv_V1_GetResponse: SwiftProtobuf.Message, SwiftProtobuf._M
     if lhs.length != rhs.length {return false}
     if lhs.version != rhs.version {return false}
     if lhs.expiresAtMilliseconds != rhs.expiresAtMilliseconds {return false}
+    if lhs.type != rhs.type {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1726,6 +2549,860 @@ nonisolated extension Kv_V1_ExpireResponse: SwiftProtobuf.Message, SwiftProtobuf
   }
 }
 
+nonisolated extension Kv_V1_Element: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  static let protoMessageName: String = _protobuf_package + ".Element"
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}member\0\u{1}value\0\u{1}score\0\u{3}expires_at_milliseconds\0")
+
+  mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularBytesField(value: &self.member) }()
+      case 2: try { try decoder.decodeSingularBytesField(value: &self.value) }()
+      case 3: try { try decoder.decodeSingularDoubleField(value: &self.score) }()
+      case 4: try { try decoder.decodeSingularUInt64Field(value: &self.expiresAtMilliseconds) }()
+      default: break
+      }
+    }
+  }
+
+  func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.member.isEmpty {
+      try visitor.visitSingularBytesField(value: self.member, fieldNumber: 1)
+    }
+    if !self.value.isEmpty {
+      try visitor.visitSingularBytesField(value: self.value, fieldNumber: 2)
+    }
+    if self.score.bitPattern != 0 {
+      try visitor.visitSingularDoubleField(value: self.score, fieldNumber: 3)
+    }
+    if self.expiresAtMilliseconds != 0 {
+      try visitor.visitSingularUInt64Field(value: self.expiresAtMilliseconds, fieldNumber: 4)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  static func ==(lhs: Kv_V1_Element, rhs: Kv_V1_Element) -> Bool {
+    if lhs.member != rhs.member {return false}
+    if lhs.value != rhs.value {return false}
+    if lhs.score != rhs.score {return false}
+    if lhs.expiresAtMilliseconds != rhs.expiresAtMilliseconds {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Kv_V1_ReadElementsRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  static let protoMessageName: String = _protobuf_package + ".ReadElementsRequest"
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}key\0\u{1}type\0\u{1}consistency\0\u{1}page\0\u{1}member\0\u{1}indexes\0\u{1}scores\0")
+
+  mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularBytesField(value: &self.key) }()
+      case 2: try { try decoder.decodeSingularEnumField(value: &self.type) }()
+      case 3: try { try decoder.decodeSingularEnumField(value: &self.consistency) }()
+      case 4: try {
+        var v: Kv_V1_ReadElementsRequest.Page?
+        var hadOneofValue = false
+        if let current = self.selection {
+          hadOneofValue = true
+          if case .page(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.selection = .page(v)
+        }
+      }()
+      case 5: try {
+        var v: Data?
+        try decoder.decodeSingularBytesField(value: &v)
+        if let v = v {
+          if self.selection != nil {try decoder.handleConflictingOneOf()}
+          self.selection = .member(v)
+        }
+      }()
+      case 6: try {
+        var v: Kv_V1_ReadElementsRequest.IndexRange?
+        var hadOneofValue = false
+        if let current = self.selection {
+          hadOneofValue = true
+          if case .indexes(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.selection = .indexes(v)
+        }
+      }()
+      case 7: try {
+        var v: Kv_V1_ReadElementsRequest.ScoreRange?
+        var hadOneofValue = false
+        if let current = self.selection {
+          hadOneofValue = true
+          if case .scores(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.selection = .scores(v)
+        }
+      }()
+      default: break
+      }
+    }
+  }
+
+  func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    if !self.key.isEmpty {
+      try visitor.visitSingularBytesField(value: self.key, fieldNumber: 1)
+    }
+    if self.type != .string {
+      try visitor.visitSingularEnumField(value: self.type, fieldNumber: 2)
+    }
+    if self.consistency != .unspecified {
+      try visitor.visitSingularEnumField(value: self.consistency, fieldNumber: 3)
+    }
+    switch self.selection {
+    case .page?: try {
+      guard case .page(let v)? = self.selection else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 4)
+    }()
+    case .member?: try {
+      guard case .member(let v)? = self.selection else { preconditionFailure() }
+      try visitor.visitSingularBytesField(value: v, fieldNumber: 5)
+    }()
+    case .indexes?: try {
+      guard case .indexes(let v)? = self.selection else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 6)
+    }()
+    case .scores?: try {
+      guard case .scores(let v)? = self.selection else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 7)
+    }()
+    case nil: break
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  static func ==(lhs: Kv_V1_ReadElementsRequest, rhs: Kv_V1_ReadElementsRequest) -> Bool {
+    if lhs.key != rhs.key {return false}
+    if lhs.type != rhs.type {return false}
+    if lhs.consistency != rhs.consistency {return false}
+    if lhs.selection != rhs.selection {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Kv_V1_ReadElementsRequest.Page: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  static let protoMessageName: String = Kv_V1_ReadElementsRequest.protoMessageName + ".Page"
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}cursor\0\u{1}limit\0")
+
+  mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularUInt64Field(value: &self.cursor) }()
+      case 2: try { try decoder.decodeSingularUInt32Field(value: &self.limit) }()
+      default: break
+      }
+    }
+  }
+
+  func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.cursor != 0 {
+      try visitor.visitSingularUInt64Field(value: self.cursor, fieldNumber: 1)
+    }
+    if self.limit != 0 {
+      try visitor.visitSingularUInt32Field(value: self.limit, fieldNumber: 2)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  static func ==(lhs: Kv_V1_ReadElementsRequest.Page, rhs: Kv_V1_ReadElementsRequest.Page) -> Bool {
+    if lhs.cursor != rhs.cursor {return false}
+    if lhs.limit != rhs.limit {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Kv_V1_ReadElementsRequest.IndexRange: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  static let protoMessageName: String = Kv_V1_ReadElementsRequest.protoMessageName + ".IndexRange"
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}start\0\u{1}stop\0\u{1}reverse\0")
+
+  mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularSInt64Field(value: &self.start) }()
+      case 2: try { try decoder.decodeSingularSInt64Field(value: &self._stop) }()
+      case 3: try { try decoder.decodeSingularBoolField(value: &self.reverse) }()
+      default: break
+      }
+    }
+  }
+
+  func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    if self.start != 0 {
+      try visitor.visitSingularSInt64Field(value: self.start, fieldNumber: 1)
+    }
+    try { if let v = self._stop {
+      try visitor.visitSingularSInt64Field(value: v, fieldNumber: 2)
+    } }()
+    if self.reverse != false {
+      try visitor.visitSingularBoolField(value: self.reverse, fieldNumber: 3)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  static func ==(lhs: Kv_V1_ReadElementsRequest.IndexRange, rhs: Kv_V1_ReadElementsRequest.IndexRange) -> Bool {
+    if lhs.start != rhs.start {return false}
+    if lhs._stop != rhs._stop {return false}
+    if lhs.reverse != rhs.reverse {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Kv_V1_ReadElementsRequest.ScoreRange: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  static let protoMessageName: String = Kv_V1_ReadElementsRequest.protoMessageName + ".ScoreRange"
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}min\0\u{1}max\0\u{3}excludes_min\0\u{3}excludes_max\0\u{1}reverse\0\u{1}offset\0\u{1}limit\0")
+
+  mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularDoubleField(value: &self._min) }()
+      case 2: try { try decoder.decodeSingularDoubleField(value: &self._max) }()
+      case 3: try { try decoder.decodeSingularBoolField(value: &self.excludesMin) }()
+      case 4: try { try decoder.decodeSingularBoolField(value: &self.excludesMax) }()
+      case 5: try { try decoder.decodeSingularBoolField(value: &self.reverse) }()
+      case 6: try { try decoder.decodeSingularUInt32Field(value: &self.offset) }()
+      case 7: try { try decoder.decodeSingularUInt32Field(value: &self.limit) }()
+      default: break
+      }
+    }
+  }
+
+  func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    try { if let v = self._min {
+      try visitor.visitSingularDoubleField(value: v, fieldNumber: 1)
+    } }()
+    try { if let v = self._max {
+      try visitor.visitSingularDoubleField(value: v, fieldNumber: 2)
+    } }()
+    if self.excludesMin != false {
+      try visitor.visitSingularBoolField(value: self.excludesMin, fieldNumber: 3)
+    }
+    if self.excludesMax != false {
+      try visitor.visitSingularBoolField(value: self.excludesMax, fieldNumber: 4)
+    }
+    if self.reverse != false {
+      try visitor.visitSingularBoolField(value: self.reverse, fieldNumber: 5)
+    }
+    if self.offset != 0 {
+      try visitor.visitSingularUInt32Field(value: self.offset, fieldNumber: 6)
+    }
+    if self.limit != 0 {
+      try visitor.visitSingularUInt32Field(value: self.limit, fieldNumber: 7)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  static func ==(lhs: Kv_V1_ReadElementsRequest.ScoreRange, rhs: Kv_V1_ReadElementsRequest.ScoreRange) -> Bool {
+    if lhs._min != rhs._min {return false}
+    if lhs._max != rhs._max {return false}
+    if lhs.excludesMin != rhs.excludesMin {return false}
+    if lhs.excludesMax != rhs.excludesMax {return false}
+    if lhs.reverse != rhs.reverse {return false}
+    if lhs.offset != rhs.offset {return false}
+    if lhs.limit != rhs.limit {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Kv_V1_ReadElementsResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  static let protoMessageName: String = _protobuf_package + ".ReadElementsResponse"
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}found\0\u{1}type\0\u{1}elements\0\u{1}version\0\u{3}expires_at_milliseconds\0\u{1}count\0\u{1}cursor\0")
+
+  mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularBoolField(value: &self.found) }()
+      case 2: try { try decoder.decodeSingularEnumField(value: &self.type) }()
+      case 3: try { try decoder.decodeRepeatedMessageField(value: &self.elements) }()
+      case 4: try { try decoder.decodeSingularUInt64Field(value: &self.version) }()
+      case 5: try { try decoder.decodeSingularUInt64Field(value: &self.expiresAtMilliseconds) }()
+      case 6: try { try decoder.decodeSingularUInt64Field(value: &self.count) }()
+      case 7: try { try decoder.decodeSingularUInt64Field(value: &self.cursor) }()
+      default: break
+      }
+    }
+  }
+
+  func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.found != false {
+      try visitor.visitSingularBoolField(value: self.found, fieldNumber: 1)
+    }
+    if self.type != .string {
+      try visitor.visitSingularEnumField(value: self.type, fieldNumber: 2)
+    }
+    if !self.elements.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.elements, fieldNumber: 3)
+    }
+    if self.version != 0 {
+      try visitor.visitSingularUInt64Field(value: self.version, fieldNumber: 4)
+    }
+    if self.expiresAtMilliseconds != 0 {
+      try visitor.visitSingularUInt64Field(value: self.expiresAtMilliseconds, fieldNumber: 5)
+    }
+    if self.count != 0 {
+      try visitor.visitSingularUInt64Field(value: self.count, fieldNumber: 6)
+    }
+    if self.cursor != 0 {
+      try visitor.visitSingularUInt64Field(value: self.cursor, fieldNumber: 7)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  static func ==(lhs: Kv_V1_ReadElementsResponse, rhs: Kv_V1_ReadElementsResponse) -> Bool {
+    if lhs.found != rhs.found {return false}
+    if lhs.type != rhs.type {return false}
+    if lhs.elements != rhs.elements {return false}
+    if lhs.version != rhs.version {return false}
+    if lhs.expiresAtMilliseconds != rhs.expiresAtMilliseconds {return false}
+    if lhs.count != rhs.count {return false}
+    if lhs.cursor != rhs.cursor {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Kv_V1_ReplaceElementsRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  static let protoMessageName: String = _protobuf_package + ".ReplaceElementsRequest"
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}key\0\u{1}type\0\u{1}elements\0\u{1}condition\0\u{1}expiry\0")
+
+  mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularBytesField(value: &self.key) }()
+      case 2: try { try decoder.decodeSingularEnumField(value: &self.type) }()
+      case 3: try { try decoder.decodeRepeatedMessageField(value: &self.elements) }()
+      case 4: try { try decoder.decodeSingularMessageField(value: &self._condition) }()
+      case 5: try { try decoder.decodeSingularMessageField(value: &self._expiry) }()
+      default: break
+      }
+    }
+  }
+
+  func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    if !self.key.isEmpty {
+      try visitor.visitSingularBytesField(value: self.key, fieldNumber: 1)
+    }
+    if self.type != .string {
+      try visitor.visitSingularEnumField(value: self.type, fieldNumber: 2)
+    }
+    if !self.elements.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.elements, fieldNumber: 3)
+    }
+    try { if let v = self._condition {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 4)
+    } }()
+    try { if let v = self._expiry {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 5)
+    } }()
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  static func ==(lhs: Kv_V1_ReplaceElementsRequest, rhs: Kv_V1_ReplaceElementsRequest) -> Bool {
+    if lhs.key != rhs.key {return false}
+    if lhs.type != rhs.type {return false}
+    if lhs.elements != rhs.elements {return false}
+    if lhs._condition != rhs._condition {return false}
+    if lhs._expiry != rhs._expiry {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Kv_V1_ReplaceElementsResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  static let protoMessageName: String = _protobuf_package + ".ReplaceElementsResponse"
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}count\0\u{1}version\0\u{3}expires_at_milliseconds\0")
+
+  mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularUInt64Field(value: &self.count) }()
+      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.version) }()
+      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.expiresAtMilliseconds) }()
+      default: break
+      }
+    }
+  }
+
+  func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.count != 0 {
+      try visitor.visitSingularUInt64Field(value: self.count, fieldNumber: 1)
+    }
+    if self.version != 0 {
+      try visitor.visitSingularUInt64Field(value: self.version, fieldNumber: 2)
+    }
+    if self.expiresAtMilliseconds != 0 {
+      try visitor.visitSingularUInt64Field(value: self.expiresAtMilliseconds, fieldNumber: 3)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  static func ==(lhs: Kv_V1_ReplaceElementsResponse, rhs: Kv_V1_ReplaceElementsResponse) -> Bool {
+    if lhs.count != rhs.count {return false}
+    if lhs.version != rhs.version {return false}
+    if lhs.expiresAtMilliseconds != rhs.expiresAtMilliseconds {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Kv_V1_AddElementsRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  static let protoMessageName: String = _protobuf_package + ".AddElementsRequest"
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}key\0\u{1}type\0\u{1}elements\0\u{1}condition\0\u{1}end\0")
+
+  mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularBytesField(value: &self.key) }()
+      case 2: try { try decoder.decodeSingularEnumField(value: &self.type) }()
+      case 3: try { try decoder.decodeRepeatedMessageField(value: &self.elements) }()
+      case 4: try { try decoder.decodeSingularMessageField(value: &self._condition) }()
+      case 5: try { try decoder.decodeSingularEnumField(value: &self.end) }()
+      default: break
+      }
+    }
+  }
+
+  func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    if !self.key.isEmpty {
+      try visitor.visitSingularBytesField(value: self.key, fieldNumber: 1)
+    }
+    if self.type != .string {
+      try visitor.visitSingularEnumField(value: self.type, fieldNumber: 2)
+    }
+    if !self.elements.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.elements, fieldNumber: 3)
+    }
+    try { if let v = self._condition {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 4)
+    } }()
+    if self.end != .unspecified {
+      try visitor.visitSingularEnumField(value: self.end, fieldNumber: 5)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  static func ==(lhs: Kv_V1_AddElementsRequest, rhs: Kv_V1_AddElementsRequest) -> Bool {
+    if lhs.key != rhs.key {return false}
+    if lhs.type != rhs.type {return false}
+    if lhs.elements != rhs.elements {return false}
+    if lhs._condition != rhs._condition {return false}
+    if lhs.end != rhs.end {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Kv_V1_AddElementsResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  static let protoMessageName: String = _protobuf_package + ".AddElementsResponse"
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}count\0\u{1}version\0")
+
+  mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularUInt64Field(value: &self.count) }()
+      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.version) }()
+      default: break
+      }
+    }
+  }
+
+  func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.count != 0 {
+      try visitor.visitSingularUInt64Field(value: self.count, fieldNumber: 1)
+    }
+    if self.version != 0 {
+      try visitor.visitSingularUInt64Field(value: self.version, fieldNumber: 2)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  static func ==(lhs: Kv_V1_AddElementsResponse, rhs: Kv_V1_AddElementsResponse) -> Bool {
+    if lhs.count != rhs.count {return false}
+    if lhs.version != rhs.version {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Kv_V1_RemoveElementsRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  static let protoMessageName: String = _protobuf_package + ".RemoveElementsRequest"
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}key\0\u{1}type\0\u{1}members\0\u{1}condition\0")
+
+  mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularBytesField(value: &self.key) }()
+      case 2: try { try decoder.decodeSingularEnumField(value: &self.type) }()
+      case 3: try { try decoder.decodeRepeatedBytesField(value: &self.members) }()
+      case 4: try { try decoder.decodeSingularMessageField(value: &self._condition) }()
+      default: break
+      }
+    }
+  }
+
+  func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    if !self.key.isEmpty {
+      try visitor.visitSingularBytesField(value: self.key, fieldNumber: 1)
+    }
+    if self.type != .string {
+      try visitor.visitSingularEnumField(value: self.type, fieldNumber: 2)
+    }
+    if !self.members.isEmpty {
+      try visitor.visitRepeatedBytesField(value: self.members, fieldNumber: 3)
+    }
+    try { if let v = self._condition {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 4)
+    } }()
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  static func ==(lhs: Kv_V1_RemoveElementsRequest, rhs: Kv_V1_RemoveElementsRequest) -> Bool {
+    if lhs.key != rhs.key {return false}
+    if lhs.type != rhs.type {return false}
+    if lhs.members != rhs.members {return false}
+    if lhs._condition != rhs._condition {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Kv_V1_RemoveElementsResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  static let protoMessageName: String = _protobuf_package + ".RemoveElementsResponse"
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}removed\0\u{1}version\0")
+
+  mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularUInt64Field(value: &self.removed) }()
+      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.version) }()
+      default: break
+      }
+    }
+  }
+
+  func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.removed != 0 {
+      try visitor.visitSingularUInt64Field(value: self.removed, fieldNumber: 1)
+    }
+    if self.version != 0 {
+      try visitor.visitSingularUInt64Field(value: self.version, fieldNumber: 2)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  static func ==(lhs: Kv_V1_RemoveElementsResponse, rhs: Kv_V1_RemoveElementsResponse) -> Bool {
+    if lhs.removed != rhs.removed {return false}
+    if lhs.version != rhs.version {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Kv_V1_PopElementsRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  static let protoMessageName: String = _protobuf_package + ".PopElementsRequest"
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}key\0\u{1}type\0\u{1}count\0\u{1}condition\0\u{1}end\0")
+
+  mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularBytesField(value: &self.key) }()
+      case 2: try { try decoder.decodeSingularEnumField(value: &self.type) }()
+      case 3: try { try decoder.decodeSingularUInt32Field(value: &self.count) }()
+      case 4: try { try decoder.decodeSingularMessageField(value: &self._condition) }()
+      case 5: try { try decoder.decodeSingularEnumField(value: &self.end) }()
+      default: break
+      }
+    }
+  }
+
+  func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    if !self.key.isEmpty {
+      try visitor.visitSingularBytesField(value: self.key, fieldNumber: 1)
+    }
+    if self.type != .string {
+      try visitor.visitSingularEnumField(value: self.type, fieldNumber: 2)
+    }
+    if self.count != 0 {
+      try visitor.visitSingularUInt32Field(value: self.count, fieldNumber: 3)
+    }
+    try { if let v = self._condition {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 4)
+    } }()
+    if self.end != .unspecified {
+      try visitor.visitSingularEnumField(value: self.end, fieldNumber: 5)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  static func ==(lhs: Kv_V1_PopElementsRequest, rhs: Kv_V1_PopElementsRequest) -> Bool {
+    if lhs.key != rhs.key {return false}
+    if lhs.type != rhs.type {return false}
+    if lhs.count != rhs.count {return false}
+    if lhs._condition != rhs._condition {return false}
+    if lhs.end != rhs.end {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Kv_V1_PopElementsResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  static let protoMessageName: String = _protobuf_package + ".PopElementsResponse"
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}elements\0\u{1}version\0")
+
+  mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeRepeatedMessageField(value: &self.elements) }()
+      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.version) }()
+      default: break
+      }
+    }
+  }
+
+  func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.elements.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.elements, fieldNumber: 1)
+    }
+    if self.version != 0 {
+      try visitor.visitSingularUInt64Field(value: self.version, fieldNumber: 2)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  static func ==(lhs: Kv_V1_PopElementsResponse, rhs: Kv_V1_PopElementsResponse) -> Bool {
+    if lhs.elements != rhs.elements {return false}
+    if lhs.version != rhs.version {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Kv_V1_IncrementElementRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  static let protoMessageName: String = _protobuf_package + ".IncrementElementRequest"
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}key\0\u{1}type\0\u{1}member\0\u{1}condition\0\u{1}by\0\u{3}by_number\0")
+
+  mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularBytesField(value: &self.key) }()
+      case 2: try { try decoder.decodeSingularEnumField(value: &self.type) }()
+      case 3: try { try decoder.decodeSingularBytesField(value: &self.member) }()
+      case 4: try { try decoder.decodeSingularMessageField(value: &self._condition) }()
+      case 5: try {
+        var v: Int64?
+        try decoder.decodeSingularSInt64Field(value: &v)
+        if let v = v {
+          if self.amount != nil {try decoder.handleConflictingOneOf()}
+          self.amount = .by(v)
+        }
+      }()
+      case 6: try {
+        var v: Double?
+        try decoder.decodeSingularDoubleField(value: &v)
+        if let v = v {
+          if self.amount != nil {try decoder.handleConflictingOneOf()}
+          self.amount = .byNumber(v)
+        }
+      }()
+      default: break
+      }
+    }
+  }
+
+  func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    if !self.key.isEmpty {
+      try visitor.visitSingularBytesField(value: self.key, fieldNumber: 1)
+    }
+    if self.type != .string {
+      try visitor.visitSingularEnumField(value: self.type, fieldNumber: 2)
+    }
+    if !self.member.isEmpty {
+      try visitor.visitSingularBytesField(value: self.member, fieldNumber: 3)
+    }
+    try { if let v = self._condition {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 4)
+    } }()
+    switch self.amount {
+    case .by?: try {
+      guard case .by(let v)? = self.amount else { preconditionFailure() }
+      try visitor.visitSingularSInt64Field(value: v, fieldNumber: 5)
+    }()
+    case .byNumber?: try {
+      guard case .byNumber(let v)? = self.amount else { preconditionFailure() }
+      try visitor.visitSingularDoubleField(value: v, fieldNumber: 6)
+    }()
+    case nil: break
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  static func ==(lhs: Kv_V1_IncrementElementRequest, rhs: Kv_V1_IncrementElementRequest) -> Bool {
+    if lhs.key != rhs.key {return false}
+    if lhs.type != rhs.type {return false}
+    if lhs.member != rhs.member {return false}
+    if lhs._condition != rhs._condition {return false}
+    if lhs.amount != rhs.amount {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Kv_V1_IncrementElementResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  static let protoMessageName: String = _protobuf_package + ".IncrementElementResponse"
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}value\0\u{1}number\0\u{1}version\0")
+
+  mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try {
+        var v: Int64?
+        try decoder.decodeSingularInt64Field(value: &v)
+        if let v = v {
+          if self.sum != nil {try decoder.handleConflictingOneOf()}
+          self.sum = .value(v)
+        }
+      }()
+      case 2: try {
+        var v: Double?
+        try decoder.decodeSingularDoubleField(value: &v)
+        if let v = v {
+          if self.sum != nil {try decoder.handleConflictingOneOf()}
+          self.sum = .number(v)
+        }
+      }()
+      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.version) }()
+      default: break
+      }
+    }
+  }
+
+  func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    switch self.sum {
+    case .value?: try {
+      guard case .value(let v)? = self.sum else { preconditionFailure() }
+      try visitor.visitSingularInt64Field(value: v, fieldNumber: 1)
+    }()
+    case .number?: try {
+      guard case .number(let v)? = self.sum else { preconditionFailure() }
+      try visitor.visitSingularDoubleField(value: v, fieldNumber: 2)
+    }()
+    case nil: break
+    }
+    if self.version != 0 {
+      try visitor.visitSingularUInt64Field(value: self.version, fieldNumber: 3)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  static func ==(lhs: Kv_V1_IncrementElementResponse, rhs: Kv_V1_IncrementElementResponse) -> Bool {
+    if lhs.sum != rhs.sum {return false}
+    if lhs.version != rhs.version {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
 nonisolated extension Kv_V1_BatchRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   static let protoMessageName: String = _protobuf_package + ".BatchRequest"
   static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}conditions\0\u{1}operations\0")
@@ -1802,7 +3479,7 @@ nonisolated extension Kv_V1_BatchRequest.Check: SwiftProtobuf.Message, SwiftProt
 
 nonisolated extension Kv_V1_BatchRequest.Operation: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   static let protoMessageName: String = Kv_V1_BatchRequest.protoMessageName + ".Operation"
-  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}get\0\u{1}put\0\u{1}delete\0\u{1}increment\0\u{1}append\0\u{1}expire\0")
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}get\0\u{1}put\0\u{1}delete\0\u{1}increment\0\u{1}append\0\u{1}expire\0\u{3}read_elements\0\u{3}replace_elements\0\u{3}add_elements\0\u{3}remove_elements\0\u{3}pop_elements\0\u{3}increment_element\0")
 
   mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1888,6 +3565,84 @@ nonisolated extension Kv_V1_BatchRequest.Operation: SwiftProtobuf.Message, Swift
           self.kind = .expire(v)
         }
       }()
+      case 7: try {
+        var v: Kv_V1_ReadElementsRequest?
+        var hadOneofValue = false
+        if let current = self.kind {
+          hadOneofValue = true
+          if case .readElements(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.kind = .readElements(v)
+        }
+      }()
+      case 8: try {
+        var v: Kv_V1_ReplaceElementsRequest?
+        var hadOneofValue = false
+        if let current = self.kind {
+          hadOneofValue = true
+          if case .replaceElements(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.kind = .replaceElements(v)
+        }
+      }()
+      case 9: try {
+        var v: Kv_V1_AddElementsRequest?
+        var hadOneofValue = false
+        if let current = self.kind {
+          hadOneofValue = true
+          if case .addElements(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.kind = .addElements(v)
+        }
+      }()
+      case 10: try {
+        var v: Kv_V1_RemoveElementsRequest?
+        var hadOneofValue = false
+        if let current = self.kind {
+          hadOneofValue = true
+          if case .removeElements(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.kind = .removeElements(v)
+        }
+      }()
+      case 11: try {
+        var v: Kv_V1_PopElementsRequest?
+        var hadOneofValue = false
+        if let current = self.kind {
+          hadOneofValue = true
+          if case .popElements(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.kind = .popElements(v)
+        }
+      }()
+      case 12: try {
+        var v: Kv_V1_IncrementElementRequest?
+        var hadOneofValue = false
+        if let current = self.kind {
+          hadOneofValue = true
+          if case .incrementElement(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.kind = .incrementElement(v)
+        }
+      }()
       default: break
       }
     }
@@ -1922,6 +3677,30 @@ nonisolated extension Kv_V1_BatchRequest.Operation: SwiftProtobuf.Message, Swift
     case .expire?: try {
       guard case .expire(let v)? = self.kind else { preconditionFailure() }
       try visitor.visitSingularMessageField(value: v, fieldNumber: 6)
+    }()
+    case .readElements?: try {
+      guard case .readElements(let v)? = self.kind else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 7)
+    }()
+    case .replaceElements?: try {
+      guard case .replaceElements(let v)? = self.kind else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 8)
+    }()
+    case .addElements?: try {
+      guard case .addElements(let v)? = self.kind else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 9)
+    }()
+    case .removeElements?: try {
+      guard case .removeElements(let v)? = self.kind else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 10)
+    }()
+    case .popElements?: try {
+      guard case .popElements(let v)? = self.kind else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 11)
+    }()
+    case .incrementElement?: try {
+      guard case .incrementElement(let v)? = self.kind else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 12)
     }()
     case nil: break
     }
@@ -1967,7 +3746,7 @@ nonisolated extension Kv_V1_BatchResponse: SwiftProtobuf.Message, SwiftProtobuf.
 
 nonisolated extension Kv_V1_BatchResponse.Result: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   static let protoMessageName: String = Kv_V1_BatchResponse.protoMessageName + ".Result"
-  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}get\0\u{1}put\0\u{1}delete\0\u{1}increment\0\u{1}append\0\u{1}expire\0")
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}get\0\u{1}put\0\u{1}delete\0\u{1}increment\0\u{1}append\0\u{1}expire\0\u{3}read_elements\0\u{3}replace_elements\0\u{3}add_elements\0\u{3}remove_elements\0\u{3}pop_elements\0\u{3}increment_element\0")
 
   mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2053,6 +3832,84 @@ nonisolated extension Kv_V1_BatchResponse.Result: SwiftProtobuf.Message, SwiftPr
           self.kind = .expire(v)
         }
       }()
+      case 7: try {
+        var v: Kv_V1_ReadElementsResponse?
+        var hadOneofValue = false
+        if let current = self.kind {
+          hadOneofValue = true
+          if case .readElements(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.kind = .readElements(v)
+        }
+      }()
+      case 8: try {
+        var v: Kv_V1_ReplaceElementsResponse?
+        var hadOneofValue = false
+        if let current = self.kind {
+          hadOneofValue = true
+          if case .replaceElements(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.kind = .replaceElements(v)
+        }
+      }()
+      case 9: try {
+        var v: Kv_V1_AddElementsResponse?
+        var hadOneofValue = false
+        if let current = self.kind {
+          hadOneofValue = true
+          if case .addElements(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.kind = .addElements(v)
+        }
+      }()
+      case 10: try {
+        var v: Kv_V1_RemoveElementsResponse?
+        var hadOneofValue = false
+        if let current = self.kind {
+          hadOneofValue = true
+          if case .removeElements(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.kind = .removeElements(v)
+        }
+      }()
+      case 11: try {
+        var v: Kv_V1_PopElementsResponse?
+        var hadOneofValue = false
+        if let current = self.kind {
+          hadOneofValue = true
+          if case .popElements(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.kind = .popElements(v)
+        }
+      }()
+      case 12: try {
+        var v: Kv_V1_IncrementElementResponse?
+        var hadOneofValue = false
+        if let current = self.kind {
+          hadOneofValue = true
+          if case .incrementElement(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.kind = .incrementElement(v)
+        }
+      }()
       default: break
       }
     }
@@ -2087,6 +3944,30 @@ nonisolated extension Kv_V1_BatchResponse.Result: SwiftProtobuf.Message, SwiftPr
     case .expire?: try {
       guard case .expire(let v)? = self.kind else { preconditionFailure() }
       try visitor.visitSingularMessageField(value: v, fieldNumber: 6)
+    }()
+    case .readElements?: try {
+      guard case .readElements(let v)? = self.kind else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 7)
+    }()
+    case .replaceElements?: try {
+      guard case .replaceElements(let v)? = self.kind else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 8)
+    }()
+    case .addElements?: try {
+      guard case .addElements(let v)? = self.kind else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 9)
+    }()
+    case .removeElements?: try {
+      guard case .removeElements(let v)? = self.kind else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 10)
+    }()
+    case .popElements?: try {
+      guard case .popElements(let v)? = self.kind else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 11)
+    }()
+    case .incrementElement?: try {
+      guard case .incrementElement(let v)? = self.kind else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 12)
     }()
     case nil: break
     }
@@ -2196,7 +4077,7 @@ nonisolated extension Kv_V1_ScanResponse: SwiftProtobuf.Message, SwiftProtobuf._
 
 nonisolated extension Kv_V1_ScanResponse.Row: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   static let protoMessageName: String = Kv_V1_ScanResponse.protoMessageName + ".Row"
-  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}key\0\u{1}value\0\u{1}version\0\u{3}expires_at_milliseconds\0")
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}key\0\u{1}value\0\u{1}version\0\u{3}expires_at_milliseconds\0\u{1}type\0")
 
   mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2208,6 +4089,7 @@ nonisolated extension Kv_V1_ScanResponse.Row: SwiftProtobuf.Message, SwiftProtob
       case 2: try { try decoder.decodeSingularBytesField(value: &self.value) }()
       case 3: try { try decoder.decodeSingularUInt64Field(value: &self.version) }()
       case 4: try { try decoder.decodeSingularUInt64Field(value: &self.expiresAtMilliseconds) }()
+      case 5: try { try decoder.decodeSingularEnumField(value: &self.type) }()
       default: break
       }
     }
@@ -2226,6 +4108,9 @@ nonisolated extension Kv_V1_ScanResponse.Row: SwiftProtobuf.Message, SwiftProtob
     if self.expiresAtMilliseconds != 0 {
       try visitor.visitSingularUInt64Field(value: self.expiresAtMilliseconds, fieldNumber: 4)
     }
+    if self.type != .string {
+      try visitor.visitSingularEnumField(value: self.type, fieldNumber: 5)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -2234,6 +4119,7 @@ nonisolated extension Kv_V1_ScanResponse.Row: SwiftProtobuf.Message, SwiftProtob
     if lhs.value != rhs.value {return false}
     if lhs.version != rhs.version {return false}
     if lhs.expiresAtMilliseconds != rhs.expiresAtMilliseconds {return false}
+    if lhs.type != rhs.type {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -2373,7 +4259,7 @@ nonisolated extension Kv_V1_PipelineRequest: SwiftProtobuf.Message, SwiftProtobu
 
 nonisolated extension Kv_V1_PipelineRequest.Call: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   static let protoMessageName: String = Kv_V1_PipelineRequest.protoMessageName + ".Call"
-  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}once\0\u{1}get\0\u{1}put\0\u{1}delete\0\u{1}increment\0\u{1}append\0\u{1}expire\0\u{1}batch\0")
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}once\0\u{1}get\0\u{1}put\0\u{1}delete\0\u{1}increment\0\u{1}append\0\u{1}expire\0\u{1}batch\0\u{3}read_elements\0\u{3}replace_elements\0\u{3}add_elements\0\u{3}remove_elements\0\u{3}pop_elements\0\u{3}increment_element\0")
 
   mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2474,6 +4360,84 @@ nonisolated extension Kv_V1_PipelineRequest.Call: SwiftProtobuf.Message, SwiftPr
           self.kind = .batch(v)
         }
       }()
+      case 10: try {
+        var v: Kv_V1_ReadElementsRequest?
+        var hadOneofValue = false
+        if let current = self.kind {
+          hadOneofValue = true
+          if case .readElements(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.kind = .readElements(v)
+        }
+      }()
+      case 11: try {
+        var v: Kv_V1_ReplaceElementsRequest?
+        var hadOneofValue = false
+        if let current = self.kind {
+          hadOneofValue = true
+          if case .replaceElements(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.kind = .replaceElements(v)
+        }
+      }()
+      case 12: try {
+        var v: Kv_V1_AddElementsRequest?
+        var hadOneofValue = false
+        if let current = self.kind {
+          hadOneofValue = true
+          if case .addElements(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.kind = .addElements(v)
+        }
+      }()
+      case 13: try {
+        var v: Kv_V1_RemoveElementsRequest?
+        var hadOneofValue = false
+        if let current = self.kind {
+          hadOneofValue = true
+          if case .removeElements(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.kind = .removeElements(v)
+        }
+      }()
+      case 14: try {
+        var v: Kv_V1_PopElementsRequest?
+        var hadOneofValue = false
+        if let current = self.kind {
+          hadOneofValue = true
+          if case .popElements(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.kind = .popElements(v)
+        }
+      }()
+      case 15: try {
+        var v: Kv_V1_IncrementElementRequest?
+        var hadOneofValue = false
+        if let current = self.kind {
+          hadOneofValue = true
+          if case .incrementElement(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.kind = .incrementElement(v)
+        }
+      }()
       default: break
       }
     }
@@ -2518,6 +4482,30 @@ nonisolated extension Kv_V1_PipelineRequest.Call: SwiftProtobuf.Message, SwiftPr
     case .batch?: try {
       guard case .batch(let v)? = self.kind else { preconditionFailure() }
       try visitor.visitSingularMessageField(value: v, fieldNumber: 9)
+    }()
+    case .readElements?: try {
+      guard case .readElements(let v)? = self.kind else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 10)
+    }()
+    case .replaceElements?: try {
+      guard case .replaceElements(let v)? = self.kind else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 11)
+    }()
+    case .addElements?: try {
+      guard case .addElements(let v)? = self.kind else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 12)
+    }()
+    case .removeElements?: try {
+      guard case .removeElements(let v)? = self.kind else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 13)
+    }()
+    case .popElements?: try {
+      guard case .popElements(let v)? = self.kind else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 14)
+    }()
+    case .incrementElement?: try {
+      guard case .incrementElement(let v)? = self.kind else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 15)
     }()
     case nil: break
     }
@@ -2565,7 +4553,7 @@ nonisolated extension Kv_V1_PipelineResponse: SwiftProtobuf.Message, SwiftProtob
 
 nonisolated extension Kv_V1_PipelineResponse.Answer: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   static let protoMessageName: String = Kv_V1_PipelineResponse.protoMessageName + ".Answer"
-  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}error\0\u{1}get\0\u{1}put\0\u{1}delete\0\u{1}increment\0\u{1}append\0\u{1}expire\0\u{1}batch\0")
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}error\0\u{1}get\0\u{1}put\0\u{1}delete\0\u{1}increment\0\u{1}append\0\u{1}expire\0\u{1}batch\0\u{3}read_elements\0\u{3}replace_elements\0\u{3}add_elements\0\u{3}remove_elements\0\u{3}pop_elements\0\u{3}increment_element\0")
 
   mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2678,6 +4666,84 @@ nonisolated extension Kv_V1_PipelineResponse.Answer: SwiftProtobuf.Message, Swif
           self.kind = .batch(v)
         }
       }()
+      case 10: try {
+        var v: Kv_V1_ReadElementsResponse?
+        var hadOneofValue = false
+        if let current = self.kind {
+          hadOneofValue = true
+          if case .readElements(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.kind = .readElements(v)
+        }
+      }()
+      case 11: try {
+        var v: Kv_V1_ReplaceElementsResponse?
+        var hadOneofValue = false
+        if let current = self.kind {
+          hadOneofValue = true
+          if case .replaceElements(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.kind = .replaceElements(v)
+        }
+      }()
+      case 12: try {
+        var v: Kv_V1_AddElementsResponse?
+        var hadOneofValue = false
+        if let current = self.kind {
+          hadOneofValue = true
+          if case .addElements(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.kind = .addElements(v)
+        }
+      }()
+      case 13: try {
+        var v: Kv_V1_RemoveElementsResponse?
+        var hadOneofValue = false
+        if let current = self.kind {
+          hadOneofValue = true
+          if case .removeElements(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.kind = .removeElements(v)
+        }
+      }()
+      case 14: try {
+        var v: Kv_V1_PopElementsResponse?
+        var hadOneofValue = false
+        if let current = self.kind {
+          hadOneofValue = true
+          if case .popElements(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.kind = .popElements(v)
+        }
+      }()
+      case 15: try {
+        var v: Kv_V1_IncrementElementResponse?
+        var hadOneofValue = false
+        if let current = self.kind {
+          hadOneofValue = true
+          if case .incrementElement(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.kind = .incrementElement(v)
+        }
+      }()
       default: break
       }
     }
@@ -2723,6 +4789,30 @@ nonisolated extension Kv_V1_PipelineResponse.Answer: SwiftProtobuf.Message, Swif
     case .batch?: try {
       guard case .batch(let v)? = self.kind else { preconditionFailure() }
       try visitor.visitSingularMessageField(value: v, fieldNumber: 9)
+    }()
+    case .readElements?: try {
+      guard case .readElements(let v)? = self.kind else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 10)
+    }()
+    case .replaceElements?: try {
+      guard case .replaceElements(let v)? = self.kind else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 11)
+    }()
+    case .addElements?: try {
+      guard case .addElements(let v)? = self.kind else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 12)
+    }()
+    case .removeElements?: try {
+      guard case .removeElements(let v)? = self.kind else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 13)
+    }()
+    case .popElements?: try {
+      guard case .popElements(let v)? = self.kind else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 14)
+    }()
+    case .incrementElement?: try {
+      guard case .incrementElement(let v)? = self.kind else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 15)
     }()
     case nil: break
     }

@@ -13,6 +13,10 @@ extension Kv_V1_GetResponse {
         found = true
         version = reply.version
         expiresAtMilliseconds = reply.expiresAt
+        guard reply.type == .string else {
+            type = Kv_V1_ValueType(reply.type)
+            return
+        }
         length = UInt64(clamping: reply.integer)
         if let bytes = reply.value {
             value = Data(bytes)
@@ -103,6 +107,7 @@ struct BatchPlan: Sendable {
         case .increment: result.increment = try .init(reply)
         case .append: result.append = try .init(reply)
         case .expire: result.expire = try .init(reply)
+        case .elements(let plan): try plan.fill(&result, reply)
         case .batch: throw GRPCFailure(ServiceError(.internalError, "batches cannot be nested"))
         }
         return result
@@ -130,6 +135,7 @@ extension Asked {
         case .append: try Self.encoded(Kv_V1_AppendResponse(reply))
         case .expire: try Self.encoded(Kv_V1_ExpireResponse(reply))
         case .batch(let plan): try Self.encoded(plan.response(reply))
+        case .elements(let plan): try Self.encoded(plan.response(reply))
         }
     }
 
@@ -149,13 +155,14 @@ extension Asked {
         case .append: answer.append = try .init(reply)
         case .expire: answer.expire = try .init(reply)
         case .batch(let plan): answer.batch = try plan.response(reply)
+        case .elements(let plan): try plan.fill(&answer, reply)
         }
     }
 }
 
 extension Reply {
     /// - Throws: what a reply that is a failure says.
-    fileprivate func expectNoFailure() throws(GRPCFailure) {
+    func expectNoFailure() throws(GRPCFailure) {
         switch outcome {
         case .failed:
             throw GRPCFailure(error ?? ServiceError(.internalError, "a request failed without a reason"))

@@ -76,7 +76,7 @@ struct GRPCFailure: Error, Equatable {
         case .unauthenticated: .unauthenticated
         case .permissionDenied: .permissionDenied
         case .notFound, .accessNotFound: .notFound
-        case .notAnInteger, .notANumber, .conflict, .accessConflict: .failedPrecondition
+        case .notAnInteger, .notANumber, .wrongType, .conflict, .accessConflict: .failedPrecondition
         case .outOfRange: .outOfRange
         case .noLeader, .notLeader, .moving, .unavailable: .unavailable
         case .overloaded, .diskFull: .resourceExhausted

@@ -12,6 +12,7 @@ enum Asked: Sendable {
     case append
     case expire
     case batch(BatchPlan)
+    indirect case elements(ElementsPlan)
 
     /// How metrics call it.
     var operation: GRPCMetrics.Operation {
@@ -23,11 +24,18 @@ enum Asked: Sendable {
         case .append: .append
         case .expire: .expire
         case .batch: .batch
+        case .elements(let plan): plan.operation
         }
     }
 
     /// Whether it may change something.
-    var isWrite: Bool { if case .get = self { false } else { true } }
+    var isWrite: Bool {
+        switch self {
+        case .get: false
+        case .elements(let plan): plan.operation != .get
+        default: true
+        }
+    }
 
     /// Whether it only reads, also as a batch.
     var onlyReads: Bool {
@@ -37,6 +45,9 @@ enum Asked: Sendable {
 
 /// From messages to requests of the service, checked against the limits.
 struct RequestReader: Sendable {
+    /// A thousand years: a time that is added to the present must stay far from 64 bits.
+    static let millisecondsMax: UInt64 = 31_557_600_000_000
+
     let limits: RequestLimits
 
     func add(_ message: Kv_V1_GetRequest, to batch: inout RequestBatch, tag: UInt64) throws(GRPCFailure) -> Asked {
@@ -114,6 +125,9 @@ struct RequestReader: Sendable {
             var asked: [Asked] = []
             asked.reserveCapacity(message.operations.count)
             for operation in message.operations { asked.append(try add(operation, to: &batch, tag: tag)) }
+            for case .elements(let plan) in asked where plan.condition != .none {
+                throw .badRequest("an operation on elements cannot have a condition in a batch: use 'conditions'")
+            }
             guard batch.joinAsTransaction(from: first, flags: .allOrNothing, tag: tag) else {
                 throw .badRequest("the keys of a batch must share one slot: give them the same {tag}")
             }
@@ -141,16 +155,28 @@ struct RequestReader: Sendable {
     ) throws(GRPCFailure) -> Asked {
         switch message.kind {
         case .get(let get):
-            guard get.consistency == .unspecified || get.consistency == .linearizable else {
-                throw .badRequest("a get in a batch must be linearizable")
-            }
+            try checkInBatch(get.consistency)
+            return try add(get, to: &batch, tag: tag)
+        case .readElements(let get):
+            try checkInBatch(get.consistency)
             return try add(get, to: &batch, tag: tag)
         case .put(let put): return try add(put, to: &batch, tag: tag)
         case .delete(let delete): return try add(delete, to: &batch, tag: tag)
         case .increment(let increment): return try add(increment, to: &batch, tag: tag)
         case .append(let append): return try add(append, to: &batch, tag: tag)
         case .expire(let expire): return try add(expire, to: &batch, tag: tag)
+        case .replaceElements(let replace): return try add(replace, to: &batch, tag: tag)
+        case .addElements(let addition): return try add(addition, to: &batch, tag: tag)
+        case .removeElements(let remove): return try add(remove, to: &batch, tag: tag)
+        case .popElements(let pop): return try add(pop, to: &batch, tag: tag)
+        case .incrementElement(let increment): return try add(increment, to: &batch, tag: tag)
         case nil: throw .badRequest("a batch operation has no 'kind' set")
+        }
+    }
+
+    private func checkInBatch(_ consistency: Kv_V1_Consistency) throws(GRPCFailure) {
+        guard consistency == .unspecified || consistency == .linearizable else {
+            throw .badRequest("a get in a batch must be linearizable")
         }
     }
 
@@ -171,6 +197,12 @@ struct RequestReader: Sendable {
         case .append(let append): asked = try add(append, to: &batch, tag: tag)
         case .expire(let expire): asked = try add(expire, to: &batch, tag: tag)
         case .batch(let inner): asked = try add(inner, to: &batch, tag: tag)
+        case .readElements(let get): asked = try add(get, to: &batch, tag: tag)
+        case .replaceElements(let replace): asked = try add(replace, to: &batch, tag: tag)
+        case .addElements(let addition): asked = try add(addition, to: &batch, tag: tag)
+        case .removeElements(let remove): asked = try add(remove, to: &batch, tag: tag)
+        case .popElements(let pop): asked = try add(pop, to: &batch, tag: tag)
+        case .incrementElement(let increment): asked = try add(increment, to: &batch, tag: tag)
         case nil: throw .badRequest("a pipeline call has no 'kind' set")
         }
         if safety != .none {
@@ -218,7 +250,7 @@ struct RequestReader: Sendable {
         }
     }
 
-    private func check(key: Data) throws(GRPCFailure) {
+    func check(key: Data) throws(GRPCFailure) {
         guard !key.isEmpty else { throw .badRequest("the key is empty") }
         guard key.count <= limits.keyBytesMax else {
             throw GRPCFailure(
@@ -227,7 +259,7 @@ struct RequestReader: Sendable {
         }
     }
 
-    private func check(value: Data) throws(GRPCFailure) {
+    func check(value: Data) throws(GRPCFailure) {
         guard value.count <= limits.valueBytesMax else {
             throw GRPCFailure(
                 ServiceError(.tooLarge, "the value has \(value.count) bytes; the limit is \(limits.valueBytesMax)")
@@ -235,7 +267,7 @@ struct RequestReader: Sendable {
         }
     }
 
-    private func condition(_ message: Kv_V1_Condition) throws(GRPCFailure) -> Condition {
+    func condition(_ message: Kv_V1_Condition) throws(GRPCFailure) -> Condition {
         switch message.kind {
         case .version(let version): .version(version)
         case .absent(true): .absent
@@ -245,9 +277,8 @@ struct RequestReader: Sendable {
         }
     }
 
-    private func expiry(_ message: Kv_V1_Expiry) throws(GRPCFailure) -> Expiry {
-        // A thousand years: what is added to the present time must stay far from 64 bits.
-        let millisecondsMax: UInt64 = 31_557_600_000_000
+    func expiry(_ message: Kv_V1_Expiry) throws(GRPCFailure) -> Expiry {
+        let millisecondsMax = Self.millisecondsMax
         switch message.kind {
         case .afterMilliseconds(let milliseconds):
             guard (1...millisecondsMax).contains(milliseconds) else {

@@ -152,12 +152,16 @@ extension Kv_V1_PipelineResponse.Answer {
         case .get(let get): get.value.count
         case .put(let put): put.previous.count
         case .delete(let delete): delete.previous.count
+        case .readElements(let read): read.elements.byteCount
+        case .popElements(let pop): pop.elements.byteCount
         case .batch(let batch):
             batch.results.reduce(0) { sum, result in
                 switch result.kind {
                 case .get(let get): sum + 32 + get.value.count
                 case .put(let put): sum + 32 + put.previous.count
                 case .delete(let delete): sum + 32 + delete.previous.count
+                case .readElements(let read): sum + 32 + read.elements.byteCount
+                case .popElements(let pop): sum + 32 + pop.elements.byteCount
                 default: sum + 32
                 }
             }

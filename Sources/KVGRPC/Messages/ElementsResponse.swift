@@ -1,0 +1,127 @@
+import FoundationEssentials
+import KVService
+import SwiftProtobuf
+
+/// The response to a call on the elements of a collection.
+protocol ElementsResponse: Message {
+    /// Takes the fields from the reply to the call's command.
+    mutating func read(_ reply: OwnedReply, _ plan: ElementsPlan) throws(ServiceError)
+}
+
+extension ElementsResponse {
+    init(_ reply: borrowing Reply, _ plan: ElementsPlan) throws(GRPCFailure) {
+        self.init()
+        let reply = try plan.commandReply(in: reply)
+        if plan.onlyCreates, (try? CollectionResult(reply)) == .null {
+            throw GRPCFailure(conditionFailed: reply.version)
+        }
+        do throws(ServiceError) {
+            try read(reply, plan)
+        } catch {
+            throw GRPCFailure(error)
+        }
+    }
+}
+
+extension Kv_V1_ReadElementsResponse: ElementsResponse {
+    mutating func read(_ reply: OwnedReply, _ plan: ElementsPlan) throws(ServiceError) {
+        guard reply.version != 0 else { return }
+        found = true
+        type = Kv_V1_ValueType(reply.type)
+        version = reply.version
+        expiresAtMilliseconds = reply.expiresAt
+        switch plan.kind {
+        case .page:
+            guard let page = try CollectionPage(reply) else { return }
+            (count, cursor, elements) = (page.count, page.cursor, page.elements.map { Kv_V1_Element($0) })
+        case .member(let member):
+            // A set answers with 0 or 1, and the other types with null or the value.
+            let result = try CollectionResult(reply)
+            guard result != .null, result != .integer(0) else { return }
+            elements = [
+                Kv_V1_Element(CollectionElement(Array(member), value: result.bytes ?? [], score: result.score ?? 0))
+            ]
+        default: elements = try CollectionResult(reply).elements(of: plan.type)
+        }
+    }
+}
+
+extension Kv_V1_ReplaceElementsResponse: ElementsResponse {
+    mutating func read(_ reply: OwnedReply, _ plan: ElementsPlan) throws(ServiceError) {
+        count = try CollectionResult(reply).count
+        version = reply.version
+        expiresAtMilliseconds = reply.expiresAt
+    }
+}
+
+extension Kv_V1_AddElementsResponse: ElementsResponse {
+    mutating func read(_ reply: OwnedReply, _ plan: ElementsPlan) throws(ServiceError) {
+        version = reply.version
+        count = try CollectionResult(reply).count
+    }
+}
+
+extension Kv_V1_RemoveElementsResponse: ElementsResponse {
+    mutating func read(_ reply: OwnedReply, _ plan: ElementsPlan) throws(ServiceError) {
+        removed = try CollectionResult(reply).count
+        version = reply.version
+    }
+}
+
+extension Kv_V1_PopElementsResponse: ElementsResponse {
+    mutating func read(_ reply: OwnedReply, _ plan: ElementsPlan) throws(ServiceError) {
+        elements = try CollectionResult(reply).elements(of: plan.type)
+        version = reply.version
+    }
+}
+
+extension Kv_V1_IncrementElementResponse: ElementsResponse {
+    mutating func read(_ reply: OwnedReply, _ plan: ElementsPlan) throws(ServiceError) {
+        switch try CollectionResult(reply) {
+        case .integer(let sum): value = sum
+        case .score(let sum): number = sum
+        case let other: sum = other.bytes?.withUnsafeBytes(ScoreText.read).map { .number($0) }
+        }
+        version = reply.version
+    }
+}
+
+extension CollectionResult {
+    fileprivate var count: UInt64 { UInt64(clamping: integer ?? 0) }
+
+    /// The elements of a range or a pop, in which a sorted set has a score after each member.
+    fileprivate func elements(of type: ValueType) -> [Kv_V1_Element] {
+        let (values, width) = (values ?? [], type == .sortedSet ? 2 : 1)
+        return stride(from: 0, through: values.count - width, by: width).map { index in
+            Kv_V1_Element(CollectionElement(values[index].bytes ?? [], score: values[index + width - 1].score ?? 0))
+        }
+    }
+}
+
+extension Kv_V1_Element {
+    init(_ element: CollectionElement) {
+        self.init()
+        member = Data(element.member)
+        value = Data(element.value)
+        score = element.score
+        expiresAtMilliseconds = element.expiresAt
+    }
+}
+
+extension [Kv_V1_Element] {
+    /// An upper bound of the elements' size, in a message and in a request to the service.
+    var byteCount: Int { reduce(0) { $0 + 40 + $1.member.count + $1.value.count } }
+}
+
+extension Kv_V1_ValueType {
+    init(_ type: ValueType) {
+        self =
+            switch type {
+            case .string: .string
+            case .hash: .hash
+            case .list: .list
+            case .set: .set
+            case .sortedSet: .zset
+            }
+    }
+}
