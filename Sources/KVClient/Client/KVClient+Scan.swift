@@ -43,12 +43,14 @@ public struct ScanPage: Sendable, Equatable {
     public struct Row: Sendable, Equatable {
         /// The key.
         public var key: [UInt8]
-        /// The value; empty where only keys were asked for.
+        /// The value; empty for a collection, and if only keys were asked for.
         public var value: [UInt8]
         /// The key's version, 0 where the node does not say.
         public var version: UInt64
         /// When it expires, in milliseconds since 1970; 0 for never.
         public var expiresAt: UInt64
+        /// The type of the value; read a collection with `KVClient.page`.
+        public var type = KeyType.string
 
         /// A row with these parts.
         public init(key: [UInt8], value: [UInt8], version: UInt64 = 0, expiresAt: UInt64 = 0) {
@@ -103,14 +105,18 @@ extension KVClient {
     /// A key's value by a listing that starts at it and holds one row.
     func getByListing(_ key: [UInt8], _ consistency: Consistency) async throws(ClientError) -> [UInt8]? {
         let page = try await scan(ScanQuery(start: key, end: key + [0], pageSize: 1, consistency: consistency))
-        return page.rows.first { $0.key == key }?.value
+        guard let row = page.rows.first(where: { $0.key == key }) else { return nil }
+        guard row.type == .string else {
+            throw .rejected(code: "WRONGTYPE", message: "the key holds a \(row.type.rawValue); read it with page")
+        }
+        return row.value
     }
 }
 
 /// The JSON of `GET /v1/kv`: keys and values in base64, read leniently as to names that came later.
 private struct ListingBody: Decodable {
     struct Item: Decodable {
-        let row: ScanPage.Row
+        var row: ScanPage.Row
 
         init(from decoder: any Decoder) throws {
             let container = try decoder.container(keyedBy: MemberName.self)
@@ -122,6 +128,7 @@ private struct ListingBody: Decodable {
                 version: container.number("version"),
                 expiresAt: container.number("expiresAt")
             )
+            row.type = try container.keyType()
         }
     }
 

@@ -133,7 +133,7 @@ public final class KVClient: Sendable {
     // MARK: Data
 
     /// The value of a key, or nil where it has none.
-    /// - Throws: `ClientError`; a read never ends in `.unknownOutcome`.
+    /// - Throws: `ClientError`; a read never ends in `.unknownOutcome`. `isWrongType` is true if the key holds a collection.
     public func get(_ key: [UInt8], consistency: Consistency = .linearizable) async throws(ClientError) -> [UInt8]? {
         guard consistency == .linearizable else {
             guard HTTPAccess.canBePath(key) else { return try await getByListing(key, consistency) }
@@ -152,9 +152,7 @@ public final class KVClient: Sendable {
         var words = [Array("SET".utf8), key, value]
         if let timeToLive {
             let milliseconds = timeToLive.milliseconds
-            guard milliseconds > 0 else {
-                throw .invalidArgument("the time to live must be at least 1 ms, not \(timeToLive)")
-            }
+            guard milliseconds > 0 else { throw .timeToLiveTooShort(timeToLive) }
             words += [Array("PX".utf8), Array(String(milliseconds).utf8)]
         }
         let reply = try await write(words, key: key)
@@ -202,6 +200,15 @@ public final class KVClient: Sendable {
         key: [UInt8]? = nil,
         retryingUntil deadline: ContinuousClock.Instant? = nil
     ) async throws(ClientError) -> RESPValue {
+        try await execute(request: RESPCommands(words), kind, key: key, retryingUntil: deadline)
+    }
+
+    func execute(
+        request: RESPCommands,
+        _ kind: Kind,
+        key: [UInt8]?,
+        retryingUntil deadline: ContinuousClock.Instant? = nil
+    ) async throws(ClientError) -> RESPValue {
         guard !slots.isEmpty else { throw .invalidArgument("no endpoint was given") }
         let deadline = deadline ?? ContinuousClock.now + configuration.requestTimeout
         var backOff = BackOff(from: configuration.backOffMin, to: configuration.backOffMax)
@@ -214,7 +221,7 @@ public final class KVClient: Sendable {
             // One round over all endpoints, then a wait.
             for _ in slots.indices {
                 let slot = slots[index % slots.count]
-                let attempt = await attempt(words, on: slot, index % slots.count, mayRepeat: kind != .write)
+                let attempt = await attempt(request, on: slot, index % slots.count, mayRepeat: kind != .write)
                 switch attempt {
                 case .done(let value):
                     // Where everything else goes first: not every key's leader in turn.
@@ -257,7 +264,7 @@ public final class KVClient: Sendable {
     }
 
     private func attempt(
-        _ words: [[UInt8]],
+        _ request: RESPCommands,
         on slot: ConnectionSlot,
         _ index: Int,
         mayRepeat: Bool
@@ -267,7 +274,7 @@ public final class KVClient: Sendable {
             if leaders.shouldAsk(index) {
                 connection.submit(LeaderCache.questions, numberedFrom: 0, to: LeaderCache.Answers(leaders, index))
             }
-            let reply = try await connection.send(words)
+            let reply = try await connection.send(request: request)
             guard case .error(let code, let message) = reply else { return .done(reply) }
             switch ReplyCode(code) {
             case .retryable: return .again("\(slot.endpoint): \(code) \(message)", reached: true)
@@ -289,7 +296,7 @@ public final class KVClient: Sendable {
         }
     }
 
-    private static func unexpected(_ command: String, _ reply: RESPValue) -> ClientError {
+    static func unexpected(_ command: String, _ reply: RESPValue) -> ClientError {
         .protocolViolation("\(command) answered \(reply)")
     }
 }

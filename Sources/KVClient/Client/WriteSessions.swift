@@ -102,12 +102,34 @@ final class WriteSessions: Sendable {
 extension KVClient {
     /// Sends a write; under a session where the configuration says so, and then repeated until its outcome is known.
     func write(_ words: [[UInt8]], key: [UInt8]) async throws(ClientError) -> RESPValue {
-        guard configuration.repeatsWrites else { return try await execute(words, .write, key: key) }
+        try await write(key: key) { session in RESPCommands(session + words) }
+    }
+
+    /// The same for commands on one key that take effect together; their replies are dropped.
+    func write(atomically commands: [[[UInt8]]], key: [UInt8]) async throws(ClientError) {
+        guard commands.count > 1 else {
+            for words in commands { _ = try await write(words, key: key) }
+            return
+        }
+        let reply = try await write(key: key) { session in
+            var request = RESPCommands()
+            request.append(transaction: commands, exec: session + [Array("EXEC".utf8)])
+            return request
+        }
+        guard reply == .simple("OK") else { throw Self.unexpected("EXEC", reply) }
+    }
+
+    /// `request` gets the words that put a command into the session; none if writes are not repeated.
+    private func write(
+        key: [UInt8],
+        request: (_ session: [[UInt8]]) -> RESPCommands
+    ) async throws(ClientError) -> RESPValue {
+        guard configuration.repeatsWrites else { return try await execute(request: request([]), .write, key: key) }
         let stamp = try await stamp(for: key)
         let numbers = [String(stamp.session), String(stamp.sequence), String(stamp.lowest)].map { Array($0.utf8) }
         do throws(ClientError) {
             let reply = try await execute(
-                [Array("KV.SESSION".utf8), Array("DO".utf8)] + numbers + words,
+                request: request([Array("KV.SESSION".utf8), Array("DO".utf8)] + numbers),
                 .once,
                 key: key
             )

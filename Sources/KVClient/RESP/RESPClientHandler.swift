@@ -16,6 +16,7 @@ final class RESPClientHandler: ChannelInboundHandler, @unchecked Sendable {
         var receiver: Receiver
         var remaining: Int
         let deadline: NIODeadline
+        var transactions: TransactionReplies
     }
 
     private let options: RESPConnection.Options
@@ -56,7 +57,10 @@ final class RESPClientHandler: ChannelInboundHandler, @unchecked Sendable {
         }
         inFlight += commands.count
         let deadline = NIODeadline.now() + TimeAmount(options.requestTimeout)
-        pending.append(Pending(receiver: receiver, remaining: commands.count, deadline: deadline))
+        let transactions = TransactionReplies(of: commands)
+        pending.append(
+            Pending(receiver: receiver, remaining: commands.count, deadline: deadline, transactions: transactions)
+        )
         if timer == nil { startTimer(at: deadline) }
         channel.write(commands.buffer, promise: nil)
         // Requests of many tasks that arrive in one turn of the loop leave in one write.
@@ -123,6 +127,10 @@ final class RESPClientHandler: ChannelInboundHandler, @unchecked Sendable {
 
     private func deliver(_ reply: RESPValue) throws(RESPError) {
         guard var head = pending.first else { throw .unexpectedReply }
+        guard let reply = head.transactions.fold(reply) else {
+            pending[pending.startIndex] = head
+            return
+        }
         inFlight -= 1
         head.remaining -= 1
         switch head.receiver {

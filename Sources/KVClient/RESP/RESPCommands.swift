@@ -6,6 +6,8 @@ public struct RESPCommands: Sendable {
     public private(set) var buffer: ByteBuffer
     /// How many requests, and so how many replies to expect.
     public private(set) var count = 0
+    /// For each transaction, by its position among the requests: how many replies precede that of its EXEC.
+    private(set) var queuedReplies: [Int: Int] = [:]
 
     /// No requests yet, with room for `bytes`.
     public init(reserving bytes: Int = 256) {
@@ -23,6 +25,14 @@ public struct RESPCommands: Sendable {
         writeHeader("*", words.count)
         for word in words { writeBulk(word) }
         count += 1
+    }
+
+    /// Appends commands between MULTI and `exec` as one request, whose reply is `OK` or the first error.
+    mutating func append(transaction commands: [[[UInt8]]], exec: [[UInt8]] = [Array("EXEC".utf8)]) {
+        let position = count
+        for words in [[Array("MULTI".utf8)]] + commands + [exec] { append(words) }
+        queuedReplies[position] = commands.count + 1
+        count = position + 1
     }
 
     /// Appends `SET key value`, without an array around the words: the import's inner loop.

@@ -148,7 +148,11 @@ public final class RESPConnection: Sendable {
     /// Sends one request and waits for its reply, which may be an error of the node.
     /// - Throws: `.tooManyInFlight` or `.closed` where nothing was sent, `.unknownOutcome` where it may have been.
     public func send(_ words: [[UInt8]]) async throws(ClientError) -> RESPValue {
-        let commands = RESPCommands(words)
+        try await send(request: RESPCommands(words))
+    }
+
+    /// The same for one encoded request, which may be a transaction.
+    func send(request commands: RESPCommands) async throws(ClientError) -> RESPValue {
         let result: Result<RESPValue, ClientError> = await withCheckedContinuation { continuation in
             handler.submit(commands, to: .one(continuation))
         }

@@ -90,7 +90,8 @@ struct ImportLedger {
     /// The checksum of the records up to and with `record`, where `seed` is that of those before it.
     static func checksum(_ record: Record, after seed: UInt32) -> UInt32 {
         let sizes = CRC32C.checksum(of: UInt64(record.key.count) << 32 | UInt64(record.value.count), seed: seed)
-        return CRC32C.checksum(record.value, seed: CRC32C.checksum(record.key, seed: sizes))
+        let checksum = CRC32C.checksum(record.value, seed: CRC32C.checksum(record.key, seed: sizes))
+        return record.collection?.checksum(after: checksum) ?? checksum
     }
 
     /// Takes in a record; once it and all before it are settled, the import has come to `mark`.
@@ -178,6 +179,7 @@ struct ImportLedger {
         // What is settled may wait long for the mark to pass it: its bytes go now.
         entries[index].record.key = []
         entries[index].record.value = []
+        entries[index].record.collection = nil
         unsettled -= 1
         if let successor = entries[index].successor {
             entries[self.index(successor)].state = .ready

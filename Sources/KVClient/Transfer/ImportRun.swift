@@ -282,7 +282,16 @@ struct ImportRun {
                 while sequences.count < most, commands.buffer.readableBytes < Self.sendBytesMax,
                     let (sequence, record) = ledger.take()
                 {
-                    commands.appendSet(key: record.key, value: record.value, expiresAt: record.expiresAt)
+                    if let part = record.collection {
+                        // A resumed import resends the refused part, which would undo the parts after it.
+                        guard part.number == 1 || !refused.contains(record.ordinal - 1) else {
+                            refuse(sequence, "an earlier part of this key was refused")
+                            continue
+                        }
+                        commands.append(transaction: part.commands(key: record.key, expiresAt: record.expiresAt))
+                    } else {
+                        commands.appendSet(key: record.key, value: record.value, expiresAt: record.expiresAt)
+                    }
                     sequences.append(sequence)
                 }
                 lanes[index].send(commands, sequences)

@@ -12,7 +12,8 @@ import NIOPosix
 ///    connection has room. That is safe because a plain `SET` of the same key and value may take effect twice, and the import owns its
 ///    keys: do not write the same keys from elsewhere meanwhile. Records of one key are stored in the file's order, one at a
 ///    time. (One limit: a request that is lost with its connection, lies in a node for seconds, and then still takes effect,
-///    could put back an older value of a key that the file has more than once. Only sessions rule that out.)
+///    could put back an older value of a key that the file has more than once. Only sessions rule that out.) A part of a
+///    collection is a transaction that may also take effect twice; see `CollectionPart`.
 /// 3. A record that a node refuses (too long, say) is reported and passed over. Without any acknowledgement for `giveUpAfter` the import gives
 ///    up and reports exactly what was not acknowledged.
 /// 4. Where everything up to a record is settled, the state file says so, synced about once a second, together with a checksum

@@ -62,7 +62,7 @@ final class RecordFeed: Sendable {
                 isAtEnd = piece.isEmpty
                 if isAtEnd { reader.finish() } else { reader.feed(piece) }
                 while let record = try reader.next() {
-                    batchBytes += record.key.count + record.value.count
+                    batchBytes += record.key.count + record.value.count + (record.collection?.byteCount ?? 0)
                     batch.append(record)
                     if batch.count == Self.batchRecordsMax || batchBytes >= Self.batchBytesMax {
                         flush()

@@ -15,12 +15,15 @@ public struct RecordWriter: Sendable {
     /// JSON lines: `{"key":…,"value":…}`, where a text that is not UTF-8 comes in base64 as `key64` or `value64`, and
     /// `expiresAt` where the key expires. TSV: key and value; what is not UTF-8, or holds a tab, a line break or a zero byte, or starts with
     /// what a reader would take for something else, comes as `base64:…` (read with `decodesBase64`).
+    ///
+    /// A listing does not have the elements of a collection. For such a row, the line has no value, so an import refuses it.
     public func append(_ row: ScanPage.Row, to out: inout [UInt8]) {
         switch format {
         case .tsv, .csv:
             // At the start of a line these mean quoting, or name the separator.
             let isMark = row.key.first == quotationMark || row.key.starts(with: Array("sep=".utf8))
             Self.appendColumn(row.key, isMark: isMark, to: &out)
+            guard row.type == .string else { break }
             out.append(UInt8(ascii: "\t"))
             // A quote without another looks like one that encloses a column.
             let isOpen = row.value.first == quotationMark && !row.value.dropFirst().contains(quotationMark)
@@ -29,7 +32,11 @@ public struct RecordWriter: Sendable {
             out.append(UInt8(ascii: "{"))
             Self.appendMember("key", row.key, to: &out)
             out.append(UInt8(ascii: ","))
-            Self.appendMember("value", row.value, to: &out)
+            if row.type == .string {
+                Self.appendMember("value", row.value, to: &out)
+            } else {
+                Self.appendMember("type", Array(row.type.rawValue.utf8), to: &out)
+            }
             if row.expiresAt > 0 { out += Array(",\"expiresAt\":\(row.expiresAt)".utf8) }
             out.append(UInt8(ascii: "}"))
         }
@@ -67,7 +74,7 @@ public struct RecordWriter: Sendable {
         }
     }
 
-    private static func appendMember(_ name: String, _ bytes: [UInt8], to out: inout [UInt8]) {
+    static func appendMember(_ name: String, _ bytes: [UInt8], to out: inout [UInt8]) {
         if String(validating: bytes, as: UTF8.self) != nil {
             out += Array("\"\(name)\":\"".utf8)
             appendEscaped(bytes, to: &out)

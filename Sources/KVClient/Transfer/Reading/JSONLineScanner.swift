@@ -39,6 +39,17 @@ struct JSONLineScanner {
         return members
     }
 
+    /// The members of each object in an array, whose text `members(of:)` has returned.
+    static func objects(in array: [UInt8]) throws(Failure) -> [[String: Member]] {
+        var scanner = JSONLineScanner(array[...])
+        var objects: [[String: Member]] = []
+        try scanner.expect("[")
+        if scanner.take("]") { return objects }
+        repeat { objects.append(try scanner.object()) } while scanner.take(",")
+        try scanner.expect("]")
+        return objects
+    }
+
     private mutating func object() throws(Failure) -> [String: Member] {
         var members: [String: Member] = [:]
         try expect("{")

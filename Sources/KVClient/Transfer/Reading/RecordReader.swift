@@ -22,6 +22,7 @@ public struct RecordReader {
     private var isHeaderRead: Bool
     private var names = ColumnNames()
     private var nextOrdinal: UInt64 = 0
+    private var collections = CollectionLineReader()
     /// Where the key's columns are by the header, then the value's; nil for what it does not have.
     private var columnPositions: [Int?] = []
     /// Where the key's columns are in the record that is read.
@@ -392,7 +393,7 @@ public struct RecordReader {
 
     // MARK: JSON
 
-    private func fillFromJSON(_ record: inout Record) throws(RecordError) {
+    private mutating func fillFromJSON(_ record: inout Record) throws(RecordError) {
         let text = splitter?.bytes[...] ?? parser.column(0)
         let members: [String: JSONLineScanner.Member]
         do throws(JSONLineScanner.Failure) {
@@ -404,7 +405,15 @@ public struct RecordReader {
             if index > 0 { record.key += specification.keySeparator }
             record.key += try bytes(column, members, text)
         }
-        record.value = try bytes(specification.valueColumn ?? .name("value"), members, text)
+        do throws(JSONLineScanner.Failure) {
+            if specification.isExported { record.collection = try collections.part(members, of: record) }
+        } catch {
+            explanation = "line \(line): \(error.what)"
+            throw .badJSON(line: line, what: error.what)
+        }
+        if record.collection == nil {
+            record.value = try bytes(specification.valueColumn ?? .name("value"), members, text)
+        }
         guard specification.isExported, case .raw(let text)? = members["expiresAt"] else { return }
         guard let time = UInt64(String(decoding: text, as: UTF8.self)) else {
             throw .badJSON(line: line, what: "expiresAt is not a time in milliseconds since 1970")

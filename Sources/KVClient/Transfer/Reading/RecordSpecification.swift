@@ -106,6 +106,8 @@ public struct Record: Sendable, Equatable {
     public var value: [UInt8]
     /// When the key expires, in milliseconds since 1970; 0 for never.
     public var expiresAt: UInt64
+    /// The elements, if the record is a part of a collection; `value` is empty then.
+    public var collection: CollectionPart?
 
     /// A record with these parts.
     public init(ordinal: UInt64, line: UInt64, key: [UInt8], value: [UInt8], expiresAt: UInt64 = 0) {

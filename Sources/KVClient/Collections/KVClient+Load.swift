@@ -1,0 +1,49 @@
+extension KVClient {
+    /// Writes a value of any type from its elements, over the Redis protocol.
+    ///
+    /// Up to 5,000 elements of together 1 MiB replace a value atomically. More are sent in parts, each of which takes
+    /// effect once. Other clients can then see the value grow, and after an error the parts so far stay stored.
+    /// Replacing a value with no elements deletes the key. A string has exactly one element, and can only be replaced.
+    /// - Throws: `ClientError`; `isWrongType` is true if the key to extend holds another type.
+    public func load(
+        _ key: [UInt8],
+        type: KeyType,
+        elements: [ValueElement],
+        mode: LoadMode = .replace,
+        expiry: KeyExpiry = .keep
+    ) async throws(ClientError) {
+        guard type != .string || (elements.count == 1 && mode == .replace) else {
+            throw .invalidArgument("a string is loaded from exactly one element, with the mode replace")
+        }
+        guard type != .sortedSet || !elements.contains(where: \.score.isNaN) else { throw .scoreIsNaN }
+        if case .after(let life) = expiry, life.milliseconds <= 0 { throw .timeToLiveTooShort(life) }
+        let commands = LoadCommands(key: key, type: type)
+        var parts = LoadCommands.parts(of: elements)[...]
+        if mode == .replace {
+            let first = parts.popFirst() ?? []
+            try await write(atomically: commands.replacing(with: first) + commands.expiring(expiry), key: key)
+            guard !parts.isEmpty else { return }
+        }
+        for part in parts { try await write(atomically: commands.adding(part), key: key) }
+        // Apart from the elements, because EXEC would set the expiry even if the key has another type. This also
+        // removes the rest of a value that expired between two parts.
+        for command in commands.expiring(expiry) { _ = try await write(command, key: key) }
+    }
+}
+
+extension ClientError {
+    /// Whether the key holds another type than the request needs; nothing was changed.
+    public var isWrongType: Bool {
+        switch self {
+        case .rejected(let code, _): code == "WRONGTYPE"
+        case .httpStatus(409, let message): message.hasPrefix("wrong_type")
+        default: false
+        }
+    }
+
+    static let scoreIsNaN = ClientError.invalidArgument("a score must be a number or infinite, not NaN")
+
+    static func timeToLiveTooShort(_ life: Duration) -> ClientError {
+        .invalidArgument("the time to live must be at least 1 ms, not \(life)")
+    }
+}

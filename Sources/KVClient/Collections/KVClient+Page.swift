@@ -1,0 +1,110 @@
+import FoundationEssentials
+
+/// Some elements of a value of any type.
+public struct ValuePage: Sendable, Equatable {
+    /// The type of the value.
+    public var type: KeyType
+    /// The number of elements in the whole value.
+    public var count: UInt64
+    /// The key's version when the page was read.
+    public var version: UInt64
+    /// When the key expires, in milliseconds since 1970; 0 for never.
+    public var expiresAt: UInt64
+    /// The elements, in order only for a list; a page can be empty although more pages follow.
+    public var elements: [ValueElement]
+    /// Where the next page starts; nil after the last page.
+    public var cursor: String?
+}
+
+extension KVClient {
+    /// One page of a value of any type: the first, or the one that a page's `cursor` leads to; nil if the key is absent.
+    ///
+    /// A page has about `size` elements (1 to 10,000), and ends after about 1 MiB. The pages together have every field or
+    /// member that exists throughout, exactly once. The pages of a list fit together only if they have the same `version`.
+    /// The request goes over HTTP, so the client needs HTTP endpoints.
+    /// - Throws: `ClientError`.
+    public func page(
+        of key: some BytesConvertible,
+        cursor: String? = nil,
+        size: Int = 1000,
+        consistency: Consistency = .linearizable
+    ) async throws(ClientError) -> ValuePage? {
+        guard (1...10_000).contains(size) else {
+            throw .invalidArgument("invalid page size \(size); expected 1 to 10000 elements")
+        }
+        // In the query, because a URL's path cannot hold every key.
+        var path = "/v1/collections?key=\(HTTPAccess.percentEncoded(key.storedBytes))&limit=\(size)"
+        if let cursor { path += "&cursor=\(HTTPAccess.percentEncoded(Array(cursor.utf8)))" }
+        if consistency != .linearizable { path += "&consistency=\(consistency.rawValue)" }
+        let answer = try await http.read(path)
+        guard answer.status == 200 else {
+            let message = HTTPAccess.message(answer)
+            // A node that does not know the route answers 404 too.
+            if answer.status == 404, message.hasPrefix("key_not_found") { return nil }
+            throw .httpStatus(answer.status, message: message)
+        }
+        do {
+            return try JSONDecoder().decode(PageBody.self, from: Data(answer.body)).page
+        } catch {
+            throw .protocolViolation("cannot parse the page of a collection: \(error)")
+        }
+    }
+}
+
+/// The JSON of `GET /v1/collections`.
+private struct PageBody: Decodable {
+    private struct Item: Decodable {
+        var element: ValueElement
+
+        init(from decoder: any Decoder) throws {
+            let container = try decoder.container(keyedBy: MemberName.self)
+            element = ValueElement(Array(try container.decode(Data.self, forKey: MemberName("member"))))
+            element.value = Array(try container.decodeIfPresent(Data.self, forKey: MemberName("value")) ?? Data())
+            element.score = try container.decodeIfPresent(Score.self, forKey: MemberName("score"))?.number ?? 0
+            element.expiresAt = try container.decodeIfPresent(UInt64.self, forKey: MemberName("expiresAt")) ?? 0
+        }
+    }
+
+    /// A number, or the text `inf` or `-inf`.
+    private struct Score: Decodable {
+        let number: Double
+
+        init(from decoder: any Decoder) throws {
+            let container = try decoder.singleValueContainer()
+            do {
+                number = try container.decode(Double.self)
+            } catch {
+                guard let infinite = Double(try container.decode(String.self)) else { throw error }
+                number = infinite
+            }
+        }
+    }
+
+    let page: ValuePage
+
+    init(from decoder: any Decoder) throws {
+        let container = try decoder.container(keyedBy: MemberName.self)
+        page = ValuePage(
+            type: try container.keyType(),
+            count: container.number("count"),
+            version: container.number("version"),
+            expiresAt: container.number("expiresAt"),
+            elements: try container.decode([Item].self, forKey: MemberName("elements")).map(\.element),
+            cursor: container.text("cursor")
+        )
+    }
+}
+
+extension KeyedDecodingContainer<MemberName> {
+    /// The member `type`; a string if it is missing.
+    ///
+    /// A type of a later release is an error, because its value would pass for an empty string.
+    func keyType() throws -> KeyType {
+        guard contains(MemberName("type")) else { return .string }
+        let name = try decode(String.self, forKey: MemberName("type"))
+        guard let type = KeyType(rawValue: name) else {
+            throw ClientError.protocolViolation("a key has the unknown type '\(name)'; upgrade this client")
+        }
+        return type
+    }
+}

@@ -1,0 +1,70 @@
+/// The Redis commands that write a value from its elements.
+struct LoadCommands {
+    typealias Command = [[UInt8]]
+
+    /// A part ends at this many elements.
+    static let partElementsMax = 5_000
+    /// A part ends before it exceeds this many bytes, unless it has only one element.
+    static let partBytesMax = 1 << 20
+
+    let key: [UInt8]
+    let type: KeyType
+
+    /// Cuts elements into parts that each fit into one request.
+    static func parts(of elements: [ValueElement]) -> [ArraySlice<ValueElement>] {
+        var parts: [ArraySlice<ValueElement>] = []
+        var (start, bytes) = (0, 0)
+        for (index, element) in elements.enumerated() {
+            if index > start, index - start == partElementsMax || bytes + element.byteCount > partBytesMax {
+                parts.append(elements[start..<index])
+                (start, bytes) = (index, 0)
+            }
+            bytes += element.byteCount
+        }
+        if start < elements.count { parts.append(elements[start...]) }
+        return parts
+    }
+
+    func replacing(with elements: ArraySlice<ValueElement>) -> [Command] {
+        type == .string ? adding(elements) : [command("DEL")] + adding(elements)
+    }
+
+    func adding(_ elements: ArraySlice<ValueElement>) -> [Command] {
+        guard !elements.isEmpty else { return [] }
+        switch type {
+        case .string: return [command("SET", elements.map(\.member))]
+        case .list: return [command("RPUSH", elements.map(\.member))]
+        case .set: return [command("SADD", elements.map(\.member))]
+        case .sortedSet: return [command("ZADD", elements.flatMap { [Array($0.scoreText.utf8), $0.member] })]
+        case .hash: return [command("HSET", elements.flatMap { [$0.member, $0.value] })] + expiringFields(elements)
+        }
+    }
+
+    /// Cuts a list back to `count` elements, so that adding the part after them twice does no harm.
+    func trimming(to count: Int) -> [Command] {
+        guard type == .list else { return [] }
+        return [count == 0 ? command("DEL") : command("LTRIM", [Self.word(0), Self.word(count - 1)])]
+    }
+
+    func expiring(_ expiry: KeyExpiry) -> [Command] {
+        switch expiry {
+        case .keep: []
+        case .at(let milliseconds): [command("PEXPIREAT", [Self.word(milliseconds)])]
+        case .after(let life): [command("PEXPIRE", [Self.word(life.milliseconds)])]
+        }
+    }
+
+    private func expiringFields(_ fields: ArraySlice<ValueElement>) -> [Command] {
+        let byTime = Dictionary(grouping: fields.filter { $0.expiresAt != 0 }, by: \.expiresAt)
+        return byTime.sorted { $0.key < $1.key }.map { time, fields in
+            let head = [Self.word(time), Array("FIELDS".utf8), Self.word(fields.count)]
+            return command("HPEXPIREAT", head + fields.map(\.member))
+        }
+    }
+
+    private func command(_ name: String, _ arguments: [[UInt8]] = []) -> Command {
+        [Array(name.utf8), key] + arguments
+    }
+
+    private static func word(_ number: some BinaryInteger) -> [UInt8] { Array(String(number).utf8) }
+}

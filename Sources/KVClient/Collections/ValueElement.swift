@@ -1,0 +1,61 @@
+/// The type of a key's value.
+///
+/// The raw value is the name that Redis's TYPE returns.
+public enum KeyType: String, Sendable, CaseIterable {
+    /// One sequence of bytes.
+    case string
+    /// Fields with values.
+    case hash
+    /// Elements in the order in which they were put there.
+    case list
+    /// Distinct members.
+    case set
+    /// Distinct members, ordered by their scores.
+    case sortedSet = "zset"
+}
+
+/// One element of a value of any type; a string counts as one element.
+public struct ValueElement: Sendable, Equatable {
+    /// The field of a hash, the member of a set or a sorted set, the element of a list, or the string.
+    public var member: [UInt8]
+    /// The value of a hash's field.
+    public var value: [UInt8]
+    /// The score in a sorted set.
+    public var score: Double
+    /// When a hash's field expires, in milliseconds since 1970; 0 for never.
+    public var expiresAt: UInt64
+
+    /// An element with these parts; each type ignores the parts that it does not have.
+    public init(_ member: [UInt8], value: [UInt8] = [], score: Double = 0, expiresAt: UInt64 = 0) {
+        self.member = member
+        self.value = value
+        self.score = score
+        self.expiresAt = expiresAt
+    }
+
+    /// The shortest text that reads back as the score, without a fraction if the score is whole.
+    package var scoreText: String {
+        let text = score.description
+        return text.hasSuffix(".0") ? String(text.dropLast(2)) : text
+    }
+
+    package var byteCount: Int { member.count + value.count }
+}
+
+/// What ``KVClient/KVClient/load(_:type:elements:mode:expiry:)`` does with a key that exists.
+public enum LoadMode: Sendable {
+    /// The old value is dropped with its expiry, whatever its type.
+    case replace
+    /// The elements are added to the old value, which must have the same type. A list grows at its end.
+    case extend
+}
+
+/// When a key expires.
+public enum KeyExpiry: Sendable, Equatable {
+    /// A key that is extended keeps its expiry; a new or replaced key has none.
+    case keep
+    /// At this time, in milliseconds since 1970. A time in the past deletes the key.
+    case at(milliseconds: UInt64)
+    /// After this long, at least a millisecond.
+    case after(Duration)
+}

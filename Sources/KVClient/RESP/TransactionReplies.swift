@@ -1,0 +1,30 @@
+/// Folds the replies from MULTI to EXEC into one, for requests that were submitted together.
+struct TransactionReplies {
+    private let queuedReplies: [Int: Int]
+    /// The position of the request that the next reply belongs to.
+    private var position = 0
+    private var received = 0
+    private var refusal: RESPValue?
+
+    init(of commands: RESPCommands) { queuedReplies = commands.queuedReplies }
+
+    /// The reply to the current request; nil while more replies belong to it.
+    mutating func fold(_ reply: RESPValue) -> RESPValue? {
+        guard !queuedReplies.isEmpty else { return reply }
+        guard let queued = queuedReplies[position] else {
+            position += 1
+            return reply
+        }
+        guard received == queued else {
+            received += 1
+            if refusal == nil, Self.isError(reply) { refusal = reply }
+            return nil
+        }
+        defer { (position, received, refusal) = (position + 1, 0, nil) }
+        // EXECABORT does not say why a command was refused.
+        guard case .array(let results) = reply else { return refusal ?? reply }
+        return results.first(where: Self.isError) ?? .simple("OK")
+    }
+
+    private static func isError(_ reply: RESPValue) -> Bool { if case .error = reply { true } else { false } }
+}

@@ -1,0 +1,95 @@
+import FoundationEssentials
+
+/// Recognizes the JSON lines of exported collections, and checks that no part is missing between them.
+struct CollectionLineReader {
+    typealias Members = [String: JSONLineScanner.Member]
+    typealias Failure = JSONLineScanner.Failure
+
+    /// What the record after a part has to be in order to continue that part's collection.
+    private struct Continuation {
+        let ordinal: UInt64
+        let key: [UInt8]
+        let type: KeyType
+        let number: Int
+        let offset: Int
+    }
+
+    private var next: Continuation?
+
+    /// The part on the line with these members; nil if the line holds a string.
+    mutating func part(_ members: Members, of record: Record) throws(Failure) -> CollectionPart? {
+        // A line with a value is a string, whatever other fields it has.
+        guard let elements = members["elements"], let name = members["type"],
+            !members.keys.contains(where: { $0 == "value64" || foldedName(Array($0.utf8)[...]) == "value" })
+        else { return nil }
+        guard let type = KeyType(rawValue: Self.text(name)), type != .string else {
+            throw Failure(what: "'type' is '\(escapedText(name.bytes))'; expected hash, list, set or zset")
+        }
+        guard let number = members["part"].map({ Int(Self.text($0)) }) ?? 1, number >= 1 else {
+            throw Failure(what: "'part' must be a whole number from 1")
+        }
+        var part = CollectionPart(type: type, number: number, offset: 0, elements: try Self.read(elements, type))
+        if number > 1 {
+            guard let next, next.ordinal == record.ordinal, next.key == record.key, next.type == type,
+                next.number == number
+            else {
+                throw Failure(
+                    what: "part \(number) of '\(escapedText(record.key))' does not follow its part \(number - 1); "
+                        + "keep the lines of a key together and in order"
+                )
+            }
+            part.offset = next.offset
+        }
+        next = Continuation(
+            ordinal: record.ordinal + 1,
+            key: record.key,
+            type: type,
+            number: number + 1,
+            offset: part.offset + part.elements.count
+        )
+        return part
+    }
+
+    private static func read(_ array: JSONLineScanner.Member, _ type: KeyType) throws(Failure) -> [ValueElement] {
+        guard case .raw(let text) = array, let objects = try? JSONLineScanner.objects(in: text) else {
+            throw Failure(what: #"'elements' must be an array of objects, such as [{"member":"a"}]"#)
+        }
+        guard objects.count <= LoadCommands.partElementsMax else {
+            throw Failure(
+                what: "the line has \(objects.count) elements; split it into parts of at most "
+                    + "\(LoadCommands.partElementsMax)"
+            )
+        }
+        return try objects.map { (members) throws(Failure) in try element(members, type) }
+    }
+
+    private static func element(_ members: Members, _ type: KeyType) throws(Failure) -> ValueElement {
+        var element = ValueElement(try bytes("member", members))
+        if type == .hash {
+            element.value = try bytes("value", members)
+            guard let time = members["expiresAt"].map({ UInt64(text($0)) }) ?? 0 else {
+                throw Failure(what: "a field's expiresAt must be a time in milliseconds since 1970")
+            }
+            element.expiresAt = time
+        }
+        if type == .sortedSet {
+            guard let score = members["score"].flatMap({ Double(text($0)) }), !score.isNaN else {
+                throw Failure(what: #"each element of a zset needs a 'score': a number, "inf" or "-inf""#)
+            }
+            element.score = score
+        }
+        return element
+    }
+
+    private static func bytes(_ name: String, _ members: Members) throws(Failure) -> [UInt8] {
+        if let plain = members[name] { return plain.bytes }
+        guard let encoded = members[name + "64"], let data = Data(base64Encoded: Data(encoded.bytes)) else {
+            throw Failure(what: "each element needs '\(name)' as text, or '\(name)64' in base64")
+        }
+        return Array(data)
+    }
+
+    private static func text(_ member: JSONLineScanner.Member) -> String {
+        String(decoding: member.bytes, as: UTF8.self)
+    }
+}
