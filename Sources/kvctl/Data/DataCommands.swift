@@ -5,7 +5,11 @@ import SystemPackage
 struct GetCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "get",
-        abstract: "Print a key's value, byte for byte. Exit with 5 if the key does not exist."
+        abstract: "Print a key's value, byte for byte. Exit with 5 if the key does not exist.",
+        discussion: """
+            A hash, list, set or sorted set is printed with one element per line. For a hash, a tab and the value \
+            follow the field. For a sorted set, a tab and the score follow the member.
+            """
     )
 
     @OptionGroup var global: GlobalOptions
@@ -21,8 +25,12 @@ struct GetCommand: AsyncParsableCommand {
     func run() async throws {
         let key = try global.keyFormat.parse(key)
         try await global.perform { session in
-            guard let value = try await session.client.get(key, consistency: consistency) else {
+            guard let whole = try await WholeValue.read(key, session.client, consistency) else {
                 throw CtlFailure(.notFound, "not_found", "no such key: \(global.keyFormat.show(key))")
+            }
+            guard let value = whole.string else {
+                try whole.show(key: key, as: global.output)
+                return .ok
             }
             switch global.output {
             case .json: try writeJSON(Payload(key: JSONBytes(key), value: JSONBytes(value)))

@@ -10,10 +10,12 @@ struct ExportCommand: AsyncParsableCommand {
         abstract: "Export keys and values in a format that 'kvctl import' can read.",
         discussion: """
             The jsonl format has one {"key":…,"value":…} object per line and preserves expiry times. Data that is not \
-            UTF-8 is written in base64, as key64 or value64.
+            UTF-8 is written in base64, as key64 or value64. A hash, list, set or sorted set is written as \
+            {"key":…,"type":…,"part":1,"elements":[…]}, a large one in several lines.
 
             The tsv format has a key column and a value column, and no expiry times. Data that is not plain text is \
-            written as base64:…, so import the file with --decode-base64.
+            written as base64:…, so import the file with --decode-base64. It cannot hold collections: they are \
+            left out and counted, and the exit code is 7.
 
             An export is not a snapshot. Keys are read page by page, and each page is linearizable only within a \
             shard.
@@ -32,11 +34,6 @@ struct ExportCommand: AsyncParsableCommand {
         case jsonl, tsv
 
         var records: RecordFormat { self == .tsv ? .tsv : .jsonl }
-    }
-
-    private struct Payload: Encodable {
-        let records: UInt64
-        let bytes: UInt64
     }
 
     func validate() throws {
@@ -65,30 +62,23 @@ struct ExportCommand: AsyncParsableCommand {
                 throw CtlFailure(.error, "bad_format", "export cannot write \(format.rawValue)")
             }
             let output = try open()
-            var bar = ProgressLine(unit: "records", total: nil)
-            var cursor: String?
-            var records: UInt64 = 0
-            var bytes: UInt64 = 0
-            repeat {
-                let page = try await session.client.scan(query, cursor: cursor)
-                var lines: [UInt8] = []
-                for row in page.rows { writer.append(row, to: &lines) }
+            var export = ExportRun(session.client, query, writer, writesCollections: format == .jsonl) { lines in
                 if file == "-" { write(lines) } else { try output.writeAll(lines) }
-                records += UInt64(page.rows.count)
-                bytes += UInt64(lines.count)
-                cursor = page.cursor
-                bar.show(count: records, position: bytes)
-            } while cursor != nil
+            }
+            let summary = try await export.run()
             if file != "-" {
                 try output.synchronize()
                 try output.close()
             }
-            bar.end()
+            let problem = summary.problem
             switch global.output {
-            case .json: try writeJSON(Payload(records: records, bytes: bytes))
-            case .table: write("\(records) records, \(bytes) bytes\n", to: .standardError)
+            case .json:
+                try writeJSON(summary, ok: problem == nil, error: problem.map { .init(code: "partial", message: $0) })
+            case .table:
+                write("\(summary.records) records, \(summary.bytes) bytes\n", to: .standardError)
+                if let problem { write("kvctl: \(problem)\n", to: .standardError) }
             }
-            return .ok
+            return problem == nil ? .ok : .partial
         }
     }
 

@@ -6,7 +6,8 @@ import SystemPackage
 struct ScanCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "scan",
-        abstract: "List keys in key order, a page at a time."
+        abstract: "List keys in key order, a page at a time.",
+        discussion: "A collection is listed with its type, such as (hash), instead of its value."
     )
 
     @OptionGroup var global: GlobalOptions
@@ -22,6 +23,8 @@ struct ScanCommand: AsyncParsableCommand {
     private struct Payload: Encodable {
         struct Row: Encodable {
             let key: JSONBytes
+            /// Only for a collection.
+            let type: String?
             let value: JSONBytes?
             let version: String
             let expiresAt: UInt64?
@@ -60,7 +63,8 @@ struct ScanCommand: AsyncParsableCommand {
                         rows: rows.map {
                             Payload.Row(
                                 key: JSONBytes($0.key),
-                                value: keysOnly ? nil : JSONBytes($0.value),
+                                type: $0.type == .string ? nil : $0.type.rawValue,
+                                value: keysOnly || $0.type != .string ? nil : JSONBytes($0.value),
                                 version: String($0.version),
                                 expiresAt: $0.expiresAt > 0 ? $0.expiresAt : nil
                             )
@@ -69,7 +73,10 @@ struct ScanCommand: AsyncParsableCommand {
                     )
                 )
             case .table:
-                for row in rows { write(format.show(row.key) + (keysOnly ? "" : "\t" + shownText(row.value)) + "\n") }
+                for row in rows {
+                    let value = row.type == .string ? shownText(row.value) : "(\(row.type.rawValue))"
+                    write(format.show(row.key) + (keysOnly ? "" : "\t" + value) + "\n")
+                }
                 if let next { write("more: --cursor \(next)\n", to: .standardError) }
             }
             return .ok

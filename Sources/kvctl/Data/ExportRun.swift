@@ -1,0 +1,120 @@
+import KVClient
+
+/// Lists keys and writes their records, in constant memory.
+struct ExportRun {
+    struct Summary: Encodable {
+        /// Lines that were written.
+        var records: UInt64 = 0
+        var bytes: UInt64 = 0
+        /// Collections that the format cannot hold, by type; nil if there are none.
+        var skipped: [String: Int]?
+        /// Collections that kept changing while they were read; nil if there are none.
+        var changed: Int?
+        var firstChangedKey: String?
+
+        /// Why the export is incomplete; nil if it is complete.
+        var problem: String? {
+            if let skipped {
+                let types = skipped.sorted { $0.key < $1.key }.map { "\($0.key): \($0.value)" }.joined(separator: ", ")
+                return "left out \(counted(skipped.values.reduce(0, +), "collection")) (\(types)), because TSV holds "
+                    + "only strings; export with --format jsonl"
+            }
+            guard let changed, let firstChangedKey else { return nil }
+            return
+                "\(counted(changed, "collection")) kept changing during the export, starting with \(firstChangedKey), "
+                + "so elements may be missing or repeated; stop the writers and export again, or use kvctl snapshot save"
+        }
+    }
+
+    /// How many collections have their first page read together.
+    private static let readsAheadMax = 16
+    /// Lines are written once they have this many bytes.
+    private static let bufferBytesMax = 1 << 20
+
+    private let client: KVClient
+    private let query: ScanQuery
+    private let writer: RecordWriter
+    private let writesCollections: Bool
+    private let output: ([UInt8]) throws -> Void
+    private var lines: [UInt8] = []
+    private var summary = Summary()
+    private var bar = ProgressLine(unit: "records", total: nil)
+
+    init(
+        _ client: KVClient,
+        _ query: ScanQuery,
+        _ writer: RecordWriter,
+        writesCollections: Bool,
+        output: @escaping ([UInt8]) throws -> Void
+    ) {
+        self.client = client
+        self.query = query
+        self.writer = writer
+        self.writesCollections = writesCollections
+        self.output = output
+    }
+
+    mutating func run() async throws -> Summary {
+        var cursor: String?
+        repeat {
+            let page = try await client.scan(query, cursor: cursor)
+            try await append(page.rows)
+            try flush()
+            cursor = page.cursor
+        } while cursor != nil
+        bar.end()
+        return summary
+    }
+
+    private mutating func append(_ rows: [ScanPage.Row]) async throws {
+        var unread = rows.filter { $0.type != .string }.map(\.key)[...]
+        var ahead: [Task<ValuePage?, any Error>] = []
+        defer { for task in ahead { task.cancel() } }
+        for row in rows {
+            if row.type == .string {
+                writer.append(row, to: &lines)
+            } else if writesCollections {
+                while ahead.count < Self.readsAheadMax, let key = unread.popFirst() { ahead.append(readFirstPage(key)) }
+                if let first = try await ahead.removeFirst().value { try await append(row.key, first: first) }
+            } else {
+                summary.skipped = (summary.skipped ?? [:]).merging([row.type.rawValue: 1], uniquingKeysWith: +)
+            }
+        }
+    }
+
+    private func readFirstPage(_ key: [UInt8]) -> Task<ValuePage?, any Error> {
+        Task { [client, consistency = query.consistency] in
+            try await client.page(of: key, size: ValuePages.pageElements, consistency: consistency)
+        }
+    }
+
+    private mutating func append(_ key: [UInt8], first: ValuePage) async throws {
+        var pages = ValuePages(key: key, client, query.consistency, first: first)
+        var parts = CollectionLineWriter(key: key)
+        while let step = try await pages.next() {
+            switch step {
+            case .gone: parts.retract(first.type, to: &lines)
+            case .page(let page, _) where page.type == .string:
+                // A string has replaced the collection since it was listed.
+                let value = page.elements.first?.member ?? []
+                writer.append(.init(key: key, value: value, expiresAt: page.expiresAt), to: &lines)
+            case .page(let page, let isFirst):
+                if isFirst { parts = CollectionLineWriter(key: key) }
+                parts.append(page, to: &lines)
+            }
+            if lines.count >= Self.bufferBytesMax { try flush() }
+        }
+        guard pages.isTorn else { return }
+        summary.changed = (summary.changed ?? 0) + 1
+        summary.firstChangedKey = summary.firstChangedKey ?? shownText(key)
+    }
+
+    private mutating func flush() throws {
+        try output(lines)
+        // Both formats escape line feeds within a record.
+        summary.records += UInt64(lines.count { $0 == UInt8(ascii: "\n") })
+        summary.bytes += UInt64(lines.count)
+        lines.removeAll(keepingCapacity: true)
+        bar.show(count: summary.records, position: summary.bytes)
+    }
+}

@@ -1,0 +1,62 @@
+import KVClient
+
+/// Reads a value page by page, and starts over if its pages do not fit together.
+struct ValuePages {
+    enum Step {
+        /// If `isFirst`, the pages before this one are void.
+        case page(ValuePage, isFirst: Bool)
+        /// The key is absent now, so the pages before are void.
+        case gone
+    }
+
+    static let pageElements = 5_000
+    /// How often the reading starts over.
+    static let restartsMax = 3
+
+    private let read: (_ cursor: String?) async throws -> ValuePage?
+    /// The first page, if the caller has read it already.
+    private var given: ValuePage?
+    private var previous: (type: KeyType, version: UInt64, cursor: String)?
+    private var restarts = 0
+    private var isAtEnd = false
+    /// Whether the value kept changing, so that elements may be missing or repeated.
+    private(set) var isTorn = false
+
+    init(first: ValuePage? = nil, read: @escaping (_ cursor: String?) async throws -> ValuePage?) {
+        given = first
+        self.read = read
+    }
+
+    init(key: [UInt8], _ client: KVClient, _ consistency: KVClient.Consistency, first: ValuePage? = nil) {
+        self.init(first: first) { cursor in
+            try await client.page(of: key, cursor: cursor, size: Self.pageElements, consistency: consistency)
+        }
+    }
+
+    /// The next step; nil after the last.
+    mutating func next() async throws -> Step? {
+        while !isAtEnd {
+            let found = if let page = given.take() { page } else { try await read(previous?.cursor) }
+            guard let page = found else {
+                isAtEnd = true
+                return .gone
+            }
+            // A list is paged by index, so any change can shift its elements.
+            if let previous, previous.type != page.type || (page.type == .list && previous.version != page.version) {
+                if restarts < Self.restartsMax {
+                    restarts += 1
+                    self.previous = nil
+                    continue
+                }
+                isTorn = true
+                guard previous.type == page.type else { break }
+            }
+            let isFirst = previous == nil
+            previous = page.cursor.map { (page.type, page.version, $0) }
+            isAtEnd = page.cursor == nil
+            return .page(page, isFirst: isFirst)
+        }
+        isAtEnd = true
+        return nil
+    }
+}
