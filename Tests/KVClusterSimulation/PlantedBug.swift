@@ -60,6 +60,15 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     /// A shard move is settled before a majority of the target holds the shard.
     case settlesTooEarly = "settles-too-early"
 
+    /// A rollback restores a collection's counter, but not its pages.
+    case rollbackKeepsPages = "rollback-keeps-pages"
+    /// RENAME does not tell the collector the new name of a collection.
+    case collectorOverlooksRename = "collector-overlooks-rename"
+    /// Other writes are logged between a program's run and its own entry.
+    case releasesLaneEarly = "releases-lane-early"
+    /// Collections are logged before all members support them.
+    case logsCollectionsEarly = "logs-collections-early"
+
     /// Switches the bug on, and the faults that it takes to show.
     package func plant(in options: inout SimulationOptions) {
         switch self {
@@ -120,6 +129,12 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .pursuesOldAim: options.plantWithPlacement(.pursuesOldAim)
         case .reusesGroupNumber: options.plantWithPlacement(.reusesGroupNumber)
         case .settlesTooEarly: options.plantWithPlacement(.settlesTooEarly)
+        case .rollbackKeepsPages: options.plantWithCollections(.rollbackKeepsPages)
+        case .collectorOverlooksRename: options.plantWithCollections(.collectorOverlooksRename)
+        case .releasesLaneEarly: options.plantWithCollections(.releasesLaneEarly)
+        case .logsCollectionsEarly:
+            options.plantWithCollections(.logsCollectionsEarly)
+            options.upgrades = true
         }
     }
 }
@@ -128,5 +143,10 @@ extension SimulationOptions {
     fileprivate mutating func plantWithPlacement(_ bug: PlantedBugs) {
         bugs.insert(bug)
         faults.insert(.placement)
+    }
+
+    fileprivate mutating func plantWithCollections(_ bug: PlantedBugs) {
+        bugs.insert(bug)
+        collections = true
     }
 }

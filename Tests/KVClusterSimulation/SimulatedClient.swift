@@ -21,6 +21,8 @@ final class SimulatedClient: ReplySink, @unchecked Sendable {
         let recorder: Recorder
         let keys: Int
         let usesLeases: Bool
+        /// If set, most requests come from here.
+        var collections: CollectionWorkload?
         /// Hears of what must never be.
         var report: (_ invariant: String, _ details: String) -> Void = { _, _ in }
     }
@@ -30,11 +32,8 @@ final class SimulatedClient: ReplySink, @unchecked Sendable {
     private var process: Int
     private let processStride: Int
     private struct Open {
-        var number: Int
-        var call: KeyValueModel.Call
+        var call: PendingCall
         var tag: UInt64
-        /// The key whose version the reply has; -1 for a pair.
-        var key: Int
         /// In a session: the request, to be sent again.
         var request: RequestBatch?
         var triesLeft = 0
@@ -81,15 +80,9 @@ final class SimulatedClient: ReplySink, @unchecked Sendable {
         let live = shared.cluster.live
         guard !live.isEmpty else { return next() }
         if session == nil { openSession(at: live[randomness.below(live.count)]) }
-        let isPair = randomness.below(6) == 0 && !readsByLeaseOnly
-        let keyNumber = randomness.below(shared.keys)
         lastTag += 1
-        let name = isPair ? "pair-\(keyNumber)" : "key-\(keyNumber)"
-        let call = isPair ? fillPair(keyNumber) : fill(Array(name.utf8), keyNumber, lastTag)
-        if isPair { transactions += 1 }
-        let number = shared.recorder.begin(process: process, key: name, call: call)
-        var open = Open(number: number, call: call, tag: lastTag, key: isPair ? -1 : keyNumber)
-        if let session, batch.items.last?.operation.isWrite == true, randomness.below(3) == 0 {
+        var open = Open(call: fillCollectionRequest() ?? fillStringRequest(), tag: lastTag)
+        if let session, batch.items.last?.operation.mayBeOnce == true, randomness.below(3) == 0 {
             sequence += 1
             sessionWrites += 1
             batch.putLastInSession(
@@ -102,6 +95,36 @@ final class SimulatedClient: ReplySink, @unchecked Sendable {
         let request = batch
         batch.removeAll()
         send(request, lastTag)
+    }
+
+    private func fillCollectionRequest() -> PendingCall? {
+        guard let collections = shared.collections, !readsByLeaseOnly, randomness.chance(0.85) else { return nil }
+        return collections.fill(
+            &batch,
+            CollectionWorkload.Draft(
+                process: process,
+                tag: lastTag,
+                consistency: freshness(lastTag),
+                random: randomness
+            )
+        )
+    }
+
+    private func fillStringRequest() -> PendingCall {
+        let isPair = randomness.below(6) == 0 && !readsByLeaseOnly
+        let keyNumber = randomness.below(shared.keys)
+        let name = isPair ? "pair-\(keyNumber)" : "key-\(keyNumber)"
+        let call = isPair ? fillPair(keyNumber) : fill(Array(name.utf8), keyNumber, lastTag)
+        if isPair { transactions += 1 }
+        let recorder = shared.recorder
+        let number = recorder.begin(process: process, key: name, call: call)
+        var pending = PendingCall { [unowned self] reply in
+            if !isPair, reply.version > 0 { lastVersions[keyNumber] = reply.version }
+            guard let result = isPair ? pairResult(of: call, reply) : result(of: call, reply) else { return nil }
+            return { recorder.complete(number, result) }
+        }
+        pending.fail = { recorder.fail(number) }
+        return pending
     }
 
     /// Sends to a node that is up; where none is, the give-up time ends it.
@@ -196,26 +219,25 @@ final class SimulatedClient: ReplySink, @unchecked Sendable {
     func complete(_ tag: UInt64, _ reply: borrowing Reply) {
         if !answers.came(tag) { shared.report("one answer for each request", "request \(tag) has two") }
         guard let open, open.tag == tag else { return }
-        let result = open.key < 0 ? pairResult(of: open.call, reply) : result(of: open.call, reply)
-        if open.key >= 0, reply.version > 0 { lastVersions[open.key] = reply.version }
+        let record = open.call.read(reply)
         let isUnknown = reply.outcome == .failed && reply.error?.code == .unknownOutcome
         // The answer is on its way to the client: it counts from when it arrives.
-        shared.world.after(UInt64(randomness.below(300_000))) { [self] in finish(tag, result, isUnknown: isUnknown) }
+        shared.world.after(UInt64(randomness.below(300_000))) { [self] in finish(tag, record, isUnknown: isUnknown) }
     }
 
-    private func finish(_ tag: UInt64, _ result: KeyValueModel.Result?, isUnknown: Bool) {
+    private func finish(_ tag: UInt64, _ record: (() -> Void)?, isUnknown: Bool) {
         guard var open, open.tag == tag else { return }
         if isUnknown { open.isUncertain = true }
-        if result == nil, retry(open) { return }
+        if record == nil, retry(open) { return }
         self.open = nil
-        if let result {
-            shared.recorder.complete(open.number, result)
+        if let record {
+            record()
             ok += 1
         } else if open.isUncertain {
             unknown += 1
             process += processStride
         } else {
-            shared.recorder.fail(open.number)
+            open.call.fail()
             refused += 1
         }
         next()
@@ -276,7 +298,7 @@ final class SimulatedClient: ReplySink, @unchecked Sendable {
         case .absent: return .absent
         case .number: return .number(reply.integer, version: reply.version > 0 ? reply.version : nil)
         case .conditionFailed: return .conditionFailed(version: reply.version)
-        case .failed: return nil
+        case .failed, .result: return nil
         }
     }
 }

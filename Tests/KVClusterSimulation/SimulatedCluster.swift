@@ -112,7 +112,7 @@ final class SimulatedCluster: @unchecked Sendable {
         settings.tablet.memtableBytes = 8 * 1024
         if let bytes = options.tableBytes { settings.tablet.tableBytes = bytes }
         settings.blockCacheBytes = 256 * 1024
-        if options.faults.contains(.moves) { settings.featureLevel = 2 }
+        if options.faults.contains(.moves), !options.collections { settings.featureLevel = 2 }
         if options.buggyNode.map({ $0 == id }) ?? true { settings.group.plantedBugs = options.bugs }
         if !options.callsRoll { settings.group.plantedBugs.insert(.skipsRollCall) }
         return settings
@@ -291,6 +291,7 @@ final class SimulatedCluster: @unchecked Sendable {
             let life = host.life
             guard let home = host.home else { return }
             home.execute { [self] in
+                if options.collections { node.setProgramRunner(TestProgramRunner()) }
                 node.start(SimulatedTransport(network, host.id))
                 world.after(0) { [self] in
                     guard host.life == life, host.node != nil else { return }

@@ -15,6 +15,7 @@ package enum Simulation {
     /// - Throws: `SimulationViolation` with the invariant that did not hold.
     package static func run(seed: UInt64, _ options: SimulationOptions = SimulationOptions()) throws -> SimulationTotals
     {
+        if options.upgrades { return try CollectionUpgradeRun(seed: seed, options).run() }
         if options.faults.contains(.placement) { return try PlacementRun(seed: seed, options).run() }
         let run = SimulationRun(seed: seed, options)
         return try run.run()
@@ -85,9 +86,22 @@ final class SimulationRun: @unchecked Sendable {
             try advance(cluster, seconds: 4, "time passes") { [world] _ in world.now >= end }
             try settle(cluster, faults)
         }
+        let audited = options.collections ? try auditCollections(cluster, faults) : [:]
         try compareReplicas(cluster, except: faults.absentHosts)
         if !options.expectsRebuild { try workload.checkHistory() }
-        return SimulationTotals(cluster, faults, workload, invariants)
+        var totals = SimulationTotals(cluster, faults, workload, invariants)
+        totals.add(audited)
+        return totals
+    }
+
+    private func auditCollections(_ cluster: SimulatedCluster, _ faults: FaultDriver) throws -> [CollectionCount: Int] {
+        try CollectionAudit.run {
+            cluster.hosts.filter { !faults.absentHosts.contains($0.id) }
+        } passSecond: {
+            let end = world.now + 1_000_000_000
+            try advance(cluster, seconds: 2, "time passes") { [world] _ in world.now >= end }
+            try settle(cluster, faults)
+        }
     }
 
     /// Lets time pass until `condition` holds, checking invariants at each step.

@@ -57,6 +57,11 @@ package struct SimulationOptions: Sendable {
 
     /// What `scripts/simulate` is told beside the seed to run the same.
     package var arguments: String {
+        if upgrades { return "--nodes \(nodes) --upgrade" }
+        return faultArguments + (collections ? " --collections" : "")
+    }
+
+    private var faultArguments: String {
         if faults.contains(.placement) { return "--operations \(operations) --placement" }
         let kinds: [(Faults, String)] = [
             (.wipe, "--wipe"), (.membership, "--membership"), (.moves, "--moves"), (.stuckDisk, "--stuck-disk"),
@@ -88,6 +93,10 @@ package struct SimulationOptions: Sendable {
     package var expiringClients = 2
     /// How many keys they work on.
     package var keys = 12
+    /// Whether most requests use hashes, lists, sets, sorted sets and programs.
+    package var collections = false
+    /// Whether the run is a `CollectionUpgradeRun`, which has no random faults.
+    package var upgrades = false
     /// The longest pause of a client between two requests.
     var clientPauseNanosecondsMax = 20_000_000
     /// The longest pause between two of the standard faults.

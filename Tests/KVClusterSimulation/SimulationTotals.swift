@@ -102,6 +102,7 @@ package struct SimulationTotals: Sendable {
     /// Entries applied on all nodes.
     package var applied = 0
     var placement: [PlacementCount: Int] = [:]
+    var collections: [CollectionCount: Int] = [:]
 
     /// Nothing yet.
     package init() {}
@@ -158,6 +159,14 @@ package struct SimulationTotals: Sendable {
         refusals += other.refusals
         applied += other.applied
         placement.merge(other.placement, uniquingKeysWith: +)
+        add(other.collections)
+    }
+
+    mutating func add(_ counts: [CollectionCount: Int]) { collections.merge(counts, uniquingKeysWith: +) }
+
+    /// What should have happened in runs with collections, but never did.
+    package var missingOfCollections: [String] {
+        CollectionCount.allCases.filter { collections[$0, default: 0] == 0 }.map(\.rawValue)
     }
 
     /// The enabled kinds of faults that never happened: a batch of runs with any has proved nothing about it.
@@ -237,7 +246,11 @@ package struct SimulationTotals: Sendable {
             ("writes without room", roomRefusals), ("bits flipped", bitsFlipped),
             ("nodes started anew after they stopped", restarts), ("nodes with a damaged log", refusals),
         ].map { "\($0.0): \($0.1)" }.joined(separator: "\n")
-            + placementRows
+            + placementRows + collectionRows
+    }
+
+    private var collectionRows: String {
+        collections.isEmpty ? "" : CollectionCount.allCases.map { "\n\($0.rawValue): \(collections[$0] ?? 0)" }.joined()
     }
 
     private var placementRows: String {

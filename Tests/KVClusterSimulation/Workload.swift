@@ -6,16 +6,19 @@ struct Workload {
     private let recorder = SimulatedClient.Recorder()
     private var clients: [SimulatedClient] = []
     private var expiringClients: [ExpiringClient] = []
+    private var collections: CollectionWorkload?
 
     /// Starts the clients; they pass each broken invariant to `report`.
     mutating func begin(_ cluster: SimulatedCluster, report: @escaping (String, String) -> Void) {
         let (world, options) = (cluster.world, cluster.options)
+        if options.collections { collections = CollectionWorkload(options, report: report) }
         let shared = SimulatedClient.Shared(
             world: world,
             cluster: cluster,
             recorder: recorder,
             keys: options.keys,
             usesLeases: options.leases,
+            collections: collections,
             report: report
         )
         clients = (0..<options.clients).map { SimulatedClient($0, of: options.clients, shared) }
@@ -41,12 +44,8 @@ struct Workload {
     }
 
     func checkHistory() throws {
-        switch LinearizabilityChecker(KeyValueModel()).check(recorder.operations) {
-        case .linearizable: break
-        case .violation(let report): throw SimulationViolation("linearizability", report.description)
-        case .undecided(let key):
-            throw SimulationViolation("linearizability undecided", "key \(key) has too many orders")
-        }
+        try LinearizabilityChecker(KeyValueModel()).require(recorder.operations)
+        try collections?.checkHistories()
     }
 
     var totals: SimulationTotals {
@@ -60,6 +59,19 @@ struct Workload {
             totals.sessionRetries += client.sessionRetries
         }
         totals.expired = expiringClients.reduce(0) { $0 + $1.expired }
+        totals.collections = collections?.counts ?? [:]
         return totals
+    }
+}
+
+extension LinearizabilityChecker {
+    /// Throws a `SimulationViolation` unless the history is linearizable.
+    func require(_ history: [Operation]) throws {
+        switch check(history) {
+        case .linearizable: break
+        case .violation(let report): throw SimulationViolation("linearizability", report.description)
+        case .undecided(let key):
+            throw SimulationViolation("linearizability undecided", "key \(key) has too many orders")
+        }
     }
 }

@@ -45,6 +45,12 @@ struct KVSim: ParsableCommand {
     @Flag(help: "Place groups on 4 to 12 nodes in three zones; the seed chooses the size and the faults.")
     var placement = false
 
+    @Flag(help: "Use hashes, lists, sets, sorted sets and programs. Combine it with any scenario.")
+    var collections = false
+
+    @Flag(help: "Ask for collections while one member is too old for them, then upgrade that member.")
+    var upgrade = false
+
     @Flag(help: "Stall log writes for several seconds.")
     var stuckDisk = false
 
@@ -76,12 +82,15 @@ struct KVSim: ParsableCommand {
         if placement, hasOtherScenario || nodes != 3 {
             throw ValidationError("--placement chooses nodes and faults by seed; leave out --nodes and other scenarios")
         }
+        if upgrade, hasOtherScenario || placement {
+            throw ValidationError("--upgrade runs without faults; leave out the other scenarios")
+        }
         guard (1...7).contains(nodes) else { throw ValidationError("--nodes must be from 1 to 7, not \(nodes)") }
         guard operations > 0, seeds > 0 else { throw ValidationError("--operations and --seeds must be at least 1") }
     }
 
     /// Whether the seed's number says which kind a run is of.
-    private var isVaried: Bool { !(hasOtherScenario || placement || bug != nil) }
+    private var isVaried: Bool { !(hasOtherScenario || placement || upgrade || bug != nil) }
 
     private var hasOtherScenario: Bool { usual || wipe || membership || moves || stuckDisk || leases || disk || kept }
 
@@ -107,6 +116,8 @@ struct KVSim: ParsableCommand {
         options.nodes = nodes
         options.operations = operations
         options.logsEvents = log
+        options.collections = collections
+        options.upgrades = upgrade
         if wipe { options.faults.insert(.wipe) }
         if membership { options.faults.insert(.membership) }
         if moves { options.faults.insert(.moves) }
@@ -155,7 +166,7 @@ struct KVSim: ParsableCommand {
             throw ExitCode(1)
         }
         if isVaried { for kind in 0..<UInt64(12) { faults.formUnion(varied(options, by: kind).faults) } }
-        let missing = totals.missing(of: faults)
+        let missing = (upgrade ? [] : totals.missing(of: faults)) + (collections ? totals.missingOfCollections : [])
         if !missing.isEmpty, seeds >= (isVaried || placement ? 240 : 20) {
             print("these events never happened, so they were not tested: \(missing.joined(separator: ", "))")
             throw ExitCode(1)

@@ -150,8 +150,9 @@ package final class GroupReplica: @unchecked Sendable {
     package func endTurn() {
         guard stopReason == nil else { return }
         if core.role == .leader, !mayBeReplaced {
-            if lane.holdsWrites, !settings.plantedBugs.contains(.releasesLaneEarly) {
+            if lane.holdsWrites {
                 advanceLane()
+                if lane.isRunning, settings.plantedBugs.contains(.releasesLaneEarly) { proposeWrites() }
             } else {
                 proposeWrites()
             }

@@ -60,6 +60,13 @@ extension PlacedCluster {
         try compareDigests()
     }
 
+    /// Verifies all collections, waits for the collector, and compares the replicas again.
+    func auditCollections() throws -> [CollectionCount: Int] {
+        let counts = try CollectionAudit.run(on: { runningMembers }, passSecond: { try run(for: .seconds(1)) })
+        try compareDigests()
+        return counts
+    }
+
     private var runningMembers: [SimulatedCluster.Host] { cluster.live.filter { state.nodes[$0.id] != nil } }
 
     private func isLevel(_ replica: GroupReplica) -> Bool {

@@ -58,6 +58,7 @@ struct PlacementRun {
             placed.watch.onEvent = nil
             placed.cluster.end()
         }
+        var audited: [CollectionCount: Int] = [:]
         do {
             try placed.write(keys: Self.keyCount)
             try disturb()
@@ -67,10 +68,12 @@ struct PlacementRun {
             if let violation = scanner.violation { throw SimulationViolation("scans miss no key", violation) }
             try placed.verify(keys: Self.keyCount)
             try placed.checkReplicas()
+            if placed.cluster.options.collections { audited = try placed.auditCollections() }
         } catch let error as ServiceError {
             throw SimulationViolation("a healthy cluster serves requests", "\(error)\n\(placed.watch.summary)")
         }
         var totals = SimulationTotals(placed.cluster, standardFaults, placed.workload, placed.watch.invariants)
+        totals.add(audited)
         totals.scans = scanner.scans
         totals.placement = placed.watch.counts
         totals.placement[.callDisordered] = placed.cluster.network.totals.callsDisordered

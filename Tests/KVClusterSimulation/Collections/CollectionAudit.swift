@@ -1,0 +1,96 @@
+import KVBase
+import KVCollections
+import KVNode
+import KVReplication
+import KVService
+import KVStorage
+
+/// Reads the tablets of every replica, and compares the pages on disk with the pages that the keys use.
+enum CollectionAudit {
+    /// The collector visits one shard of each group a second.
+    private static let collectorSecondsMax = 30
+
+    /// Verifies every collection, and lets time pass until no orphaned page is left; call it when the clients have stopped.
+    static func run(
+        on hosts: () -> [SimulatedCluster.Host],
+        passSecond: () throws -> Void
+    ) throws -> [CollectionCount: Int] {
+        var findings = try inspect(hosts())
+        let orphansAtFirst = findings.orphans.count
+        var seconds = 0
+        while let orphan = findings.orphans.first {
+            guard seconds < collectorSecondsMax else {
+                throw SimulationViolation(
+                    "no orphaned page is left",
+                    "\(findings.orphans.count) pages, such as \(orphan)"
+                )
+            }
+            try passSecond()
+            seconds += 1
+            findings = try inspect(hosts())
+        }
+        return [.packed: findings.packed, .spread: findings.spread, .orphanedPage: orphansAtFirst]
+    }
+
+    private struct Findings {
+        var packed = 0
+        var spread = 0
+        var orphans: [(place: String, page: PageKey)] = []
+    }
+
+    private static func inspect(_ hosts: [SimulatedCluster.Host]) throws -> Findings {
+        var findings = Findings()
+        for host in hosts {
+            for replica in host.node?.hostedReplicas ?? [] where replica.id != .controller {
+                for hosted in replica.tablets where !hosted.isReleased {
+                    let place = "node \(host.id), group \(replica.id), shard \(hosted.shard)"
+                    let rows: CopiedRows
+                    do { rows = try CopiedRows(hosted.tablet) } catch {
+                        throw SimulationViolation("replicas can be read", "\(place): \(error)")
+                    }
+                    try inspect(rows, at: place, &findings)
+                }
+            }
+        }
+        return findings
+    }
+
+    private static func inspect(_ rows: CopiedRows, at place: String, _ findings: inout Findings) throws {
+        var unused = Set(rows.pages.keys)
+        for (key, row) in rows.collections {
+            do { unused.subtract(try CollectionEngine.verify(row, of: key[...], on: rows)) } catch {
+                let details = "\(place), key \(String(decoding: key, as: UTF8.self)): \(error)"
+                throw SimulationViolation("each collection agrees with its pages", details)
+            }
+            if row.kind.isSpread { findings.spread += 1 } else { findings.packed += 1 }
+        }
+        findings.orphans += unused.sorted().map { (place, $0) }
+    }
+}
+
+/// All rows of one tablet that belong to collections, including those that have expired.
+private final class CopiedRows: CollectionRows {
+    private(set) var collections: [(key: [UInt8], row: KeyRow)] = []
+    private(set) var pages: [PageKey: [UInt8]] = [:]
+
+    init(_ store: some RowStore) throws {
+        var cursor = try store.makeCursor(at: nil)
+        try cursor.seek(to: [TabletRows.userPrefix])
+        while cursor.isValid, cursor.key[0] < CollectionFormat.end {
+            if cursor.key[0] == TabletRows.userPrefix {
+                let stored = try StoredValue(cursor.value)
+                let row = KeyRow(kind: stored.kind, expiresAt: stored.expiresAt, bytes: Array(stored.bytes))
+                if row.kind.type != .string { collections.append((Array(cursor.key.dropFirst()), row)) }
+            } else if let key = PageKey(rowKey: cursor.key) {
+                pages[key] = Array(cursor.value)
+            } else {
+                throw DecodingError.invalid(offset: 0, what: "the row key \(Array(cursor.key))")
+            }
+            try cursor.next()
+        }
+    }
+
+    func row(of key: Bytes) -> KeyRow? { collections.first { $0.key[...] == key }?.row }
+
+    func page(_ key: PageKey) -> [UInt8]? { pages[key] }
+}

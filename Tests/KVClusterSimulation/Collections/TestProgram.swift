@@ -1,0 +1,63 @@
+import KVService
+
+/// A program that reads an element and writes what it computed from it.
+///
+/// It has the effect and the reply of the command that it imitates, unless another write comes between its two steps.
+struct TestProgram {
+    enum Kind: String {
+        case hincrby
+        case sadd
+        case zincrby
+    }
+
+    let kind: Kind
+    let key: String
+    let member: String
+    var amount: Int64 = 0
+    /// Whether its writes take effect.
+    var isCommitted = true
+
+    var bytes: [UInt8] { Array("\(kind) \(key) \(member) \(amount) \(isCommitted)".utf8) }
+
+    /// Returns the reply; nil if a command was refused.
+    fileprivate func run(on keys: any ProgramKeys) -> ResultToken? {
+        func call(_ command: CollectionCommand, _ arguments: String...) -> CollectionResult? {
+            var batch = RequestBatch()
+            KeyCommand.collection(command, [key] + arguments).append(to: &batch)
+            var result: CollectionResult?
+            batch.bytes.withUnsafeBytes { request in
+                keys.serve(request) { result = try? CollectionResult(OwnedReply(copying: $0)) }
+            }
+            return result
+        }
+        switch kind {
+        case .hincrby:
+            guard let old = call(.hget, member) else { return nil }
+            let sum = (old.bytes.flatMap { Int64(String(decoding: $0, as: UTF8.self)) } ?? 0) + amount
+            return call(.hset, member, "\(sum)").map { _ in .integer(sum) }
+        case .sadd:
+            guard let present = call(.sismember, member)?.integer else { return nil }
+            return present == 1 ? .integer(0) : call(.sadd, member).map { _ in .integer(1) }
+        case .zincrby:
+            guard let old = call(.zscore, member), call(.zadd, "\((old.score ?? 0) + Double(amount))", member) != nil
+            else { return nil }
+            // A program must see its own writes.
+            return call(.zscore, member).map { $0.score.map { .score($0) } ?? .null }
+        }
+    }
+}
+
+/// Runs the bytes of a `TestProgram`; the answer is empty if the program failed.
+struct TestProgramRunner: ProgramRunner {
+    func run(_ program: [UInt8], on keys: any ProgramKeys) -> (answer: [UInt8], isCommitted: Bool) {
+        let words = String(decoding: program, as: UTF8.self).split(separator: " ").map(String.init)
+        guard words.count == 5, let kind = TestProgram.Kind(rawValue: words[0]), let amount = Int64(words[3]) else {
+            preconditionFailure("\(words) is not a test program")
+        }
+        let program = TestProgram(kind: kind, key: words[1], member: words[2], amount: amount)
+        guard let reply = program.run(on: keys) else { return ([], false) }
+        var answer: [UInt8] = []
+        answer.append(token: reply)
+        return (answer, words[4] == "true")
+    }
+}
