@@ -2,7 +2,7 @@ import KVService
 
 extension Call {
     /// The latest moment at which a field can expire, as in Redis.
-    static let fieldExpiryMax = (1 << 48) - 1
+    static let fieldExpiryMax = (1 << 46) - 1
     /// How many expired fields one `purge` removes.
     private static let purgedFieldsMax = 1_024
 
@@ -31,7 +31,7 @@ extension Call {
         let amount = try integer(2)
         var sum = 0
         try updateField { value in
-            guard let number = value.integer else { throw ServiceError.refused("hash value is not an integer") }
+            guard let number = value.integer else { throw ServiceError(.notAnInteger, "hash value is not an integer") }
             let (result, overflows) = Int(number).addingReportingOverflow(amount)
             guard !overflows else { throw ServiceError.overflow }
             sum = result
@@ -47,7 +47,7 @@ extension Call {
         }
         try updateField { value in
             guard let number = value.withUnsafeBytes(DecimalNumber.init) else {
-                throw ServiceError.refused("hash value is not a float")
+                throw ServiceError(.notANumber, "hash value is not a float")
             }
             guard let sum = number.adding(amount).map({ Bytes(text: $0.text) }) else { throw ServiceError.overflow }
             try reply(sum)

@@ -43,7 +43,7 @@ final class CommandTable: Sendable {
     /// The reason for each refused command, by a name such as `dump` or `client|pause`.
     private let refusals: [String: String]
 
-    /// - Precondition: at most 512 commands, their names 1 to 16 ASCII letters, points or underscores and distinct.
+    /// - Precondition: at most 512 commands, their names 1 to 16 ASCII letters or `._-`, and distinct.
     init(_ groups: [CommandGroup]) {
         let refused = groups.flatMap(\.refused).flatMap { row in row.names.map { ($0, row.reason) } }
         refusals = Dictionary(uniqueKeysWithValues: refused)
@@ -93,7 +93,7 @@ final class CommandTable: Sendable {
     }
 
     /// Up to 16 bytes as two words, lower-case letters folded to capitals; nil for other lengths or a byte that is neither a letter
-    /// nor a point nor an underscore.
+    /// nor one of `._-`.
     private static func fold(_ name: UnsafeRawBufferPointer) -> (low: UInt64, high: UInt64)? {
         guard name.count > 0, name.count <= 16 else { return nil }
         var low: UInt64 = 0
@@ -103,7 +103,7 @@ final class CommandTable: Sendable {
             let folded = byte & 0xdf
             guard
                 folded >= UInt8(ascii: "A") && folded <= UInt8(ascii: "Z") || byte == UInt8(ascii: ".")
-                    || byte == UInt8(ascii: "_")
+                    || byte == UInt8(ascii: "_") || byte == UInt8(ascii: "-")
             else { return nil }
             if index < 8 { low = low << 8 | UInt64(folded) } else { high = high << 8 | UInt64(folded) }
         }

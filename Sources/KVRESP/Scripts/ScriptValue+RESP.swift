@@ -25,9 +25,26 @@ extension ScriptValue {
             var list: [ScriptValue] = []
             for _ in 0..<number { list.append(try ScriptValue(&reply, run)) }
             self = .table(try run.makeTable(list))
+        case UInt8(ascii: "%"), UInt8(ascii: "~"):
+            let (table, isMap) = (try run.makeTable(), kind == UInt8(ascii: "%"))
+            try run.spend(bytes: 32 * number)
+            for _ in 0..<number {
+                let key = try ScriptValue(&reply, run)
+                table.set(key, isMap ? try ScriptValue(&reply, run) : .boolean(true))
+            }
+            self = try Self.typed(isMap ? "map" : "set", .table(table), run)
+        case UInt8(ascii: ","):
+            self = try Self.typed("double", .number(line.withUnsafeBytes(ScoreText.read) ?? .nan), run)
         case UInt8(ascii: "_"): self = .null
         default: self = .boolean(false)
         }
+    }
+
+    /// A table that stands for a type of RESP3.
+    private static func typed(_ name: String, _ value: ScriptValue, _ run: ScriptRun) throws(ScriptError) -> Self {
+        let table = try run.makeTable()
+        table.set(.text(name), value)
+        return .table(table)
     }
 
     private static func readLine(_ reply: inout ByteBuffer) -> [UInt8] {

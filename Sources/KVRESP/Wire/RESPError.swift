@@ -30,6 +30,8 @@ extension ServiceError {
     /// The error line for this failure, without the leading `-`: the one table from codes to RESP.
     var respLine: String {
         switch code {
+        case .notAnInteger where message.hasPrefix("hash "), .notANumber where message.hasPrefix("hash "):
+            "ERR \(message)"
         case .notAnInteger: "ERR value is not an integer or out of range"
         case .notANumber: "ERR value is not a valid float"
         case .outOfRange: "ERR increment or decrement would overflow"
