@@ -183,7 +183,7 @@ class Node:
         self.log_start = log.tell()
         try:
             process = subprocess.Popen(
-                [find_program("kvnode"), "--config", self.config, *self.join_flags()],
+                [self.cluster.program or find_program("kvnode"), "--config", self.config, *self.join_flags()],
                 cwd=ROOT, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
         finally:
             log.close()
@@ -286,6 +286,8 @@ class LocalCluster:
         # The nodes are assigned to this many zones in turn; 0 for no zones.
         self.zones = 0
         self.has_cluster_listeners = False
+        # The kvnode program that the nodes run; None for the built one.
+        self.program = None
         if self.description_file.exists():
             description = json.loads(self.description_file.read_text())
             self.nodes = [Node(self, record) for record in description["nodes"]]

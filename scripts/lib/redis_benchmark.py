@@ -1,0 +1,48 @@
+"""Run redis-benchmark against a local three-node cluster and against redis-server on the same disk."""
+
+import contextlib
+import csv
+import io
+import pathlib
+import subprocess
+import tempfile
+
+from local_cluster import ROOT, ClusterError, LocalCluster
+from redis_server import require
+
+SYNC_ALWAYS = ["--appendonly", "yes", "--appendfsync", "always"]
+
+
+@contextlib.contextmanager
+def bench_folder():
+    """A temporary folder next to the build. /tmp may be in memory, where a sync costs nothing."""
+    for program in ("redis-server", "redis-benchmark"):
+        require(program)
+    (ROOT / ".build").mkdir(exist_ok=True)
+    with tempfile.TemporaryDirectory(prefix="bench-", dir=ROOT / ".build") as folder:
+        yield pathlib.Path(folder)
+
+
+@contextlib.contextmanager
+def three_nodes(folder, program=None):
+    """A running cluster of this kvnode program, or of the built one."""
+    cluster = LocalCluster(folder)
+    cluster.program = program
+    try:
+        cluster.define(3, "auto", {"logging.level": "warning"})
+        cluster.start()
+        yield cluster
+    finally:
+        cluster.stop()
+
+
+def redis_benchmark(port, words, keys, connections, pipeline, requests):
+    """Returns `rps` and `p50_latency_ms` of one test. `words` are a command, or the options that select a built-in test."""
+    answer = subprocess.run(
+        ["redis-benchmark", "-h", "127.0.0.1", "-p", str(port), "-r", str(keys), "-c", str(connections), "-P", str(pipeline),
+         "-n", str(requests), "--csv", *words],
+        capture_output=True, text=True, timeout=300)
+    rows = [row for row in csv.DictReader(io.StringIO(answer.stdout)) if row.get("rps")]
+    if answer.returncode != 0 or not rows:
+        raise ClusterError(f"redis-benchmark {' '.join(words)} on port {port} failed: {(answer.stdout + answer.stderr).strip()[-400:]}")
+    return {name: float(rows[0][name]) for name in ("rps", "p50_latency_ms")}
