@@ -9,7 +9,7 @@ import SystemPackage
 struct ImportCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "import",
-        abstract: "Import records from a TSV, CSV or JSON file, using all endpoints in parallel.",
+        abstract: "Import a TSV, CSV, JSON or RDB file, or a running Redis server.",
         discussion: """
             Separators, line endings, UTF-8, UTF-16 and JSON arrays are detected automatically. If a file is \
             ambiguous, the import stops and tells you which option to pass. In TSV, quotes are ordinary text; to read \
@@ -23,6 +23,8 @@ struct ImportCommand: AsyncParsableCommand {
             FILE.unacknowledged. Progress is saved in FILE.kvimport, so you can continue with --resume. For example:
 
             kvctl import Unihan_Readings.txt --comment '#' --key-column 1,2 --value-column 3
+
+            An RDB file is recognized by its content. For RDB files and --from, see docs/operations/from-redis.md.
             """
     )
 
@@ -75,9 +77,13 @@ struct ImportCommand: AsyncParsableCommand {
     )
     var stateFile: String?
     @Flag(help: "Resume an interrupted import of the same file.") var resume = false
-    @Argument(help: "Import this file; - means standard input.") var file: String
+    @OptionGroup(title: "Redis") var redis: RedisSourceOptions
+    @Argument(help: ArgumentHelp("Import this file; - means standard input.", valueName: "file")) var path: String?
+
+    private var file: String { path ?? "-" }
 
     func validate() throws {
+        try redis.validate(hasFile: path != nil)
         guard (1...1_000_000).contains(inFlight) else { throw ValidationError("--in-flight takes 1 to 1000000") }
         if let comment {
             guard comment.utf8.count == 1 else { throw ValidationError("--comment takes one ASCII character") }
@@ -120,8 +126,10 @@ struct ImportCommand: AsyncParsableCommand {
 
     func run() async throws {
         try await global.perform(changing: .keys) { session in
+            guard redis.from == nil else { return try await importFromRedis(session) }
             let isStandardInput = file == "-"
             let source = try FileSource(path: isStandardInput ? nil : file)
+            if format == nil, try source.isRDB() { return try await importFromRedis(session, file: source) }
             var options = ImportOptions(try specification(source))
             options.inFlightMax = inFlight
             options.requestTimeout = global.timeout.duration
@@ -221,12 +229,25 @@ final class FileSource: ByteSource {
         return try file.read(atMost: Self.pieceBytes)
     }
 
+    /// Whether `read` would return without waiting; gives a pipe 100 ms.
+    func isReadable() -> Bool {
+        var request = pollfd(fd: file.rawValue, events: Int16(POLLIN), revents: 0)
+        return ahead.withLock { !$0.isEmpty } || poll(&request, 1, 100) > 0
+    }
+
     /// How the file begins, as far as telling JSON from columns needs it.
     func head() throws -> [UInt8] {
-        var head: [UInt8] = []
         // A pipe may bring it byte by byte, and pause behind its first record.
-        while head.count < 4096, head.count(where: { $0 > 0x20 }) < 6 {
-            if let first = head.first(where: { $0 > 0x20 }), first < 0x80, !Array("{[".utf8).contains(first) { break }
+        try peek { head in
+            guard head.count < 4096, head.count(where: { $0 > 0x20 }) < 6 else { return false }
+            return head.first { $0 > 0x20 }.map { $0 >= 0x80 || Array("{[".utf8).contains($0) } ?? true
+        }
+    }
+
+    /// The first bytes, which `read` returns again; reads on while `needsMore` holds for them.
+    func peek(while needsMore: ([UInt8]) -> Bool) throws -> [UInt8] {
+        var head = ahead.withLock { Array($0.joined()) }
+        while needsMore(head) {
             let piece: [UInt8]
             do { piece = try file.read(atMost: Self.pieceBytes) } catch {
                 throw CtlFailure(.error, "cannot_read", "cannot read the input: \(error)")

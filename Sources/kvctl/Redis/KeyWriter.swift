@@ -1,0 +1,122 @@
+import Dispatch
+import KVClient
+import KVRedisFormat
+import Synchronization
+
+/// Writes keys to the cluster concurrently, for one caller that may block.
+///
+/// Writes are not ordered, so the caller waits for `isIdle` between two writes of the same key.
+final class KeyWriter: Sendable {
+    enum Write {
+        case part(RDBPart)
+        case delete([UInt8])
+    }
+
+    /// A write that the cluster refused because of its key or value.
+    struct Refusal {
+        let key: [UInt8]
+        let message: String
+    }
+
+    private struct State {
+        var inFlight = 0
+        var bytesInFlight = 0
+        var keysWritten = 0
+        var keysDeleted = 0
+        var refusals: [Refusal] = []
+        var failure: ClientError?
+    }
+
+    private static let bytesInFlightMax = 8 << 20
+
+    private let client: KVClient
+    private let inFlightMax: Int
+    private let state = Mutex(State())
+    private let progressed = DispatchSemaphore(value: 0)
+
+    init(_ client: KVClient, inFlightMax: Int) {
+        self.client = client
+        self.inFlightMax = inFlightMax
+    }
+
+    var counts: (written: Int, deleted: Int) { state.withLock { ($0.keysWritten, $0.keysDeleted) } }
+
+    /// The first error that concerns more than one key.
+    var failure: ClientError? { state.withLock { $0.failure } }
+
+    var isIdle: Bool { state.withLock { $0.inFlight == 0 } }
+
+    var hasRoom: Bool {
+        state.withLock {
+            // The window opens gradually, because each write that finds the client's sessions full opens another one.
+            $0.inFlight < min(inFlightMax, 1 + ($0.keysWritten + $0.keysDeleted) / 8)
+                && $0.bytesInFlight < Self.bytesInFlightMax
+        }
+    }
+
+    /// Returns when a write has ended, or after a moment.
+    func waitForProgress() { _ = progressed.wait(timeout: .now() + .milliseconds(100)) }
+
+    func takeRefusals() -> [Refusal] { state.withLock { exchange(&$0.refusals, with: []) } }
+
+    func start(_ write: Write) {
+        let (key, bytes) =
+            switch write {
+            case .part(let part): (part.key.name, part.elements.reduce(0) { $0 + $1.byteCount + 64 })
+            case .delete(let key): (key, 0)
+            }
+        state.withLock {
+            $0.inFlight += 1
+            $0.bytesInFlight += key.count + bytes
+        }
+        Task {
+            let error = await perform(write)
+            state.withLock { state in
+                state.inFlight -= 1
+                state.bytesInFlight -= key.count + bytes
+                switch (error, write) {
+                case (nil, .part(let part)): state.keysWritten += part.isLast ? 1 : 0
+                case (nil, .delete): state.keysDeleted += 1
+                case (.rejected(let code, let message), _) where ["ERR", "WRONGTYPE", "EXECABORT"].contains(code):
+                    state.refusals.append(Refusal(key: key, message: message))
+                case (let error?, _): state.failure = state.failure ?? error
+                }
+            }
+            progressed.signal()
+        }
+    }
+
+    private func perform(_ write: Write) async -> ClientError? {
+        do throws(ClientError) {
+            switch write {
+            case .delete(let key): try await client.delete(key)
+            case .part(let part):
+                try await client.load(
+                    part.key.name,
+                    type: KeyType(part.type),
+                    elements: part.elements.map {
+                        ValueElement($0.member, value: $0.value, score: $0.score, expiresAt: $0.expiresAt)
+                    },
+                    mode: part.isFirst ? .replace : .extend,
+                    // Every part carries the expiry, or a key that expires between two parts would come back for good.
+                    expiry: part.key.expiresAt == 0 ? .keep : .at(milliseconds: part.key.expiresAt)
+                )
+            }
+            return nil
+        } catch {
+            return error
+        }
+    }
+}
+
+extension KeyType {
+    fileprivate init(_ type: RedisType) {
+        switch type {
+        case .string: self = .string
+        case .hash: self = .hash
+        case .list: self = .list
+        case .set: self = .set
+        case .sortedSet: self = .sortedSet
+        }
+    }
+}

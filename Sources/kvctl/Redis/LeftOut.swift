@@ -1,0 +1,33 @@
+/// Counts and names everything that an import from Redis does not carry over, with bounded memory.
+struct LeftOut {
+    struct Entry: Encodable, Equatable {
+        let reason: String
+        /// A key counts once for the snapshot, and again when it changes.
+        var count = 0
+        var examples: [String] = []
+    }
+
+    static let examplesMax = 5
+    /// Further reasons share one entry.
+    static let reasonsMax = 100
+
+    static let functions = "functions are not supported"
+    static let streams = "streams are not supported"
+
+    static func reason(_ database: UInt64) -> String { "database \(database) does not exist here" }
+
+    private(set) var entries: [Entry] = []
+
+    /// Returns whether the reason is new.
+    mutating func add(_ name: String, because reason: String) -> Bool {
+        let hasRoom = entries.count < Self.reasonsMax || entries.contains { $0.reason == reason }
+        let reason = hasRoom ? reason : "other reasons"
+        let index = entries.firstIndex { $0.reason == reason } ?? entries.count
+        if index == entries.count { entries.append(Entry(reason: reason)) }
+        entries[index].count += 1
+        if entries[index].examples.count < Self.examplesMax, !entries[index].examples.contains(name) {
+            entries[index].examples.append(name)
+        }
+        return entries[index].count == 1
+    }
+}

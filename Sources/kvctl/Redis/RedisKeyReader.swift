@@ -1,0 +1,129 @@
+import FoundationEssentials
+import KVClient
+import KVRedisFormat
+
+/// An ordinary client connection to the source, which finds the keys of commands and reads their current values.
+final class RedisKeyReader {
+    /// What COMMAND INFO says about a command's keys.
+    struct KeyPositions {
+        let first: Int
+        /// Negative positions count from the end.
+        let last: Int
+        let step: Int
+        /// Whether only COMMAND GETKEYS can find the keys.
+        let areMovable: Bool
+        let areStreams: Bool
+
+        init?(_ reply: RESPValue) {
+            guard case .array(let commands) = reply, case .array(let fields) = commands.first, fields.count >= 6,
+                case .array(let flags) = fields[2], case .integer(let first) = fields[3],
+                case .integer(let last) = fields[4], case .integer(let step) = fields[5]
+            else { return nil }
+            (self.first, self.last, self.step) = (Int(first), Int(last), Int(step))
+            // A command with subcommands has no keys of its own.
+            areMovable = first <= 0 || step <= 0 || flags.contains(.simple("movablekeys"))
+            if case .array(let categories) = fields.dropFirst(6).first {
+                areStreams = categories.contains(.simple("@stream"))
+            } else {
+                areStreams = false
+            }
+        }
+
+        func keys(in words: [[UInt8]]) -> [[UInt8]] {
+            let end = last < 0 ? words.count + last : min(last, words.count - 1)
+            return stride(from: first, through: end, by: step).map { words[$0] }
+        }
+    }
+
+    /// Redis buffers the values of this many keys for the connection.
+    private static let pipelineKeysMax = 128
+
+    private let link: RedisLink
+    /// By name; the server's own list of commands bounds it.
+    private var positions: [String: KeyPositions] = [:]
+    /// PEXPIRETIME needs Redis 7.0.
+    private let hasAbsoluteExpiry: Bool
+
+    init(_ link: RedisLink) throws {
+        self.link = link
+        hasAbsoluteExpiry = KeyPositions(try link.require("COMMAND INFO PEXPIRETIME")) != nil
+    }
+
+    private var expiryCommand: String { hasAbsoluteExpiry ? "PEXPIRETIME" : "PTTL" }
+
+    /// Throws if the server would refuse the commands that following needs.
+    func checkPermissions() throws {
+        _ = try replicationOffset()
+        let key = Array("kvctl-import-probe".utf8)
+        for (command, keys) in [("DUMP", [key]), (expiryCommand, [key]), ("MULTI", []), ("EXEC", [])] {
+            let reply = try link.ask(command, keys)
+            if case .error("MOVED", _) = reply { continue }
+            try link.accepted(reply, command)
+        }
+    }
+
+    /// How many bytes the server has put into its replication stream.
+    func replicationOffset() throws -> UInt64 {
+        let lines = (try link.require("INFO replication").bytes ?? []).split { $0 < UInt8(ascii: " ") }
+        let name = "master_repl_offset:".utf8
+        let digits = lines.first { $0.starts(with: name) }?.dropFirst(name.count)
+        guard let offset = UInt64(String(decoding: digits ?? [], as: UTF8.self)) else {
+            throw link.unexpected("no replication offset")
+        }
+        return offset
+    }
+
+    /// The keys that a command names; none if the server cannot tell.
+    func keys(of words: [[UInt8]]) throws -> (keys: [[UInt8]], areStreams: Bool) {
+        let name = ReplicatedCommand.text(words[0])
+        if positions[name] == nil { positions[name] = KeyPositions(try link.require("COMMAND INFO", [words[0]])) }
+        guard let known = positions[name] else { return ([], false) }
+        guard known.areMovable else { return (known.keys(in: words), known.areStreams) }
+        guard case .array(let keys) = try link.ask("COMMAND GETKEYS", words) else { return ([], false) }
+        return (keys.compactMap(\.bytes), known.areStreams)
+    }
+
+    /// Starts writes that give the keys in the cluster the values that they have on the server now.
+    func copy(_ keys: [[UInt8]], with job: RedisImport) throws {
+        let (multi, exec) = (RedisLink.encoded("MULTI"), RedisLink.encoded("EXEC"))
+        for start in stride(from: 0, to: keys.count, by: Self.pipelineKeysMax) {
+            let batch = keys[start...].prefix(Self.pipelineKeysMax)
+            var request: [UInt8] = []
+            for key in batch {
+                for command in [multi, RedisLink.encoded(expiryCommand, [key]), RedisLink.encoded("DUMP", [key]), exec]
+                {
+                    request += command
+                }
+            }
+            try link.request(request)
+            let askedAt = Int64(Date().timeIntervalSince1970 * 1_000)
+            for key in batch { try readValue(of: key, askedAt: askedAt, job) }
+        }
+    }
+
+    private func readValue(of key: [UInt8], askedAt: Int64, _ job: RedisImport) throws {
+        for command in ["MULTI", expiryCommand, "DUMP"] { try link.accepted(link.readValue(), command) }
+        let head = try link.readLine()
+        if head != "*2" { try link.accepted(link.readValue(after: head), "EXEC") }
+        guard head == "*2", case .integer(let time) = try link.accepted(link.readValue(), expiryCommand) else {
+            throw link.unexpected("an unexpected reply to EXEC")
+        }
+        let line = try link.readLine()
+        guard line.first == "$", var left = UInt64(line.dropFirst()) else {
+            let reply = try link.accepted(link.readValue(after: line), "DUMP")
+            guard reply == .null else { throw link.unexpected("an unexpected reply to DUMP") }
+            return try job.delete(key)
+        }
+        // Before Redis 7.0, a key can expire between two commands of a transaction, but it cannot appear.
+        let expiresAt = time < 0 ? 0 : max(1, UInt64(time) + UInt64(hasAbsoluteExpiry ? 0 : askedAt))
+        var reader = RDBReader(payloadOf: RedisKey(key, expiresAt: expiresAt)) { [link] in
+            let piece = try link.readPiece(atMost: left)
+            left -= UInt64(piece.count)
+            return Array(piece)
+        }
+        try job.load(&reader)
+        // The payload's footer, and the end of the line.
+        try link.skip(left)
+        try link.skip(2)
+    }
+}

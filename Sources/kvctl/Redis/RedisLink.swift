@@ -1,0 +1,146 @@
+import KVBase
+import KVClient
+
+/// Commands and replies (RESP2) on a connection to the Redis server that is imported.
+final class RedisLink {
+    /// Longer strings are cut to this length, which still shows that a key is too long; values are read in pieces.
+    private static let stringBytesMax = Limits.keyBytesMax + 1
+    /// The reply to COMMAND INFO is nested most deeply.
+    private static let depthMax = 16
+
+    let endpoint: Endpoint
+    let socket: RedisSocket
+    private var buffer: ArraySlice<UInt8> = []
+    private var receivedBytes: UInt64 = 0
+
+    /// Connects and logs in.
+    init(_ address: RedisAddress, timeout: Duration, whileWaiting: @escaping () throws -> Void) throws {
+        endpoint = address.endpoint
+        socket = try RedisSocket(endpoint, timeout: timeout, whileWaiting: whileWaiting)
+        if let password = address.password {
+            try require("AUTH", (address.user.map { [$0] } ?? []) + [password])
+        }
+    }
+
+    /// How many bytes have been read.
+    var offset: UInt64 { receivedBytes - UInt64(buffer.count) }
+
+    func hasInput(waits: Bool) throws -> Bool { try !buffer.isEmpty || socket.isReadable(waits: waits) }
+
+    // MARK: Commands
+
+    static func encoded(_ command: String, _ arguments: [[UInt8]] = []) -> [UInt8] {
+        let words = command.split(separator: " ").map { Array($0.utf8) } + arguments
+        var bytes = Array("*\(words.count)\r\n".utf8)
+        for word in words {
+            bytes += "$\(word.count)\r\n".utf8
+            bytes += word
+            bytes += "\r\n".utf8
+        }
+        return bytes
+    }
+
+    /// Sends commands that have replies.
+    func request(_ bytes: [UInt8]) throws {
+        try socket.send(bytes)
+        socket.expectReply()
+    }
+
+    /// Sends a command and returns its reply, which may be an error.
+    func ask(_ command: String, _ arguments: [[UInt8]] = []) throws -> RESPValue {
+        try request(Self.encoded(command, arguments))
+        return try readValue()
+    }
+
+    /// Like `ask`, but throws if the reply is an error.
+    @discardableResult
+    func require(_ command: String, _ arguments: [[UInt8]] = []) throws -> RESPValue {
+        try accepted(ask(command, arguments), command)
+    }
+
+    @discardableResult
+    func accepted(_ reply: RESPValue, _ command: String) throws -> RESPValue {
+        guard case .error(let code, let message) = reply else { return reply }
+        let refusal = "Redis at \(endpoint) refused \(command): \(code) \(message)"
+        switch code {
+        case "NOAUTH", "WRONGPASS", "NOPERM":
+            let remedy = "check the user and the password in --from, and the user's permissions"
+            throw CtlFailure(.notAuthorised, "not_authorised", "\(refusal); \(remedy)")
+        case "MOVED", "ASK", "TRYAGAIN":
+            throw CtlFailure(.error, "source_refused", "\(refusal); import from a master whose slots are not moving")
+        default: throw CtlFailure(.error, "source_refused", "\(refusal); fix that, or import an RDB file instead")
+        }
+    }
+
+    func unexpected(_ what: String) -> CtlFailure {
+        CtlFailure(.error, "source_protocol", "\(endpoint) sent \(what); check that --from names a Redis server")
+    }
+
+    // MARK: Replies
+
+    func readValue(depth: Int = 0) throws -> RESPValue { try readValue(after: readLine(), depth: depth) }
+
+    func readValue(after line: String, depth: Int = 0) throws -> RESPValue {
+        let text = line.dropFirst()
+        switch (line.first, Int64(text)) {
+        case ("+", _): return .simple(String(text))
+        case ("-", _):
+            let code = text.prefix { $0 != " " }
+            return .error(code: String(code), message: String(text.dropFirst(code.count + 1)))
+        case (":", let number?): return .integer(number)
+        case ("$", -1), ("*", -1): return .null
+        case ("$", let count?) where count >= 0:
+            let bytes = try readBytes(min(Int(count), Self.stringBytesMax))
+            try skip(UInt64(count) - UInt64(bytes.count) + 2)
+            return .bulk(bytes)
+        case ("*", let count?) where count >= 0 && depth < Self.depthMax:
+            var values: [RESPValue] = []
+            for _ in 0..<count { values.append(try readValue(depth: depth + 1)) }
+            return .array(values)
+        default: throw unexpected("the line '\(shownText(Array(line.utf8.prefix(60))))'")
+        }
+    }
+
+    /// The next line that is not empty; a master sends empty lines while it prepares a snapshot.
+    func readLine() throws -> String {
+        var line: [UInt8] = []
+        while line.count <= Self.stringBytesMax {
+            try fill()
+            let piece = buffer.prefix { $0 != UInt8(ascii: "\n") }
+            line += piece
+            buffer = buffer.dropFirst(piece.count)
+            guard buffer.popFirst() != nil else { continue }
+            if line.last == UInt8(ascii: "\r") { line.removeLast() }
+            if !line.isEmpty { return String(decoding: line, as: UTF8.self) }
+        }
+        throw unexpected("a line of more than 64 KiB")
+    }
+
+    /// The bytes that have arrived, at least one unless `count` is 0.
+    func readPiece(atMost count: UInt64) throws -> ArraySlice<UInt8> {
+        if count > 0 { try fill() }
+        let piece = buffer.prefix(Int(clamping: count))
+        buffer = buffer.dropFirst(piece.count)
+        return piece
+    }
+
+    func readBytes(_ count: Int) throws -> [UInt8] {
+        var bytes: [UInt8] = []
+        while bytes.count < count { bytes += try readPiece(atMost: UInt64(count - bytes.count)) }
+        return bytes
+    }
+
+    func skip(_ count: UInt64) throws {
+        var left = count
+        while left > 0 { left -= UInt64(try readPiece(atMost: left).count) }
+    }
+
+    /// Takes back the end of what was read last.
+    func putBack(_ bytes: ArraySlice<UInt8>) { buffer = bytes + buffer }
+
+    private func fill() throws {
+        guard buffer.isEmpty else { return }
+        buffer = try socket.receive()[...]
+        receivedBytes += UInt64(buffer.count)
+    }
+}

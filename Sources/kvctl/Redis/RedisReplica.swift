@@ -1,0 +1,155 @@
+import KVClient
+import KVRedisFormat
+
+/// Imports a running Redis server by connecting as its replica.
+///
+/// After the snapshot, the replication stream only says which keys changed. Each round reads those keys again and
+/// writes them whole. A read sees at least the change that caused it, and any later change causes another read. So once
+/// a round has ended, the cluster has every change up to `carriedOffset`, or a newer value of its key.
+final class RedisReplica {
+    /// The length of the random text that ends a snapshot of unknown size.
+    static let endMarkBytes = 40
+    /// A round ends after this many bytes of the stream, which bounds the memory for its keys.
+    private static let roundBytesMax: UInt64 = 1 << 20
+    private static let heartbeat = Duration.seconds(1)
+
+    private let job: RedisImport
+    private let connect: () throws -> RedisLink
+    private let stream: RedisLink
+    /// The server's replication offset, up to which all changes are in the cluster.
+    private var carriedOffset: UInt64 = 0
+    private var database: UInt64 = 0
+    private var changedKeys: Set<[UInt8]> = []
+
+    init(_ address: RedisAddress, timeout: Duration, job: RedisImport) throws {
+        self.job = job
+        connect = { try RedisLink(address, timeout: timeout, whileWaiting: job.tick) }
+        stream = try connect()
+    }
+
+    func run(follows: Bool) throws {
+        // Fail now instead of after a long snapshot. The connection is not kept, because Redis may close idle ones.
+        if follows { try RedisKeyReader(connect()).checkPermissions() }
+        try requestSnapshot(follows: follows)
+        try loadSnapshot()
+        if follows { try follow() }
+    }
+
+    private func requestSnapshot(follows: Bool) throws {
+        // Older servers refuse these options, and work without them.
+        _ = try stream.ask("REPLCONF capa eof")
+        if !follows { _ = try stream.ask("REPLCONF rdb-only 1") }
+        job.note = ", waiting for the snapshot"
+        let words = (try stream.require("PSYNC ? -1").bytes ?? []).split(separator: UInt8(ascii: " "))
+        guard words.count == 3, let offset = UInt64(String(decoding: words[2], as: UTF8.self)), offset < 1 << 63 else {
+            throw stream.unexpected("an unexpected reply to PSYNC")
+        }
+        carriedOffset = offset
+        // Without --follow the server closes after the snapshot, and a write would reset the connection too early.
+        guard follows else { return }
+        var sentAt = ContinuousClock.now
+        job.keepAlive = { [socket = stream.socket] in
+            guard .now - sentAt >= Self.heartbeat else { return }
+            sentAt = .now
+            // An empty line tells a master that its replica is busy, without confirming an offset.
+            try socket.send([UInt8(ascii: "\n")])
+        }
+    }
+
+    private func loadSnapshot() throws {
+        let head = try stream.readLine()
+        let endMark = head.hasPrefix("$EOF:") ? Array(head.utf8.dropFirst(5)) : nil
+        guard head.first == "$", var left = endMark == nil ? UInt64(head.dropFirst()) : UInt64.max else {
+            try stream.accepted(stream.readValue(after: head), "PSYNC")
+            throw stream.unexpected("no snapshot")
+        }
+        job.note = ""
+        var reader = RDBReader { [stream] in
+            let piece = try stream.readPiece(atMost: left)
+            left -= UInt64(piece.count)
+            return Array(piece)
+        }
+        try job.load(&reader)
+        stream.putBack(reader.unread)
+        let isAtEnd = try endMark.map { try stream.readBytes($0.count) == $0 } ?? (left == 0 && reader.unread.isEmpty)
+        guard isAtEnd else { throw stream.unexpected("more bytes after the end of its snapshot") }
+        try job.settle()
+    }
+
+    private func follow() throws {
+        job.isFollowing = true
+        job.tell("the snapshot is imported; following changes. Stop the writers, then press Ctrl-C to finish")
+        let source = try RedisKeyReader(connect())
+        var sourceOffset = carriedOffset
+        var askedAt = ContinuousClock.now - Self.heartbeat
+        var finalOffset: UInt64?
+        while finalOffset.map({ carriedOffset < $0 }) ?? true {
+            // After a snapshot without a file, the server starts its stream only when it gets an acknowledgement.
+            try acknowledge()
+            if .now - askedAt >= Self.heartbeat { (sourceOffset, askedAt) = (try source.replicationOffset(), .now) }
+            let lag = sizeText(max(sourceOffset, carriedOffset) - carriedOffset)
+            job.note = ", \(finalOffset == nil ? "following" : "finishing"), lag \(lag)"
+            try job.tick()
+            if try stream.hasInput(waits: true) { try runRound(source) }
+            if finalOffset == nil, job.signals.count > 0 {
+                finalOffset = try source.replicationOffset()
+                job.tell("carrying over the last changes; press Ctrl-C again to give up")
+            }
+        }
+        try acknowledge()
+    }
+
+    private func acknowledge() throws { try stream.socket.send(RedisLink.encoded("REPLCONF ACK \(carriedOffset)")) }
+
+    private func runRound(_ source: RedisKeyReader) throws {
+        let start = stream.offset
+        repeat {
+            try note(readCommand(), source)
+        } while try stream.offset - start < Self.roundBytesMax && stream.hasInput(waits: false)
+        try source.copy(Array(exchange(&changedKeys, with: [])), with: job)
+        try job.settle()
+        carriedOffset += stream.offset - start
+    }
+
+    private func readCommand() throws -> [[UInt8]] {
+        guard case .array(let values) = try stream.readValue(), case let words = values.compactMap(\.bytes),
+            !words.isEmpty, words.count == values.count
+        else { throw stream.unexpected("something other than a command to its replica") }
+        return words
+    }
+
+    private func note(_ words: [[UInt8]], _ source: RedisKeyReader) throws {
+        var name: String { shownText(Array(ReplicatedCommand.text(words[0]).utf8)) }
+        switch ReplicatedCommand(words, database: database) {
+        case .irrelevant: break
+        case .select(let selected): database = selected
+        case .leftOut(let reason): job.leaveOut("the command \(name)", because: reason)
+        case .transfers(let removed, let written, let target):
+            if let removed, database == 0 { changedKeys.insert(removed) }
+            noteChange(of: written, in: target)
+        case .changesItsKeys:
+            let (keys, areStreams) = try source.keys(of: words)
+            if keys.isEmpty { job.leaveOut("the command \(name)", because: "its keys are unknown") }
+            for key in keys {
+                // Reading a whole stream for each of its entries would only load the server.
+                if areStreams, database == 0 {
+                    job.leaveOut(job.shown(key), because: LeftOut.streams)
+                } else {
+                    noteChange(of: key, in: database)
+                }
+            }
+        case .changesUnknownKeys:
+            throw CtlFailure(
+                .error,
+                "cannot_follow",
+                "Redis ran \(name), which changes keys without naming them, so the cluster now differs from it; "
+                    + "delete the imported keys and import again"
+            )
+        }
+    }
+
+    private func noteChange(of key: [UInt8], in database: UInt64) {
+        guard database == 0 else { return job.leaveOut(job.shown(key), because: LeftOut.reason(database)) }
+        changedKeys.insert(key)
+    }
+}

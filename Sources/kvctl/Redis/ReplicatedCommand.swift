@@ -1,0 +1,44 @@
+/// What a command in Redis's replication stream means for an import.
+///
+/// The import never runs a command. It only needs to know which keys of database 0 may have changed.
+enum ReplicatedCommand: Equatable {
+    /// It changes no data.
+    case irrelevant
+    case select(database: UInt64)
+    /// It may have changed its keys, all in the selected database.
+    case changesItsKeys
+    /// It took one key, or a copy, to another database; `removed` is the key that left the selected one.
+    case transfers(removed: [UInt8]?, written: [UInt8], database: UInt64)
+    /// It changed keys of database 0 that the stream does not name.
+    case changesUnknownKeys
+    /// It changed something that is not imported.
+    case leftOut(reason: String)
+
+    /// - Precondition: `words` has at least the command's name.
+    init(_ words: [[UInt8]], database: UInt64) {
+        func number(_ index: Int) -> UInt64? {
+            index < words.count ? UInt64(String(decoding: words[index], as: UTF8.self)) : nil
+        }
+        switch Self.text(words[0]) {
+        case "PING", "REPLCONF", "MULTI", "EXEC", "PUBLISH", "SPUBLISH", "SCRIPT": self = .irrelevant
+        case "SELECT": self = number(1).map { .select(database: $0) } ?? .changesUnknownKeys
+        case "FUNCTION": self = .leftOut(reason: LeftOut.functions)
+        // Old versions of Redis replicate scripts instead of their effects, and a script can select any database.
+        case "FLUSHALL", "EVAL", "EVALSHA": self = .changesUnknownKeys
+        case "FLUSHDB": self = database == 0 ? .changesUnknownKeys : .leftOut(reason: LeftOut.reason(database))
+        case "SWAPDB":
+            let lower = min(number(1) ?? 0, number(2) ?? 0)
+            self = lower == 0 ? .changesUnknownKeys : .leftOut(reason: LeftOut.reason(lower))
+        case "MOVE":
+            self = number(2).map { .transfers(removed: words[1], written: words[1], database: $0) } ?? .changesItsKeys
+        case "COPY":
+            let option = words.indices.dropFirst(3).last { Self.text(words[$0]) == "DB" }
+            let target = option.flatMap { number($0 + 1) }
+            self = target.map { .transfers(removed: nil, written: words[2], database: $0) } ?? .changesItsKeys
+        default: self = .changesItsKeys
+        }
+    }
+
+    /// A name or an option in capitals.
+    static func text(_ word: [UInt8]) -> String { String(decoding: word.prefix(64), as: UTF8.self).uppercased() }
+}
