@@ -5,7 +5,7 @@
 struct CommandGroup: Sendable {
     static let all: [CommandGroup] = [
         .string, .hash, .list, .set, .sortedSet, .bitmap, .generic, .connection, .server, .transactions, .session,
-        .cluster, .scripting,
+        .cluster, .scripting, .dump,
     ]
 
     let commands: [Command]

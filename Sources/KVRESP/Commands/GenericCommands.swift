@@ -178,11 +178,6 @@ private let objectSubcommands: [Subcommand] = [
 ]
 
 private let refusals: [RefusedCommands] = [
-    RefusedCommands("dump", "Redis's serialization format is not supported: use GET and PTTL, or kvctl export"),
-    RefusedCommands(
-        "restore restore-asking",
-        "Redis's serialization format is not supported: use SET with PX, or kvctl import"
-    ),
     RefusedCommands("migrate", "use kvctl export and kvctl import to copy keys to another cluster"),
     RefusedCommands("move", "only database 0 exists"),
     RefusedCommands(

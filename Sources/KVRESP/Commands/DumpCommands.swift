@@ -1,0 +1,171 @@
+import KVBase
+import KVRedisFormat
+import KVService
+import NIOCore
+
+extension CommandGroup {
+    /// Commands that exchange whole values in Redis's format, which the engine never sees.
+    static let dump = CommandGroup("generic", category: .keyspace, commands: entries)
+}
+
+private let entries: [Command] = [
+    Command(
+        "dump",
+        2,
+        [.readOnly, .mayBeLong],
+        keys: .first(.read),
+        "Returns a value in Redis's serialization format."
+    ) {
+        (client, arguments) throws(RESPError) in
+        try client.dump(arguments)
+    },
+    restoreCommand("restore", "Creates a key from the result of DUMP."),
+    restoreCommand("restore-asking", "Works like RESTORE; a Redis Cluster sends it for MIGRATE."),
+]
+
+private func restoreCommand(_ name: String, _ summary: String) -> Command {
+    Command(name, -4, [.write, .mayOnlyRead], keys: .first(.overwrite), categories: [.keyspace, .dangerous], summary) {
+        (client, arguments) throws(RESPError) in
+        try client.restore(arguments)
+    }
+}
+
+private let busyKey = "BUSYKEY Target key name already exists."
+
+/// The options of RESTORE; IDLETIME and FREQ are only checked, because nothing is ever evicted.
+private struct RestoreOptions {
+    var replaces = false
+    var isTimeAbsolute = false
+
+    init(_ arguments: Arguments) throws(RESPError) {
+        var (index, hasIdleTime, hasFrequency) = (4, false, false)
+        while index < arguments.count {
+            let hasValue = index + 1 < arguments.count
+            if arguments.matches(index, "REPLACE") {
+                replaces = true
+            } else if arguments.matches(index, "ABSTTL") {
+                isTimeAbsolute = true
+            } else if arguments.matches(index, "IDLETIME"), hasValue, !hasFrequency {
+                (index, hasIdleTime) = (index + 1, true)
+                guard try arguments.integer(index) >= 0 else { throw .line("ERR Invalid IDLETIME value, must be >= 0") }
+            } else if arguments.matches(index, "FREQ"), hasValue, !hasIdleTime {
+                (index, hasFrequency) = (index + 1, true)
+                guard (0...255).contains(try arguments.integer(index)) else {
+                    throw .line("ERR Invalid FREQ value, must be >= 0 and <= 255")
+                }
+            } else {
+                throw .syntax
+            }
+            index += 1
+        }
+    }
+}
+
+// MARK: Handlers
+
+extension RESPConnection {
+    fileprivate func dump(_ arguments: Arguments) throws(RESPError) {
+        let key = Array(try key(arguments, 1))
+        let detail = Aggregate(parts: 1, keepsValues: false)
+        detail.convert = { reply, output, isRESP3 in
+            do throws(ServiceError) {
+                guard let page = try CollectionPage(reply) else { return output.writeNull(isRESP3: isRESP3) }
+                DumpPayload(page).encoded().withUnsafeBytes { output.writeBulk($0) }
+            } catch {
+                output.writeError(error.respLine)
+            }
+        }
+        let whole = CollectionPage.arguments(key: key, cursor: 0, count: 0)
+        batch.collection(.page, whole, tag: expect(.converted, .read, detail), consistency: consistency)
+    }
+
+    /// RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency].
+    fileprivate func restore(_ arguments: Arguments) throws(RESPError) {
+        let key = try key(arguments, 1)
+        let options = try RestoreOptions(arguments)
+        let detail = Aggregate(parts: 1, keepsValues: false)
+        let load: CollectionLoad
+        do throws(RESPError) {
+            let expiry = try restoredExpiry(arguments, options)
+            load = CollectionLoad(
+                try payload(arguments[3]),
+                mode: options.replaces ? .replace : .create,
+                expiry: expiry
+            )
+        } catch {
+            guard !options.replaces else { throw error }
+            // Redis reports an existing key before it looks at the time or the payload.
+            detail.convert = { reply, output, _ in output.writeError(reply.outcome == .found ? busyKey : error.text) }
+            return batch.head(key, tag: expect(.converted, .read, detail), consistency: consistency)
+        }
+        detail.convert = { reply, output, _ in
+            do throws(ServiceError) {
+                if try CollectionResult(reply) == .null { output.writeError(busyKey) } else { output.writeSimple("OK") }
+            } catch {
+                output.writeError(error.respLine)
+            }
+        }
+        batch.collection(.load, load.arguments(key: Array(key)), tag: expect(.converted, .write, detail))
+    }
+
+    private func restoredExpiry(_ arguments: Arguments, _ options: RestoreOptions) throws(RESPError) -> Expiry {
+        let time = try arguments.integer(2)
+        guard time >= 0 else { throw .line("ERR Invalid TTL value, must be >= 0") }
+        guard time > 0 else { return .none }
+        if options.isTimeAbsolute { return .at(milliseconds: UInt64(time)) }
+        guard time <= Int64.max - Int64(clamping: shared.settings.now()) else { throw .invalidExpire("restore") }
+        return .after(milliseconds: UInt64(time))
+    }
+
+    private func payload(_ bytes: UnsafeRawBufferPointer) throws(RESPError) -> DumpPayload {
+        let payload: DumpPayload
+        do { payload = try DumpPayload(decoding: Array(bytes)) } catch {
+            switch error {
+            case .wrongVersionOrChecksum: throw .line("ERR DUMP payload version or checksum are wrong")
+            case .badData: throw .line("ERR Bad data format")
+            case .unsupportedType: throw .line("ERR Bad data format: streams and module types are not supported")
+            case .tooLarge: throw .line("ERR the value is over the limit of 16 MiB for RESTORE; use kvctl import")
+            }
+        }
+        // Compression lets a short payload carry a long string.
+        let (longest, limit) = (
+            payload.elements.lazy.map { max($0.member.count, $0.value.count) }.max() ?? 0, shared.limits.valueBytesMax
+        )
+        guard longest <= limit else { throw .line("ERR value of \(longest) bytes is over the limit of \(limit)") }
+        return payload
+    }
+}
+
+extension DumpPayload {
+    fileprivate init(_ page: CollectionPage) {
+        let type: RedisType =
+            switch page.type {
+            case .string: .string
+            case .hash: .hash
+            case .list: .list
+            case .set: .set
+            case .sortedSet: .sortedSet
+            }
+        self.init(
+            type,
+            page.elements.map { RedisElement($0.member, value: $0.value, score: $0.score, expiresAt: $0.expiresAt) }
+        )
+    }
+}
+
+extension CollectionLoad {
+    fileprivate init(_ payload: DumpPayload, mode: Mode, expiry: Expiry) {
+        let type: ValueType =
+            switch payload.type {
+            case .string: .string
+            case .hash: .hash
+            case .list: .list
+            case .set: .set
+            case .sortedSet: .sortedSet
+            }
+        let elements = payload.elements.map {
+            CollectionElement($0.member, value: $0.value, score: $0.score, expiresAt: $0.expiresAt)
+        }
+        self.init(type, elements, mode: mode, expiry: expiry)
+    }
+}
