@@ -78,7 +78,7 @@ REPEATABLE = SWIFT_DETERMINISTIC_HASHING=1
 NARROW = SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH=16
 
 # Tests that compute for minutes run apart: they would take all threads from the tests that wait for sockets.
-COMPUTING = SimulationTests|CrashTests|FuzzTests|KVStorageTests|KVStandaloneTests|KVRaftTests|KVReplicationTests|KVScriptTests|KVBenchTests|KVPlacementTests
+COMPUTING = SimulationTests|CrashTests|FuzzTests|KVStorageTests|KVStandaloneTests|KVRaftTests|KVReplicationTests|KVScriptTests|KVBenchTests|KVPlacementTests|KVCollectionsTests
 
 test-units: build-debug
 	$(NARROW) swift test --skip-build --skip 'EndToEndTests|$(COMPUTING)'

@@ -45,7 +45,7 @@ extension EndToEnd {
             try TestCluster.run(nodes: 1) { cluster in
                 let connection = try RESPConnection(port: cluster.nodes[0].resp)
                 let commands = [
-                    ["LPUSH", "l", "x"], ["NOSUCH"], ["GET"], ["SET", "k"], ["SET", "k", "v", "EX", "0"],
+                    ["XADD", "s", "*", "f", "x"], ["NOSUCH"], ["GET"], ["SET", "k"], ["SET", "k", "v", "EX", "0"],
                     ["SET", "k", "v", "NX", "XX"], ["SELECT", "1"], ["INCRBY", "k", "word"],
                 ]
                 for words in commands {

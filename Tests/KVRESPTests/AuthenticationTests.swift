@@ -52,6 +52,21 @@ private final class HeldHasher: PasswordHashing {
         #expect(try harness.call("EVAL", admin, "0") == "$-1\r\n")
     }
 
+    @Test func `commands on collections need permission for each of their keys, also in scripts`() throws {
+        #expect(try send("AUTH app appappapp") == "+OK\r\n")
+        for line in ["SADD app{app} a", "SCARD {app}r", "SUNIONSTORE app{app} {app}r", "SORT_RO app{app} GET {app}r*"] {
+            #expect(!(try send(line)).hasPrefix("-"), "\(line)")
+        }
+        let denied = [
+            "SADD {app}r a", "SPOP {app}r", "SCARD other", "SUNION app{app} {app}secret", "SUNIONSTORE {app}r app{app}",
+            "SORT app{app} STORE {app}r", "SORT_RO app{app} GET {app}*", "LMPOP 2 app{app} {app}r LEFT",
+        ]
+        for line in denied { #expect(try send(line).hasPrefix("-NOPERM "), "\(line)") }
+        let script = "redis.call('SADD', KEYS[1], 'a') return redis.call('SCARD', ARGV[1])"
+        #expect(try harness.call("EVAL", script, "1", "app{app}", "{app}r") == ":0\r\n")
+        #expect(try harness.call("EVAL", script, "1", "app{app}", "{app}secret").hasPrefix("-NOPERM "))
+    }
+
     private func send(_ line: String) throws -> String {
         let first = try harness.send(encode(line: line))
         hasher.release()

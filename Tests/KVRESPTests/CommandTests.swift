@@ -133,12 +133,12 @@ import Testing
         ("CLUSTER COUNTKEYSINSLOT 16384", "-ERR Invalid or out of range slot\r\n"),
         ("COMMAND GETKEYS mset a 1 b 2", "*2\r\n$1\r\na\r\n$1\r\nb\r\n"),
         (
-            "LPUSH a b",
-            "-ERR 'lpush' is not supported: this server stores only strings and has no lists; see COMMAND LIST\r\n"
+            "BLPOP a 0",
+            "-ERR 'blpop' is not supported: this server has no blocking commands; see COMMAND LIST\r\n"
         ),
         (
             "GEORADIUS_RO a 1 2 3 m",
-            "-ERR 'georadius_ro' is not supported: this server stores only strings and has no sorted sets; see COMMAND LIST\r\n"
+            "-ERR 'georadius_ro' is not supported: this server has no geo commands; see COMMAND LIST\r\n"
         ),
         (
             "CLIENT PAUSE 5",
@@ -146,7 +146,7 @@ import Testing
         ),
         ("CLUSTER MEET a 1", "-ERR 'cluster|meet' is refused: use kvctl member to change the membership\r\n"),
         ("CLUSTER FOO", "-ERR unknown subcommand 'FOO'. Try CLUSTER HELP.\r\n"),
-        ("SORT a", "-ERR 'sort' is refused: there are no lists or sets to sort\r\n"),
+        ("MOVE a 1", "-ERR 'move' is refused: only database 0 exists\r\n"),
         ("KV.SESSION KEEP 5", ":0\r\n"),
         ("KV.SESSION OPEN 5", "-ERR a session's time to live must be between 1000 and 86400000 ms\r\n"),
         (

@@ -79,7 +79,11 @@ private let expected: Set<String> = [
     }
 
     /// What has no row: transactions and what tools ask.
-    @Test(arguments: ["CLUSTER", "COMMAND", "CONFIG", "FLUSHALL", "MEMORY", "MULTI", "SLOWLOG"])
+    @Test(arguments: [
+        "CLUSTER", "COMMAND", "CONFIG", "FLUSHALL", "MEMORY", "MULTI", "SLOWLOG", "HASH", "LIST", "SETS", "ZSET",
+        "BITS",
+        "TYPES",
+    ])
     func `commands beside the tables answer as Redis does`(block: String) throws {
         let harness = try RESPHarness()
         for step in try #require(RedisExamples().blocks[block]) {
@@ -88,7 +92,7 @@ private let expected: Set<String> = [
         }
     }
 
-    @Test(arguments: ["CLIENT", "CLUSTER", "COMMAND", "CONFIG", "MEMORY", "OBJECT", "SCRIPT", "SLOWLOG"])
+    @Test(arguments: ["CLIENT", "CLUSTER", "COMMAND", "CONFIG", "FUNCTION", "MEMORY", "OBJECT", "SCRIPT", "SLOWLOG"])
     func `HELP lists what a command can be asked for, and all of that is answered`(container: String) throws {
         let harness = try RESPHarness()
         let help = try harness.call(container, "help")
@@ -119,6 +123,9 @@ private let expected: Set<String> = [
             ("INCRBYFLOAT f 0x10", "-ERR value is not a valid float: decimal numbers below 10^21"),
             ("INCRBYFLOAT f 123456789012345678.00000000000000001", "$36\r\n123456789012345678.00000000000000001"),
         ],
+        "LCS": [("LCS a b", "-CROSSSLOT ")],
+        "SORT": [("SORT a STORE b", "-CROSSSLOT "), ("SORT a BY w*", "-ERR BY option of SORT denied")],
+        "SORT_RO": [("SORT_RO {a}b GET {b}*", "-ERR GET option of SORT denied")],
         "MSETNX": [("MSETNX a 1 b 2", "-CROSSSLOT ")],
         "OBJECT": [
             ("OBJECT FREQ k", "-ERR no access times are kept"), ("OBJECT IDLETIME k", "-ERR no access times are kept"),

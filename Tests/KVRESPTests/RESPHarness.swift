@@ -34,6 +34,7 @@ final class RESPHarness {
             logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
         )
         channel = try Self.connect(to: server)
+        service.run(programsWith: server.makeScriptRunner(channel.eventLoop))
     }
 
     private static func connect(to server: RESPServer) throws -> EmbeddedChannel {

@@ -115,8 +115,8 @@ private final class Nobody: ReplySink {
             "ERR This Redis command is not allowed from script: it works on the connection or the node"
         ),
         (
-            "return redis.call('LPUSH', 'a', 'b')",
-            "ERR 'lpush' is not supported: this server stores only strings and has no lists; see COMMAND LIST"
+            "return redis.call('BLPOP', 'a', 0)",
+            "ERR 'blpop' is not supported: this server has no blocking commands; see COMMAND LIST"
         ),
         ("redis.setresp(4)", "ERR RESP version must be 2 or 3."),
         ("redis.acl_check_cmd('nope')", "ERR Invalid command passed to redis.acl_check_cmd()"),
@@ -163,7 +163,7 @@ private final class Nobody: ReplySink {
         ("redis.setresp(3) return type(redis.call('get', KEYS[1]))", "$3\r\nnil\r\n"),
         ("redis.setresp(3) redis.setresp(2) return type(redis.call('get', KEYS[1]))", "$7\r\nboolean\r\n"),
         ("return {redis.acl_check_cmd('set', 'x', 'y'), redis.acl_check_cmd('get')}", "*2\r\n:1\r\n:1\r\n"),
-        ("return redis.acl_check_cmd('lpush', 'a', 'b')", "$-1\r\n"),
+        ("return redis.acl_check_cmd('blpop', 'a', 'b')", "$-1\r\n"),
         ("return redis.error_reply(1)", "-ERR wrong number or type of arguments\r\n"),
     ]) func `redis has what scripts ask of it`(_ script: String, _ answer: String) throws {
         #expect(try eval(RESPHarness(), script, ["none"]) == answer)
@@ -345,12 +345,12 @@ private final class Nobody: ReplySink {
         let cache = ScriptCache(scriptsMax: 2, bytesMax: 100)
         for source in ["return 1", "return 2", "return 3"] {
             let bytes = Array(source.utf8)
-            _ = try cache.add(try ScriptHeader(bytes), ScriptCache.digest(bytes))
+            _ = try cache.compile(bytes)
         }
         #expect(cache.find(ScriptCache.digest(Array("return 1".utf8))) == nil)
         #expect(cache.find(ScriptCache.digest(Array("return 3".utf8))) != nil)
         let long = Array("return '\(String(repeating: "x", count: 90))'".utf8)
-        _ = try cache.add(try ScriptHeader(long), ScriptCache.digest(long))
+        _ = try cache.compile(long)
         #expect(cache.find(ScriptCache.digest(Array("return 3".utf8))) == nil)
     }
 }

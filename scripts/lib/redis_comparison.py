@@ -18,9 +18,6 @@ SCANS = {b"HSCAN", b"SSCAN", b"ZSCAN"}
 SORTS = {b"SORT", b"SORT_RO"}
 # Judging these takes further commands, which must find the keys as they were.
 ENDS_BURST = set(RANDOM) | SCANS | SORTS | {b"DBSIZE"}
-# If a script gives one of these an invalid number of keys, the node replies with CROSS_SLOT instead of Redis's error.
-COUNTED = {b"LMPOP", b"ZMPOP", b"SINTERCARD", b"ZINTER", b"ZUNION", b"ZDIFF", b"ZINTERCARD"}
-CROSS_SLOT = "-CROSSSLOT Keys in request don't hash to the same slot"
 # The number of values in one element of a reply whose order is unspecified.
 UNORDERED = {b"KEYS": 1, b"HKEYS": 1, b"HVALS": 1, b"HGETALL": 2, b"SMEMBERS": 1, b"SINTER": 1, b"SUNION": 1, b"SDIFF": 1}
 # How far replies may be apart that depend on when a command arrives.
@@ -136,8 +133,6 @@ class Comparison:
     def is_same(self, words, ours, theirs):
         is_in_script, words = words[0] == b"EVAL", forwarded(words)
         name = words[0].upper()
-        if is_in_script and name in COUNTED and is_error(theirs) and ours == CROSS_SLOT:
-            return True
         if name in SCANS and isinstance(ours, list) and isinstance(theirs, list):
             return self.is_same_scan(words, ours, theirs)
         if ours == theirs:

@@ -55,7 +55,7 @@ extension Call {
         guard type == .hash else { return element }
         element.value = arguments[index + 1]
         guard let moment = arguments[index + 2].integer, (0...Self.fieldExpiryMax).contains(Int(moment)) else {
-            throw ServiceError.refused("the expiry of a field must be between 0 and 2^48 milliseconds")
+            throw ServiceError.refused("the expiry of a field must be between 0 and 2^46 milliseconds")
         }
         if moment > 0 { element.expiresAt = UInt64(moment) + millisecondsAhead }
         return element

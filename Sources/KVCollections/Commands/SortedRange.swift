@@ -54,13 +54,11 @@ enum SortedRange {
             return isReversed ? set.count - range.upperBound..<set.count - range.lowerBound : range
         case .scores(let lower, let upper): bounds = (try set.rank(of: lower), try set.rank(of: upper))
         case .members(let lower, let upper):
-            // Ranges of members are defined only if all scores are equal.
-            let score = try SortableScore(set.tree.element(at: 0, set.space))
             func rank(_ bound: MemberBound) throws -> Int {
                 switch bound {
                 case .lowest: 0
                 case .highest: set.count
-                case .before(let member): try set.rank(of: score, member)
+                case .before(let member): try set.rank(ofFirstMemberNotBelow: member)
                 }
             }
             bounds = (try rank(lower), try rank(upper))

@@ -49,20 +49,23 @@ struct MemberTable {
         return old
     }
 
-    /// Visits the members of one bucket from `position` on; returns the position after the bucket, or 0 after the last one.
-    func scan(from position: UInt64, _ space: PageSpace, _ body: (Bytes, Bytes) throws -> Void) throws -> UInt64 {
+    /// Visits the members of one bucket from `position` on, and stops early if `body` returns false.
+    ///
+    /// Returns the position at which to continue, or 0 after the last bucket. A packed table is always visited whole.
+    func scan(from position: UInt64, _ space: PageSpace, _ body: (Bytes, Bytes) throws -> Bool) throws -> UInt64 {
         let position = bucketCount == 0 ? 0 : position
         guard position < Self.positionEnd else { return 0 }
-        let (range, page) = (bucket(covering: position), try page(covering: position, space))
-        // The cursor lies inside a bucket only if that bucket was merged during the scan.
-        _ = try page.first { cell, _, _ in
-            let member = page.key(of: cell)
-            if position == range.lowerBound || self.position(of: member) >= position {
-                try body(member, page.value(of: cell))
-            }
-            return false
+        let page = try page(covering: position, space)
+        let members = try page.cells().map { (position: self.position(of: page.key(of: $0)), cell: $0) }
+            .filter { $0.position >= position }
+            .sorted { ($0.position, $0.cell.start) < ($1.position, $1.cell.start) }
+        var stoppedAt = UInt64.max
+        for (position, cell) in members {
+            // A cursor cannot point between members of the same position.
+            guard position <= stoppedAt else { return position }
+            if try !body(page.key(of: cell), page.value(of: cell)) { stoppedAt = position }
         }
-        return range.upperBound % Self.positionEnd
+        return bucket(covering: position).upperBound % Self.positionEnd
     }
 
     /// One attempt to draw a member: a random place in a random bucket, which may be vacant.

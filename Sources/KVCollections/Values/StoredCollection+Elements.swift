@@ -57,8 +57,13 @@ extension StoredCollection {
             for number in numbers.sorted() { try body(Element(member: Bytes(text: String(number)))) }
             return 0
         }
+        // The long values of one bucket could be too many for one reply.
+        var bytes = 0
         return try table.scan(from: position, space) { member, stored in
-            if let element = try element(member, stored, withValue: withValues) { try body(element) }
+            guard let element = try element(member, stored, withValue: withValues) else { return true }
+            try body(element)
+            bytes += member.count + element.value.count
+            return bytes < CollectionPage.bytesMax
         }
     }
 

@@ -48,6 +48,19 @@ extension StoredCollection {
         try changed()
     }
 
+    /// Defined only if the members are in lexicographic order, which they are if all scores are equal.
+    func rank(ofFirstMemberNotBelow member: Bytes) throws -> Int {
+        let (first, last) = (try tree.element(at: 0, space), try tree.element(at: count - 1, space))
+        if first.prefix(8) == last.prefix(8) { return try rank(of: SortableScore(first), member) }
+        var candidates = 0..<count
+        while !candidates.isEmpty {
+            let middle = candidates.lowerBound + candidates.count / 2
+            let isBelow = try tree.element(at: middle, space).dropFirst(8).compared(to: member) < 0
+            candidates = isBelow ? middle + 1..<candidates.upperBound : candidates.lowerBound..<middle
+        }
+        return candidates.lowerBound
+    }
+
     /// How many members come before this score and member.
     func rank(of score: SortableScore, _ member: Bytes = []) throws -> Int {
         try tree.rank(of: score.entry(member), space)

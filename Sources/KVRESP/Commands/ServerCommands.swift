@@ -388,8 +388,11 @@ extension RESPConnection {
                 changes.append({ [number = try number(value, 1...Int64(shared.settings.connectionsMax), name)] in
                     connectionsMax(Int(number))
                 })
+            // RESTORE always checks its payload.
+            case "sanitize-dump-payload" where ["yes", "no", "clients"].contains(value): break
             case _ where PackingLimits.isSetting(name):
-                changes.append({ [packing = shared.packing, number = try number(value, -5...Int64.max, name)] in
+                changes.append({
+                    [packing = shared.packing, number = try number(value, Int64(Int32.min)...Int64.max, name)] in
                     packing.set(name, to: number)
                 })
             default:

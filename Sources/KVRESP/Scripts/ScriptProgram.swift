@@ -10,7 +10,7 @@ struct ScriptOrder: Sendable {
     let isReadOnly: Bool
 }
 
-// A script on its way to the leader; it is never stored. docs/formats/request.md
+// A script on its way to the leader; it is never stored. docs/formats/collections.md
 //
 //   u8 flags · digest · source · user · varint credential version · varint key count · repeated: key or argument
 //   flags   1 read-only · 2 RESP3

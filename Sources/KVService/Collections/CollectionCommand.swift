@@ -1,4 +1,4 @@
-// docs/formats/request.md lists these numbers. They are logged, so a number keeps its meaning forever.
+// docs/formats/collections.md lists these numbers. They are logged, so a number keeps its meaning forever.
 
 /// A command that `KVCollections` runs; it takes the arguments of the Redis command with the same name.
 package enum CollectionCommand: UInt8, Sendable, CaseIterable {

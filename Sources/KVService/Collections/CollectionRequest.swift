@@ -1,6 +1,6 @@
 import KVBase
 
-// The fields of the operations `collection read` and `collection write`. docs/formats/request.md
+// The fields of the operations `collection read` and `collection write`. docs/formats/collections.md
 //
 //   u8 command · u8 packed limit · varint milliseconds ahead · varint seed · repeated: varint length · argument
 

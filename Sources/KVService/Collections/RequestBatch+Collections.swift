@@ -14,8 +14,9 @@ extension RequestBatch {
         packedElementsMax: Int = CollectionLimits.packedElementsMax,
         _ argument: (Int) -> UnsafeRawBufferPointer
     ) {
-        let first = command.keyLayout == .first ? 0 : command.keyIndices(count: count, argument).first
-        let key = first.map(argument) ?? .empty
+        // After an invalid count of keys, the next argument routes the command to where it is refused.
+        let first = command.keyLayout == .first ? 0 : command.keyIndices(count: count, argument).first ?? 1
+        let key = UnsafeRawBufferPointer(rebasing: argument(first).prefix(Limits.keyBytesMax))
         add(command.isWrite ? .collectionWrite : .collectionRead, [], key, Slot(key: key), tag: tag) { bytes in
             bytes.append(command.rawValue)
             bytes.append(UInt8(clamping: packedElementsMax))

@@ -82,7 +82,8 @@ extension GroupReplica {
         } catch {
             origin.fail(ServiceError(.corruption, "the key cannot be read: \(error)"))
         }
-        return bytes
+        // A short reply may have taken much reading, so few such reads share one turn.
+        return request.item.usesCollections ? max(bytes, settings.readBytesMax / 256) : bytes
     }
 
     private func serveFromDisk(

@@ -1,0 +1,91 @@
+import KVBase
+import KVCollections
+import KVFakeService
+import KVService
+
+/// Commands on collections with any arguments, and on rows with any bytes.
+enum CollectionTargets {
+    static let all = [
+        FuzzTarget(name: "collection-commands", seeds: { [commandSeed] }, run: runCommands),
+        FuzzTarget(name: "collection-rows", seeds: { [[0, 0, 0, 1], [3, 9, 0, 200], [7, 2, 0, 255]] }, run: damage),
+    ]
+
+    /// Most arguments come from here, because random bytes would rarely get past the syntax.
+    private static let words = """
+        {k}a {k}b {k}c 0 1 2 3 -1 -2 7 100 1.5 inf -inf (1 [m (m - + m n 9223372036854775807 -9223372036854775808 \
+        NX XX GT LT CH INCR FIELDS LEFT RIGHT BEFORE AFTER MIN MAX COUNT RANK MAXLEN WITHSCORES WITHVALUES WITHSCORE \
+        LIMIT REV BYSCORE BYLEX WEIGHTS AGGREGATE SUM MATCH * NOVALUES ALPHA DESC BY GET STORE {k}* {k}*->m # SET \
+        INCRBY OVERFLOW SAT FAIL i8 u63 i64 #1 BIT BYTE AND NOT LEN IDX hash list set zset string replace extend none in
+        """.split(separator: " ").map { Array($0.utf8) }
+
+    private static let commandSeed: [UInt8] = CollectionCommand.allCases.indices.flatMap { index in
+        [UInt8(index), 3, UInt8(index % 3), 4, 19]
+    }
+
+    /// Each command is `u8 command · u8 count · arguments`; a byte from 200 on is followed by an argument's own bytes.
+    private static func runCommands(_ bytes: UnsafeRawBufferPointer) {
+        var input = FuzzInput(bytes)
+        let keyspace = makeKeyspace()
+        for _ in 0..<200 where !input.isAtEnd {
+            let command = CollectionCommand.allCases[Int(input.byte()) % CollectionCommand.allCases.count]
+            let arguments = (0..<input.byte() % 12).map { _ -> [UInt8] in
+                let byte = input.byte()
+                return byte < 200 ? words[Int(byte) % words.count] : (0..<byte - 200).map { _ in input.byte() }
+            }
+            guard command.accepts(argumentCount: arguments.count) else { continue }
+            do {
+                try keyspace.run(command, arguments)
+            } catch DecodingError.invalid(_, let what) {
+                require(!what.hasPrefix("a collection"), "\(command) found \(what)")
+            } catch {}
+            keyspace.advance(milliseconds: 300)
+        }
+        do { try keyspace.verify() } catch { require(false, "\(error)") }
+    }
+
+    /// Each four bytes overwrite one byte of a row; then every kind of access must end, with or without an error.
+    private static func damage(_ bytes: UnsafeRawBufferPointer) {
+        var input = FuzzInput(bytes)
+        let keyspace = makeKeyspace()
+        let members = (0..<30).map { "m\($0)" }
+        for (key, count) in [("small", 2), ("large", members.count)] {
+            let some = members.prefix(count)
+            consume(try? keyspace.run(.hset, words: ["h\(key)"] + some.flatMap { [$0, $0] }))
+            consume(try? keyspace.run(.hpexpire, words: ["h\(key)", "5", "FIELDS", "1", "m1"]))
+            consume(try? keyspace.run(.rpush, words: ["l\(key)"] + some))
+            consume(try? keyspace.run(.sadd, words: ["s\(key)"] + some))
+            consume(try? keyspace.run(.zadd, words: ["z\(key)"] + some.flatMap { ["1", $0] }))
+        }
+        keyspace.advance(milliseconds: 10)
+        let (keys, pages) = (
+            keyspace.keys.keys.sorted { $0.lexicographicallyPrecedes($1) }, keyspace.pages.keys.sorted()
+        )
+        while !input.isAtEnd {
+            let (row, offset, byte) = (Int(input.byte()) % (keys.count + pages.count), input.number(), input.byte())
+            func overwrite(_ bytes: inout [UInt8]) { bytes[offset % bytes.count] = byte }
+            if row < keys.count, var damaged = keyspace.keys[keys[row]] {
+                overwrite(&damaged.bytes)
+                keyspace.keys[keys[row]] = damaged
+            } else {
+                overwrite(&keyspace.pages[pages[row - keys.count], default: [0]])
+            }
+        }
+        for key in keys.map({ String(decoding: $0, as: UTF8.self) }) {
+            for (command, arguments) in accesses { consume(try? keyspace.run(command, words: [key] + arguments)) }
+        }
+    }
+
+    private static let accesses: [(CollectionCommand, [String])] = [
+        (.page, ["0", "0"]), (.size, []), (.hgetall, []), (.hrandfield, ["2"]), (.hset, ["m1", "v"]), (.purge, []),
+        (.hdel, ["m2", "m3"]), (.lrange, ["0", "-1"]), (.lpush, ["e"]), (.lrem, ["0", "m7"]), (.ltrim, ["3", "9"]),
+        (.rpop, ["3"]), (.srandmember, ["3"]), (.spop, ["9"]), (.sadd, ["n"]), (.zrevrank, ["m9"]),
+        (.zrandmember, ["2"]), (.zrevrangebyscore, ["inf", "0"]), (.zadd, ["2", "m4"]),
+        (.zremrangebylex, ["[m1", "(m5"]), (.zpopmax, ["20"]),
+    ]
+
+    private static func makeKeyspace() -> MemoryKeyspace {
+        let keyspace = MemoryKeyspace(packedElementsMax: 3, hasTinyPages: true)
+        keyspace.context.interruptionBytes = 100_000
+        return keyspace
+    }
+}
