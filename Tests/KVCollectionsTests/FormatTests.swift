@@ -45,7 +45,7 @@ import Testing
         }
         let keys = run.keys.sorted { $0.key.lexicographicallyPrecedes($1.key) }.flatMap(\.value.bytes)
         let pages = run.pages.sorted { $0.key < $1.key }.flatMap { $0.key.rowKey + $0.value }
-        #expect((keys + pages).withUnsafeBytes { SipHash.hash($0, seed: 0) } == 0)
+        #expect((keys + pages).withUnsafeBytes { SipHash.hash($0, seed: 0) } == 17_086_199_500_969_896_261)
     }
 
     /// The expected texts are the replies of redis-server 7.4.

@@ -11,6 +11,7 @@ import Testing
         .notAnInteger: "ERR value is not an integer or out of range",
         .notANumber: "ERR value is not a valid float",
         .outOfRange: "ERR increment or decrement would overflow",
+        .wrongType: "WRONGTYPE why",
         .noLeader: "CLUSTERDOWN why",
         .notLeader: "TRYAGAIN why",
         .moving: "TRYAGAIN why",

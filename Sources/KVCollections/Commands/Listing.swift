@@ -39,6 +39,9 @@ extension Call {
                 listing.ranks = listing.isReversed ? listing.ranks.dropLast() : listing.ranks.dropFirst()
                 return result.count < partBytes
             }
+            guard listing.ranks.isEmpty || result.count >= partBytes else {
+                throw DecodingError.inconsistent("too few elements")
+            }
         } else {
             repeat {
                 listing.position = try collection.scan(from: listing.position, withValues: listing.columns != .members)
