@@ -23,9 +23,9 @@ struct CountedTree {
 
         @inline(__always)
         init(_ bytes: UnsafeRawBufferPointer) throws {
-            var reader = ByteReader(bytes)
-            number = try reader.readVarint()
-            count = try reader.readElementCount()
+            var reader = CellReader(bytes)
+            number = UInt64(try reader.readCount())
+            count = try reader.readCount()
         }
 
         var encoded: Bytes {
@@ -167,15 +167,5 @@ struct CountedTree {
             }
             return (cell?.start ?? leaf.size, index)
         }
-    }
-}
-
-extension ByteReader {
-    /// A count that is small enough for sums of counts not to overflow.
-    @inline(__always)
-    mutating func readElementCount() throws -> Int {
-        let count = try readVarint()
-        guard count < 1 << 48 else { throw DecodingError.inconsistent("a count of \(count)") }
-        return Int(count)
     }
 }

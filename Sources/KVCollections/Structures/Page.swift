@@ -33,15 +33,11 @@ struct Page {
         where isWanted: (Cell, _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) throws -> Bool
     ) throws -> Cell? {
         try bytes.withUnsafeBytes { bytes in
-            var reader = ByteReader(bytes, at: offset)
+            var reader = CellReader(bytes, at: offset)
             while !reader.isAtEnd {
-                let start = reader.offset
-                let key = try reader.readLengthPrefixed()
-                let keyEnd = reader.offset
-                let value = try reader.readLengthPrefixed()
-                let end = reader.offset
-                let cell = Cell(start: start, key: keyEnd - key.count..<keyEnd, value: end - value.count..<end)
-                if try isWanted(cell, key, value) { return cell }
+                let cell = Cell(start: reader.offset, key: try reader.readField(), value: try reader.readField())
+                let key = UnsafeRawBufferPointer(rebasing: bytes[cell.key])
+                if try isWanted(cell, key, UnsafeRawBufferPointer(rebasing: bytes[cell.value])) { return cell }
             }
             return nil
         }
