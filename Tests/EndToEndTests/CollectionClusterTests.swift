@@ -40,6 +40,10 @@ extension EndToEnd {
                 }
                 // Each script stored the index at which its own element landed.
                 #expect(elements.enumerated().count { $1 == .text("\($0)") } == 90)
+                let greedy =
+                    "redis.call('DEL', KEYS[1]) redis.call('SADD', KEYS[1], '') redis.call('SRANDMEMBER', KEYS[1], -8000000)"
+                #expect(try clients[0].ask("EVAL", greedy, "1", "list").description.contains("read over 256 MiB"))
+                #expect(try clients[1].ask("LLEN", "list") == .number(180))
                 try cluster.expectEqualReplicas(askingNode: 1)
             }
         }

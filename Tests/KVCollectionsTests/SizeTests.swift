@@ -27,7 +27,7 @@ import Testing
         for (command, words) in commands {
             try run.run(command, words: words)
             let outcome = try #require(run.last)
-            #expect(outcome.workBytes < 8_000, "\(command)")
+            #expect(outcome.workBytes < 16_000, "\(command)")
             #expect(outcome.changes.pages.count <= 10, "\(command)")
         }
         #expect(try run(.zrank, "z", "member25000").number == 24_999)
@@ -62,6 +62,17 @@ import Testing
         #expect(try run(.hvals, "h") == .list(Array(repeating: .bytes(value), count: 6)))
     }
 
+    @Test func `a long member counts as work each time it is used`() throws {
+        let run = MemoryKeyspace()
+        try run(.sadd, "{k}long", String(repeating: "x", count: 100_000))
+        try run.run(.sadd, words: ["{k}many"] + (0..<200).map(String.init))
+        run.context.interruptionBytes = 5_000_000
+        let difference = ["{k}long"] + Array(repeating: "{k}many", count: 100)
+        #expect(throws: Interruption.needsWorker) { try run.run(.sdiff, words: difference) }
+        let sort = ["{k}long", "BY", "none"] + (0..<100).flatMap { _ in ["GET", "{k}*"] }
+        #expect(throws: Interruption.needsWorker) { try run.run(.sortRO, words: sort) }
+    }
+
     @Test func `a command past a limit is refused and changes nothing`() throws {
         let run = MemoryKeyspace()
         let value = [UInt8](repeating: 7, count: 13 << 20)
@@ -81,7 +92,7 @@ import Testing
         throws
     {
         let run = try filled(1_000)
-        run.context.interruptionBytes = 4_000
+        run.context.interruptionBytes = 10_000
         #expect(throws: Interruption.needsWorker) { try run(.smembers, "s") }
         try run(.hset, "h", "a", 1, "b", 2)
         try run(.hpexpire, "h", 10, "FIELDS", 1, "a")

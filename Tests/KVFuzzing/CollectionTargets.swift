@@ -85,7 +85,7 @@ enum CollectionTargets {
 
     private static func makeKeyspace() -> MemoryKeyspace {
         let keyspace = MemoryKeyspace(packedElementsMax: 3, hasTinyPages: true)
-        keyspace.context.interruptionBytes = 100_000
+        keyspace.context.interruptionBytes = 400_000
         return keyspace
     }
 }

@@ -55,6 +55,27 @@ import Testing
         #expect(try harness.received() == list)
     }
 
+    @Test func `a deep pipeline of long replies is served a few commands at a time`() throws {
+        let list = try fill("l", count: 50)
+        harness.service.answer(inPartsOf: 200)
+        harness.setWritable(false)
+        let before = harness.service.counts.requests
+        #expect(try harness.send((0..<100).flatMap { _ in encode(line: "LRANGE l 0 -1") }) == "")
+        #expect(harness.service.counts.requests == before + LongReplies.commandsMax)
+        harness.setWritable(true)
+        #expect(try harness.received() == String(repeating: list, count: 100))
+    }
+
+    @Test func `a script reads maps, sets and scores of RESP3`() throws {
+        for line in ["HSET {k}h a 1", "SADD {k}s a", "ZADD {k}z 2.5 a"] { _ = try call(line) }
+        let script = """
+            redis.setresp(3)
+            local set, score = redis.call('SMEMBERS', '{k}s').set, redis.call('ZSCORE', '{k}z', 'a').double
+            return {redis.call('HGETALL', KEYS[1]).map.a, set.a, score * 2}
+            """
+        #expect(try harness.call("EVAL", script, "1", "{k}h") == "*3\r\n$1\r\n1\r\n:1\r\n:5\r\n")
+    }
+
     @Test func `a client is disconnected if the rest of its reply is lost`() throws {
         _ = try fill("l", count: 500)
         harness.service.answer(inPartsOf: 200)

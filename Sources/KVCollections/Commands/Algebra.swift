@@ -67,15 +67,16 @@ struct Algebra {
 
     private func unite(_ emit: (Bytes, Double) throws -> Void) throws {
         var members: [(member: Bytes, score: Double)] = []
-        var indices: [Bytes: Int] = [:]
+        var indices: [HashedBytes: Int] = [:]
         for (set, weight) in bySize {
             try set.visitAll { element in
                 let score = weighted(element, in: set, weight)
-                if let index = indices[element.member] {
+                try workspace.spend(element.member.count + 64)
+                if let index = indices[HashedBytes(element.member)] {
                     members[index].score = combine(members[index].score, score)
                 } else {
                     try workspace.hold(element.member.count + 64)
-                    indices[element.member] = members.count
+                    indices[HashedBytes(element.member)] = members.count
                     members.append((element.member, score))
                 }
             }

@@ -116,7 +116,7 @@ extension Call {
     /// The value that a pattern names for a member: `#` is the member, `a*b` a string, and `a*b->c` a field.
     private func lookUp(_ pattern: Bytes, _ member: Bytes) throws -> Bytes? {
         if pattern.elementsEqual("#".utf8) { return member }
-        try workspace.spend(pattern.count + 16)
+        try workspace.spend(pattern.count + member.count + 64)
         guard let star = pattern.firstIndex(of: UInt8(ascii: "*")) else { return nil }
         let suffix = pattern[(star + 1)...]
         let arrow = suffix.indices.first { suffix[$0...].starts(with: "->".utf8) }.flatMap {

@@ -47,3 +47,14 @@ extension Bytes {
 extension [UInt8] {
     mutating func append(bigEndian number: UInt64) { append(littleEndian: number.byteSwapped) }
 }
+
+/// Bytes as a key of a dictionary; a slice alone would be hashed one byte at a time.
+struct HashedBytes: Hashable {
+    let bytes: Bytes
+
+    init(_ bytes: Bytes) { self.bytes = bytes }
+
+    static func == (a: Self, b: Self) -> Bool { a.bytes.compared(to: b.bytes) == 0 }
+
+    func hash(into hasher: inout Hasher) { bytes.withUnsafeBytes { hasher.combine(bytes: $0) } }
+}

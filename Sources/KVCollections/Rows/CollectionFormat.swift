@@ -28,8 +28,10 @@ package enum CollectionFormat {
     /// What a changed row counts beyond its value: its key, and its framing in a batch.
     package static let rowOverheadBytes = 48
 
-    /// The most bytes that one command may read; about two seconds of work.
+    /// The most bytes that one command may read; a few seconds of work.
     static let workBytesMax = 2 << 30
+    /// Finding a row, or drawing an element, counts as reading this many bytes.
+    static let accessWorkBytes = 512
     /// The most bytes that one command may gather in memory.
     static let heldBytesMax = 256 << 20
 }

@@ -38,7 +38,7 @@ final class Workspace {
     /// The row of a key as it was before the command.
     func row(of key: Bytes) throws -> KeyRow? {
         let row = try rows.row(of: key)
-        try spend((row?.bytes.count ?? 0) + CollectionFormat.rowOverheadBytes)
+        try spend((row?.bytes.count ?? 0) + CollectionFormat.accessWorkBytes)
         return row
     }
 
@@ -46,7 +46,7 @@ final class Workspace {
 
     func page(_ key: PageKey) throws -> [UInt8]? {
         let page = if !changes.pages.isEmpty, let changed = changes.pages[key] { changed } else { try rows.page(key) }
-        try spend((page?.count ?? 0) + CollectionFormat.rowOverheadBytes)
+        try spend((page?.count ?? 0) + CollectionFormat.accessWorkBytes)
         return page
     }
 

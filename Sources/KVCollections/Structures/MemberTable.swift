@@ -23,6 +23,7 @@ struct MemberTable {
     // MARK: Members
 
     func value(of member: Bytes, _ space: PageSpace) throws -> Bytes? {
+        try space.workspace.spend(member.count + 64)
         let page = try page(covering: position(of: member), space)
         return try page.find(member).map(page.value)
     }
@@ -30,6 +31,7 @@ struct MemberTable {
     /// Stores a member's value, or removes the member if the value is nil; returns the old value.
     @discardableResult
     mutating func set(_ member: Bytes, to value: Bytes?, _ space: PageSpace) throws -> Bytes? {
+        try space.workspace.spend(member.count + 64)
         let position = position(of: member)
         var page = try page(covering: position, space)
         let (cell, size) = (try page.find(member), page.size)

@@ -81,6 +81,7 @@ extension StoredCollection {
 
     /// A random element of a collection that is not empty.
     func draw(_ draws: inout Draws, withValue: Bool = true) throws -> Element {
+        try space.workspace.spend(CollectionFormat.accessWorkBytes)
         guard !isRanked else { return try element(inTree: tree.element(at: draws.below(count), space)) }
         for _ in 0..<Self.attemptsMax {
             guard let (member, stored) = try table.draw(&draws, space) else { continue }
@@ -104,10 +105,10 @@ extension StoredCollection {
             for index in 0..<wanted { all.swapAt(index, index + draws.below(all.count - index)) }
             return Array(all.prefix(wanted))
         }
-        var (drawn, seen): ([Element], Set<Bytes>) = ([], [])
+        var (drawn, seen): ([Element], Set<HashedBytes>) = ([], [])
         while drawn.count < wanted {
             let element = try draw(&draws, withValue: withValues)
-            guard seen.insert(element.member).inserted else { continue }
+            guard seen.insert(HashedBytes(element.member)).inserted else { continue }
             try space.workspace.hold(element.member.count + element.value.count)
             drawn.append(element)
         }

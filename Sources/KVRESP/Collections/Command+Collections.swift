@@ -43,7 +43,8 @@ extension RESPConnection {
             seed: command.needsSeed ? .random(in: .min ... .max) : 0,
             packedElementsMax: shared.packing.elementsMax(for: command)
         ) { arguments[$0 + 1] }
-        if capture == nil, !command.isWrite {
+        if capture == nil, !command.isWrite, !command.isQuick {
+            longReplies.commandCount += 1
             pending[tag >> 20].source = (batch.items[batch.items.count - 1].slot, consistency)
         }
     }

@@ -14,6 +14,10 @@ struct LongReplies {
         var next: Int64
     }
 
+    /// A connection has at most this many unanswered commands whose replies can be long, because each first part is held.
+    static let commandsMax = 16
+
+    var commandCount = 0
     /// By the number of their commands.
     private var parts: [UInt64: Part] = [:]
     private(set) var heldBytes = 0
@@ -49,6 +53,7 @@ extension RESPConnection {
         guard isWritable, let part = longReplies.take(sequence) else { return }
         let slot = pending[sequence]
         guard part.next != 0, let source = slot.source else {
+            longReplies.commandCount -= 1
             return emit(sequence, slot, .ok) { $0.writeImmutableBuffer(part.bytes) }
         }
         output.writeImmutableBuffer(part.bytes)

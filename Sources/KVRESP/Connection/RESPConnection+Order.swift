@@ -17,6 +17,7 @@ extension RESPConnection {
     /// When a command may run, so that it does not overtake an earlier one.
     func turn(of entry: CommandTable.Entry, _ arguments: Arguments) -> Turn {
         if entry.flags.contains(.waitsForWatch), watch.isAsking { return .later }
+        if entry.flags.contains(.mayBeLong), longReplies.commandCount >= LongReplies.commandsMax { return .later }
         // A read-only EXEC goes through the log if writes precede it, and reads need no order among themselves.
         if entry.flags.isSuperset(of: [.write, .transaction]), queue?.onlyReads == true { return .now }
         if entry.flags.contains(.readOnly) || entry.flags.contains(.mayOnlyRead) {

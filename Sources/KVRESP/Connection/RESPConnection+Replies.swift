@@ -174,7 +174,10 @@ extension RESPConnection {
             emit(sequence, slot, outcome) { $0.write(aggregate, as: slot.shape, isRESP3: slot.isRESP3, now: now) }
             return
         }
-        if reply.outcome == .result, reply.integer != 0 { return holdPart(sequence, reply) }
+        if slot.source != nil {
+            if reply.outcome == .result, reply.integer != 0 { return holdPart(sequence, reply) }
+            longReplies.commandCount -= 1
+        }
         let outcome = reply.operationOutcome
         if sequence == pending.head {
             let start = output.writerIndex

@@ -110,7 +110,7 @@ struct PendingReply {
     var stashOffset = 0
     var stashCount = 0
     var aggregate: Aggregate?
-    /// Where to ask for the further parts, if the reply turns out to be long.
+    /// Where to ask for the further parts, if the reply turns out to be long; nil if it cannot be.
     var source: (slot: Slot, consistency: Consistency)?
 }
 

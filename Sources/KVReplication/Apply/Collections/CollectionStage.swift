@@ -19,6 +19,8 @@ struct CollectionStage {
     /// Deferred rows from this offset of the arena on may be overwritten in place; a savepoint needs those before it.
     var arenaFloor = 0
     var workBytes = 0
+    /// A command is interrupted once `workBytes` would pass this; nil leaves it to the thread that the machine runs on.
+    var workBytesMax: Int?
     var needsWorker = false
     /// Whether a command may read any key, so that the writes to all keys must be tracked.
     var readsUnnamedKeys = false

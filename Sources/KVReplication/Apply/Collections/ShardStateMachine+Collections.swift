@@ -42,7 +42,8 @@ extension ShardStateMachine {
         var context = CommandContext(time: staged.loggedTime)
         context.revision = staged.revision
         context.secret = mark.chainedHash
-        if !isOnWorker { context.interruptionBytes = CollectionStage.homeWorkBytesMax - collections.workBytes }
+        let workBytesMax = collections.workBytesMax ?? (isOnWorker ? .max : CollectionStage.homeWorkBytesMax)
+        context.interruptionBytes = workBytesMax - collections.workBytes
         guard let outcome = try unlessInterrupted({ try run(context) }) else { return StagedReply(outcome: .absent) }
         collections.workBytes += outcome.workBytes
         switch outcome.result {

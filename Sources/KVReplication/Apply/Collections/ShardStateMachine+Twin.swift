@@ -30,11 +30,15 @@ extension ShardStateMachine {
 
     /// Stages a request on keys as the entry's next command, and hands over its reply; returns whether it changed anything.
     ///
+    /// If `trialWork` would pass `workEnd`, the result is nil, there is no reply, and the caller must go back to a savepoint.
+    ///
     /// SAFETY: the request's bytes must live as long as the twin.
-    func trial(_ request: Request, _ body: (borrowing Reply) -> Void) throws(ApplyError) -> Bool {
+    func trial(_ request: Request, workEnd: Int, _ body: (borrowing Reply) -> Void) throws(ApplyError) -> Bool? {
+        collections.workBytesMax = workEnd - arena.count
         let revision = staged.revision
         do { try noteKeys(of: request) } catch { throw .unreadableEntry(index: staged.appliedIndex, error) }
         guard let answer = try perform(request) else { preconditionFailure("a twin lacks a row") }
+        guard !exchange(&collections.needsWorker, with: false), trialWork <= workEnd else { return nil }
         arena.withUnsafeBytes { body(reply(answer, in: $0)) }
         return staged.revision != revision
     }

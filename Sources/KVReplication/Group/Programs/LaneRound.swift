@@ -85,7 +85,7 @@ final class LaneRound<Store: RowStore>: ProgramKeys, @unchecked Sendable {
             decoded.operation.mayBeInTransaction || decoded.operation == .transaction
         else { return body(.failed(ServiceError(.badRequest, "a script can only use keys of one slot"))) }
         do {
-            let isChanged = try twin.trial(decoded) { reply in
+            let isChanged = try twin.trial(decoded, workEnd: workEnd) { reply in
                 guard millisecondsAhead > 0 else { return body(reply) }
                 reply.movingMoments(
                     earlierBy: millisecondsAhead,
@@ -93,11 +93,14 @@ final class LaneRound<Store: RowStore>: ProgramKeys, @unchecked Sendable {
                     body
                 )
             }
+            guard let isChanged else {
+                failure = Self.tooMuchWork
+                return body(.failed(Self.tooMuchWork))
+            }
             if isChanged {
                 writes.append((bytes, answers.count))
                 writtenBytes += bytes.count + EntryFormat.overheadBytesMax
             }
-            if twin.trialWork > workEnd { failure = Self.tooMuchWork }
             if writtenBytes > writtenEnd { failure = RequestBatch.outgrownError(bytes: writtenBytes) }
         } catch {
             let unreadable = ServiceError(.corruption, "a key of the script cannot be read: \(error)")

@@ -38,8 +38,6 @@ struct DiskAnswer: Sendable {
         if let error = reply.error { .failure(error) } else { .success(OwnedReply(copying: reply)) }
     }
 
-    mutating func fail(_ error: ServiceError) { reply = .failure(error) }
-
     /// Notes the number under which the caller gets the next part.
     mutating func continues(as number: Int64) {
         guard case .success(var part) = reply else { return }

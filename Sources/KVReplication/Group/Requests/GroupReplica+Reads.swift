@@ -122,9 +122,7 @@ extension GroupReplica {
         guard let listing = answer.rest else { return }
         let rest = LongReplies.Rest(listing: listing, reader: reader, loggedTime: loggedTime)
         let number = Int64(host.randomness.next() >> 1 | 1)
-        guard longReplies.keep(rest, as: number, now: host.clock.monotonicNanoseconds) else {
-            return answer.fail(LongReplies.tooMany)
-        }
+        longReplies.keep(rest, as: number, now: host.clock.monotonicNanoseconds)
         answer.continues(as: number)
     }
 

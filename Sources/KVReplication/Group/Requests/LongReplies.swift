@@ -15,19 +15,19 @@ struct LongReplies {
 
     static let countMax = 1_024
     static let idleNanosecondsMax: UInt64 = 60_000_000_000
-    static let tooMany = ServiceError(.overloaded, "\(countMax) long replies are already being sent; try again")
     static let lost = ServiceError(
         .cursorExpired,
-        "the rest of a long reply is gone, because its leader changed or the client paused for a minute"
+        "the rest of a long reply is gone, because its leader changed or the client paused for too long"
     )
 
     private var open: [Int64: (rest: Rest, until: UInt64)] = [:]
 
-    /// Returns false if too many replies are open.
-    mutating func keep(_ rest: Rest, as number: Int64, now: UInt64) -> Bool {
-        guard open.count < Self.countMax else { return false }
+    /// If too many replies are open, the one that has waited longest is dropped: its client has most likely gone.
+    mutating func keep(_ rest: Rest, as number: Int64, now: UInt64) {
+        if open.count >= Self.countMax, let oldest = open.min(by: { $0.value.until < $1.value.until }) {
+            open[oldest.key] = nil
+        }
         open[number] = (rest, now + Self.idleNanosecondsMax)
-        return true
     }
 
     mutating func take(_ number: Int64) -> Rest? { open.removeValue(forKey: number)?.rest }
