@@ -29,7 +29,8 @@ def redis_server(*arguments, program="redis-server", parent=None):
             wait_for_port(port, process)
             yield port
         finally:
-            process.terminate()
+            # A test runner may have blocked SIGTERM, and the server inherits that.
+            process.kill()
             process.wait()
 
 
