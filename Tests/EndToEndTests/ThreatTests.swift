@@ -60,8 +60,9 @@ extension EndToEnd {
                 let node = cluster.nodes[0]
                 let friend = try RESPConnection(port: node.resp, within: 20)
                 #expect(try friend.ask("SET", "k", "v") == .ok)
-                try cluster.limitDescriptors(1, to: cluster.reading(1).descriptors * 3 / 2)
-                let crowds = [node.resp, node.http, node.grpc].map { ConnectionCrowd(100, port: $0) }
+                // Each listener may accept four connections after its last check. The reserve must be well above that.
+                try cluster.limitDescriptors(1, to: cluster.reading(1).descriptors + 160)
+                let crowds = [node.resp, node.http, node.grpc].map { ConnectionCrowd(200, port: $0) }
                 #expect(Poll.until(20) { cluster.log(1).contains("accepting connections is paused") })
                 // New segments of the log are new files.
                 let value = [UInt8](repeating: 7, count: 256 << 10)
