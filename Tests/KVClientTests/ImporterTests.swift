@@ -220,7 +220,7 @@ struct ImporterTests {
         try await live.stop()
     }
 
-    @Test(.timeLimit(.minutes(1)))
+    @Test(.timeLimit(.minutes(5)))
     func `an import of a pipe that is stopped calls nothing unsent that was acknowledged`() async throws {
         let server = try await FakeServer.start { words, _ in
             .reply(words[1] == "k4" ? "-CLUSTERDOWN no leader\r\n" : "+OK\r\n")

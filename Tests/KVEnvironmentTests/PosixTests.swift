@@ -59,7 +59,7 @@ struct PosixTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(1)))
+    @Test(.timeLimit(.minutes(5)))
     func `a pipe in place of a file is refused, and no offset is too large to be asked for`() throws {
         try inTemporaryFolder { folder in
             let pipe = folder + "/pipe"

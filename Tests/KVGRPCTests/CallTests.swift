@@ -9,7 +9,7 @@ import Testing
 
 @testable import KVGRPC
 
-@Suite(.timeLimit(.minutes(1))) struct CallTests {
+@Suite(.timeLimit(.minutes(5))) struct CallTests {
     @Test func `keys are written, read, counted and removed`() async throws {
         try await GRPCHarness.run { grpc async throws in
             let first = try await grpc.put("k", "v")

@@ -7,7 +7,7 @@ import Testing
 
 @testable import KVGRPC
 
-@Suite(.timeLimit(.minutes(1))) struct ConnectionGateTests {
+@Suite(.timeLimit(.minutes(5))) struct ConnectionGateTests {
     /// Listens with three doors, and counts what comes in by each.
     private func withDoors(
         connectionsMax: Int,

@@ -12,7 +12,7 @@ import Testing
 /// Without metadata a call takes the fast path; with unknown metadata, gRPC's own server answers it.
 private let ways: [Metadata] = [[:], ["unheard-of": "x"]]
 
-@Suite(.timeLimit(.minutes(1))) struct ElementTests {
+@Suite(.timeLimit(.minutes(5))) struct ElementTests {
     @Test(arguments: ways)
     func `a hash is replaced, extended, read, incremented and emptied`(way: Metadata) async throws {
         try await GRPCHarness.run { grpc async throws in

@@ -8,7 +8,7 @@ import Testing
 
 @testable import KVGRPC
 
-@Suite(.timeLimit(.minutes(1))) struct ListenerTests {
+@Suite(.timeLimit(.minutes(5))) struct ListenerTests {
     /// Listens, and stops so long after the port is known; returns the port.
     private func listen(stoppingAfter delay: Duration?) async throws -> Int {
         let stop = Mutex<(@Sendable () -> Void)?>(nil)

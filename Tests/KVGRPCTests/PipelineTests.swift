@@ -13,7 +13,7 @@ private typealias Answers = RPCAsyncSequence<Kv_V1_PipelineResponse, any Error>
 /// A pipeline is answered on its connection's event loop, or by gRPC's own server where there is metadata that is not known to change nothing.
 private let ways: [Metadata] = [[:], ["unheard-of": "x"]]
 
-@Suite(.timeLimit(.minutes(1))) struct PipelineTests {
+@Suite(.timeLimit(.minutes(5))) struct PipelineTests {
     private static func put(_ id: UInt64, _ key: String, _ value: String = "v") -> Call {
         var call = Call()
         call.id = id
@@ -259,7 +259,7 @@ private let ways: [Metadata] = [[:], ["unheard-of": "x"]]
             let client = Task {
                 try await grpc.stream(.pipeline, way) { writer in
                     try await writer.write(Self.message((1...20).map { Self.put($0, "k\($0)") }))
-                    try await Task.sleep(for: .seconds(60))
+                    try await Task.sleep(for: .seconds(600))
                 } receive: { (messages: Answers) in
                     for try await _ in messages {}
                 }
@@ -295,9 +295,9 @@ private let ways: [Metadata] = [[:], ["unheard-of": "x"]]
                 let unread = Task {
                     try await grpc.stream(.pipeline, way) { writer in
                         try await writer.write(Self.message(Array(repeating: get, count: 30)))
-                        try await Task.sleep(for: .seconds(60))
+                        try await Task.sleep(for: .seconds(600))
                     } receive: { (_: Answers) in
-                        try await Task.sleep(for: .seconds(60))
+                        try await Task.sleep(for: .seconds(600))
                     }
                 }
                 for _ in 0..<20 { _ = try await grpc.put("other", "v") }

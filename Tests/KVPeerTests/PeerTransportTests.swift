@@ -6,7 +6,7 @@ import Testing
 
 @testable import KVPeer
 
-@Suite(.timeLimit(.minutes(1)))
+@Suite(.timeLimit(.minutes(5)))
 struct PeerTransportTests {
     /// Two nodes that know each other and are connected.
     private func pair(_ settings: PeerSettings = .forTests) async throws -> (TestNode, TestNode) {

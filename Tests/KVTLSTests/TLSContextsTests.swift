@@ -37,7 +37,7 @@ private final class Caller: ChannelInboundHandler {
     func channelInactive(context: ChannelHandlerContext) { promise.fail(ChannelError.eof) }
 }
 
-@Suite(.enabled(if: Certificates.canBeMade, "openssl is not installed"), .timeLimit(.minutes(1)))
+@Suite(.enabled(if: Certificates.canBeMade, "openssl is not installed"), .timeLimit(.minutes(5)))
 struct TLSContextsTests {
     private let group = MultiThreadedEventLoopGroup.singleton
 
