@@ -1,7 +1,7 @@
 package import KVBase
 package import KVService
 
-/// What a command did.
+/// The outcome of a command.
 package struct CommandOutcome {
     /// The reply's tokens, unless the command was refused.
     package var result: Result<[UInt8], ServiceError>

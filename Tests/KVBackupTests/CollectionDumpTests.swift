@@ -8,7 +8,7 @@ import KVSimulation
 import KVStorage
 import Testing
 
-/// What `sstdump` makes of a tablet with collections.
+/// The output of `sstdump` for a tablet with collections.
 struct CollectionDumpTests {
     private let host: ToolEnvironment
     private let offline: OfflineTablet

@@ -164,7 +164,7 @@ package struct SimulationTotals: Sendable {
 
     mutating func add(_ counts: [CollectionCount: Int]) { collections.merge(counts, uniquingKeysWith: +) }
 
-    /// What should have happened in runs with collections, but never did.
+    /// The expected events that never happened in runs with collections.
     package var missingOfCollections: [String] {
         CollectionCount.allCases.filter { collections[$0, default: 0] == 0 }.map(\.rawValue)
     }

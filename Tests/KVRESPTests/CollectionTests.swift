@@ -4,7 +4,7 @@ import Testing
 
 @testable import KVRESP
 
-/// What the Redis listener adds to the engine; the replies themselves are in Tests/Fixtures/redis-examples.txt.
+/// The Redis listener's part in commands on collections; the replies are tested in Tests/Fixtures/redis-examples.txt.
 @Suite struct CollectionTests {
     private let harness: RESPHarness
 

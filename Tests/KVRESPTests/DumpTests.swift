@@ -6,7 +6,7 @@ import Testing
 @testable import KVRESP
 
 struct DumpTests {
-    /// What Redis 7.4 dumps for the string "hello".
+    /// The DUMP payload of Redis 7.4 for the string "hello".
     private static let hello: [UInt8] = [0, 5] + Array("hello".utf8) + [12, 0, 168, 4, 235, 182, 159, 30, 190, 67]
     private static let ok = "+OK\r\n"
     private static let busy = "-BUSYKEY Target key name already exists.\r\n"

@@ -42,7 +42,7 @@ public struct ValueElement: Sendable, Equatable {
     package var byteCount: Int { member.count + value.count }
 }
 
-/// What ``KVClient/KVClient/load(_:type:elements:mode:expiry:)`` does with a key that exists.
+/// The way that ``KVClient/KVClient/load(_:type:elements:mode:expiry:)`` treats an existing key.
 public enum LoadMode: Sendable {
     /// The old value is dropped with its expiry, whatever its type.
     case replace

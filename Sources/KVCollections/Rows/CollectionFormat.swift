@@ -25,7 +25,7 @@ package enum CollectionFormat {
     /// A table gains a bucket if the average bucket has more members or more bytes than this.
     static let bucketMembersMax = 8
     static let bucketBytesMax = 512
-    /// What a changed row counts beyond its value: its key, and its framing in a batch.
+    /// The bytes that a changed row counts beyond its value: its key, and its framing in a batch.
     package static let rowOverheadBytes = 48
 
     /// The most bytes that one command may read; a few seconds of work.

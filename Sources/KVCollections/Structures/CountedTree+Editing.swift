@@ -3,7 +3,7 @@ import KVBase
 // Every change edits one leaf, and then repairs the pages on the way back to the root.
 
 extension CountedTree {
-    /// What an edit did to its leaf.
+    /// The effect of an edit on its leaf.
     private struct Edit {
         /// The change in the number of elements.
         var growth: Int

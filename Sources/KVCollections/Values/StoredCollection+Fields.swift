@@ -1,7 +1,7 @@
 import KVBase
 import KVService
 
-/// What a hash stores under a field: `u8 flags [· varint expiry] · value`, or `· varint page` in place of a long value.
+/// The stored form of a field: `u8 flags [· varint expiry] · value`, or `· varint page` in place of a long value.
 struct Field {
     private static let hasExpiry: UInt8 = 1
     private static let hasPage: UInt8 = 2

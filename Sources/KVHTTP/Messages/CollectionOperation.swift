@@ -13,7 +13,7 @@ struct CollectionOperation {
         case increment
     }
 
-    /// What the command's result means.
+    /// The meaning of the command's result.
     enum Shape {
         case page
         /// A hash's value, a set's 0 or 1, or a score, for this member.

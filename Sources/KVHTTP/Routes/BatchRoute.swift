@@ -57,7 +57,7 @@ extension OwnedReply {
     func transactionReplies(from start: Int) -> [OwnedReply] {
         var replies: [OwnedReply] = []
         (value ?? []).withUnsafeBytes { bytes in
-            // What the service encoded can be read; a reply that is missing would show in the count.
+            // The service's own encoding is always readable. A missing reply would show in the count.
             try? ReplyFormat.decode(bytes) { tag, reply in
                 if tag >= start { replies.append(OwnedReply(copying: reply)) }
             }

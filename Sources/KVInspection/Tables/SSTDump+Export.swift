@@ -11,7 +11,7 @@ extension SSTDump {
     /// A line holds at most this many bytes of elements, or one element, so that an import can send it in one request.
     private static let partBytesMax = 1 << 20
 
-    /// What a reader of the tables sees now, as the lines that `kvctl export` writes and `kvctl import` reads.
+    /// The current contents of the tables, as the lines that `kvctl export` writes and `kvctl import` reads.
     ///
     /// The verdict is returned, not written, since the lines are all that the output may hold. It says where a node's log has more.
     package func export(_ names: [String], _ host: ToolEnvironment) throws(ToolFailure) -> Verdict {
@@ -89,7 +89,7 @@ extension SSTDump {
         return targets.filter { target in shardAndEpoch(target).map { newest[$0.shard] == $0.epoch } ?? true }
     }
 
-    /// What to do where the logs of the targets' nodes have entries that the tables lack; nothing where they do not.
+    /// Advice for the user if the logs of the targets' nodes have entries that the tables lack.
     private func whatLogsHave(beyond targets: [SSTableTarget]) -> String {
         var logs: [String: OfflineNodeLog] = [:]
         var behind: Set<String> = []

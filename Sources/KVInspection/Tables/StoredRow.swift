@@ -23,7 +23,7 @@ struct StoredRow {
         return KeyRow(kind: stored.kind, expiresAt: stored.expiresAt, bytes: bytes, version: stored.version)
     }
 
-    /// What the row says about its value, for programs and for people.
+    /// A description of the row's value, for programs and for people.
     func description(_ keyFormat: KeyFormat) -> (fields: [(String, JSONValue)], text: String) {
         if case .collection(let page) = key, page.part == .head {
             return ([("owner", .bytes(bytes))], " owner \(keyFormat.show(bytes))")

@@ -121,7 +121,7 @@ final class ScriptCall: @unchecked Sendable {
         case .failure where after.hasGuessed: again(with: after.keys)
         case .failure(let line): fail(line)
         case .interrupted where slot == nil: fail("ERR a script that uses keys must declare at least one in KEYS")
-        // What it did so far is done again, now with that key.
+        // The script starts again, now with that key.
         case .interrupted(.unknownKey(let key)): read([key])
         case .interrupted(.collection): sendToLeader()
         }

@@ -1,7 +1,7 @@
 import KVBase
 import KVService
 
-/// What a client asked for with EVAL.
+/// A client's EVAL request.
 struct ScriptOrder: Sendable {
     let script: CachedScript
     let keys: [[UInt8]]

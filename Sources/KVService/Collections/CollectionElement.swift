@@ -61,7 +61,7 @@ package struct CollectionPage: Equatable, Sendable {
 
 /// The arguments of `CollectionCommand.load`, which returns the number of elements that the value has afterwards.
 package struct CollectionLoad: Sendable {
-    /// What happens if the key exists.
+    /// The treatment of an existing key.
     package enum Mode: String, Sendable {
         /// Nothing is written, and the result is null.
         case create

@@ -22,7 +22,7 @@ package struct StoredValue {
         self.bytes = bytes
     }
 
-    /// What Redis would call the encoding of a string with these bytes.
+    /// Redis's name for the encoding of a string with these bytes.
     package static func encodingName(ofString bytes: UnsafeRawBufferPointer) -> String {
         decimal(bytes) != nil ? "int" : bytes.count <= 44 ? "embstr" : "raw"
     }

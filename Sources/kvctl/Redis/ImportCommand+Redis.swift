@@ -32,7 +32,7 @@ struct RedisSourceOptions: ParsableArguments {
     }
 }
 
-/// What an import from Redis did.
+/// The outcome of an import from Redis.
 private struct RedisImportSummary: Encodable {
     let keysWritten: Int
     let keysDeleted: Int

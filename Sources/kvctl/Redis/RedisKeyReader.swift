@@ -4,7 +4,7 @@ import KVRedisFormat
 
 /// An ordinary client connection to the source, which finds the keys of commands and reads their current values.
 final class RedisKeyReader {
-    /// What COMMAND INFO says about a command's keys.
+    /// The positions of a command's keys, from COMMAND INFO.
     struct KeyPositions {
         let first: Int
         /// Negative positions count from the end.

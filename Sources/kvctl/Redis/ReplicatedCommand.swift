@@ -1,4 +1,4 @@
-/// What a command in Redis's replication stream means for an import.
+/// The meaning of a command in Redis's replication stream for an import.
 ///
 /// The import never runs a command. It only needs to know which keys of database 0 may have changed.
 enum ReplicatedCommand: Equatable {

@@ -1,4 +1,4 @@
-/// What runs with collections count; a large batch must have some of each.
+/// The events that runs with collections count; a large batch must have some of each.
 enum CollectionCount: String, CaseIterable, Sendable {
     case modelled = "commands checked against a model"
     case unmodelled = "other commands on collections"

@@ -5,7 +5,7 @@ struct CollectionLineReader {
     typealias Members = [String: JSONLineScanner.Member]
     typealias Failure = JSONLineScanner.Failure
 
-    /// What the record after a part has to be in order to continue that part's collection.
+    /// The conditions that the next record must meet to continue a part's collection.
     private struct Continuation {
         let ordinal: UInt64
         let key: [UInt8]

@@ -3,7 +3,7 @@ import KVCollections
 import KVService
 import KVStorage
 
-/// What the commands on collections of one entry have staged in one shard.
+/// The changes that one entry's commands on collections have staged in one shard.
 ///
 /// Their rows enter the batch only at the end of the entry, so a row that many commands change is written once.
 struct CollectionStage {

@@ -24,7 +24,7 @@ package struct KeyCounts: Sendable, Equatable {
 /// Writes continue during a pass, so the result is an estimate. A pass skips shards that have not changed, and a group that never
 /// stored a collection is not read at all.
 struct KeyCensus: Sendable {
-    /// What is left of a round's work.
+    /// The remaining work of a round.
     struct Budget {
         var rows = 10_000
         var bytes = 4 << 20

@@ -76,7 +76,7 @@ final class ReadRows<Store: RowStore>: CollectionRows {
     private let reader: ShardReader<Store>
     private let clocks: (logged: UInt64, wall: UInt64)
     private let memoryOnly: Bool
-    /// What the reply says about the first key that was read.
+    /// The reply's facts about the first key that was read.
     private var first: (version: UInt64, expiresAt: UInt64, type: ValueType)?
 
     init(_ reader: ShardReader<Store>, _ context: CommandContext, memoryOnly: Bool) {

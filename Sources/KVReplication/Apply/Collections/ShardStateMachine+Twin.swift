@@ -1,7 +1,7 @@
 import KVBase
 import KVService
 
-// What a twin does on its worker. It never commits: its work is adopted by the real machine, or repeated from the log.
+// A twin runs on a worker and never commits. The real machine adopts its work, or repeats it from the log.
 
 extension ShardStateMachine {
     /// Prepares an entry that is not applied yet, reading the disk where needed.
