@@ -22,6 +22,10 @@ struct PlacementSimulationTests {
         #expect(try SimulationTests.run([1_516], Self.options).snapshots > 0)
     }
 
+    @Test func `a node that is being replaced is no spare for a dead host`() throws {
+        #expect(try SimulationTests.run([10_302], Self.options).ok > 0)
+    }
+
     @Test func `a seed repeats its run exactly`() throws {
         #expect(try Simulation.run(seed: 3, Self.options).table == Simulation.run(seed: 3, Self.options).table)
     }

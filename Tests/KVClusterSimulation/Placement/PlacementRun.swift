@@ -112,7 +112,9 @@ struct PlacementRun {
         try placed.wait("the operator's orders are answered and withdrawn") { admin.isFinished }
         if let dead = faults.dead {
             // The driver needs a node to spare, and never cancels a replacement that the operator has ordered.
-            let needsOperator = state.voters.count { $0 != dead } < replicas || state.nodes[dead]?.replaces != nil
+            let replaced = state.nodes.compactMap { id, node in node.replaces == id ? nil : node.replaces }
+            let staying = state.voters.count { $0 != dead && !replaced.contains($0) }
+            let needsOperator = staying < replicas || state.nodes[dead]?.replaces != nil
             if needsOperator { placed.start(dead) }
         }
         try rest()
