@@ -43,6 +43,8 @@ extension EndToEnd {
                         for key in acknowledged.values.keys { #expect(try connection.ask("DEL", key) == .number(1)) }
                     }
                     try expectRecovery(node, round)
+                    // Deletions that are left over would end the next shortage before the test sees it.
+                    #expect(try cluster.kvctl("compact").code == 0)
                 }
             }
         }

@@ -111,6 +111,23 @@ struct DiskReserveTests {
         #expect(try harness.contents() == harness.model)
     }
 
+    @Test func `on a disk without inodes, deleted keys leave no tables behind, however small these are`() throws {
+        let full = try FullDisk(58, memtableBytes: 256 << 10)
+        let (harness, disk) = (full.harness, full.harness.disk)
+        try full.other.truncate(to: 0)
+        full.flush()
+        disk.faults.capacityFiles = disk.allFiles().count
+        pass(2, harness)
+        try harness.write { batch, model in
+            for key in model.keys.sorted(by: { $0.lexicographicallyPrecedes($1) }) { batch.delete(key) }
+            model.removeAll()
+        }
+        full.flush()
+        pass(2, harness)
+        #expect(try disk.list("t").filter { $0.hasSuffix(".sst") } == [])
+        #expect(try harness.contents().isEmpty)
+    }
+
     @Test func `the reserve is there after a restart, and what was in the making is not`() throws {
         let disk = SimulatedFileSystem(seed: 59)
         disk.faults.capacityBytes = 4 << 20

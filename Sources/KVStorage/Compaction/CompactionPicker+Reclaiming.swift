@@ -39,11 +39,19 @@ extension CompactionPicker {
         return nil
     }
 
+    /// Merges level 0 with the tables below it into one table, if it has deletions.
+    ///
+    /// This is for a disk without inodes. The tables may be too small to be worth their bytes, but each one takes an inode.
+    func planFewerTables(_ version: Version) -> CompactionPlan? {
+        let files = version.levels[0].files
+        guard files.contains(where: \.metadata.hasDeletions) else { return nil }
+        let plan = make(version, 0, targets(version).baseLevel, files)
+        return plan.bytesWrittenMax <= options.tableBytes ? plan : nil
+    }
+
     /// Whether the deletions in level 0 remove a good part of what the tablet holds.
     private func isWorthReclaiming(_ files: [SSTableFile], _ version: Version, _ share: UInt64) -> Bool {
-        guard files.contains(where: { $0.metadata.tombstoneCount > 0 || $0.metadata.rangeCount > 0 }) else {
-            return false
-        }
+        guard files.contains(where: \.metadata.hasDeletions) else { return false }
         var entries: UInt64 = 0
         var bytes: UInt64 = 0
         for level in version.levels {

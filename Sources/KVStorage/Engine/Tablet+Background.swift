@@ -61,6 +61,11 @@ extension Tablet {
         let usual = usualPlan(state) ?? (state.compactsAll ? picker.planForced(state.version) : nil)
         guard let rules = options.shared.reserve?.rules else { return usual }
         if let usual, usual.bytesWrittenMax <= rules.bytesForCompaction { return usual }
+        if rules.isOutOfInodes, let merge = picker.planFewerTables(state.version),
+            merge.bytesWrittenMax <= rules.bytesForCompaction
+        {
+            return merge
+        }
         guard usual != nil || options.shared.isRoomWanted else { return nil }
         return picker.planFrugal(
             state.version,
