@@ -24,7 +24,7 @@ struct DiskReserveTests {
         /// What takes the room: cut it to give the room back.
         let other: any File
 
-        init(_ seed: UInt64, memtableBytes: Int = 2 << 10) throws {
+        init(_ seed: UInt64, memtableBytes: Int = 2 << 10, tableBytes: UInt64 = 2 << 10) throws {
             let disk = SimulatedFileSystem(seed: seed)
             disk.faults.capacityBytes = 1 << 20
             let reserve = try DiskReserve(disk, directory: "reserve")
@@ -36,6 +36,7 @@ struct DiskReserveTests {
                     reserve: reserve
                 )
                 options.memtableBytes = memtableBytes
+                options.tableBytes = tableBytes
                 options.onStateChange = { box.values.append($0) }
             }
             self.reserve = reserve
@@ -112,7 +113,7 @@ struct DiskReserveTests {
     }
 
     @Test func `on a disk without inodes, deleted keys leave no tables behind, however small these are`() throws {
-        let full = try FullDisk(58, memtableBytes: 256 << 10)
+        let full = try FullDisk(58, memtableBytes: 256 << 10, tableBytes: 32 << 10)
         let (harness, disk) = (full.harness, full.harness.disk)
         try full.other.truncate(to: 0)
         full.flush()
