@@ -183,6 +183,15 @@ struct SSTableTests {
     }
 }
 
+extension CachedValue {
+    fileprivate var bytes: [UInt8] {
+        switch self {
+        case .block(let block): block.view.array
+        case .remembered(let bytes): bytes
+        }
+    }
+}
+
 struct BlockCacheTests {
     private func block(_ size: Int, _ fill: UInt8) -> Block {
         Block.make(count: size) { $0.initializeMemory(as: UInt8.self, repeating: fill, count: size) }
@@ -193,13 +202,13 @@ struct BlockCacheTests {
     @Test func `the cache stays within its bytes and keeps what is used again and again`() {
         let shard = BlockCacheShard(bytesMax: 10 * 1096)
         for number in 0..<100 {
-            _ = shard.insert(key(number), key(number).hash, block(1000, UInt8(number)))
+            _ = shard.set(key(number), key(number).hash, to: .block(block(1000, UInt8(number))))
             #expect(shard.charge <= 10 * 1096)
             // 0 is used all the time.
-            #expect(shard.find(key(0), key(0).hash)?.view.array.first == 0)
+            #expect(shard.find(key(0), key(0).hash)?.bytes.first == 0)
         }
         #expect(shard.count == 10)
-        #expect(shard.find(key(99), key(99).hash)?.view.array.first == 99)
+        #expect(shard.find(key(99), key(99).hash)?.bytes.first == 99)
     }
 
     /// What was let go is told, so a model that believes it knows at any time what must be found.
@@ -210,14 +219,19 @@ struct BlockCacheTests {
         for round in 0..<20_000 {
             let number = randomness.below(150)
             let found = shard.find(key(number), key(number).hash)
-            #expect(found.map { Int($0.view.array[1]) } == (kept[number] == nil ? nil : number))
+            #expect(found.map { Int($0.bytes[1]) } == (kept[number] == nil ? nil : number))
             if found == nil || round % 7 == 0 {
                 let size = 100 + randomness.below(50)
                 let made = Block.make(count: size) {
                     $0.initializeMemory(as: UInt8.self, repeating: UInt8(number), count: size)
                 }
-                for gone in shard.insert(key(number), key(number).hash, made) { kept[Int(gone.view.array[1])] = nil }
+                for gone in shard.set(key(number), key(number).hash, to: .block(made)) {
+                    kept[Int(gone.bytes[1])] = nil
+                }
                 kept[number] = size
+            } else if round % 11 == 0 {
+                _ = shard.set(key(number), key(number).hash, to: nil)
+                kept[number] = nil
             }
             if round % 1000 == 999 {
                 let uid = UInt64(randomness.below(3))

@@ -11,6 +11,15 @@ extension Tablet {
         batch.withStaged { prefetch.add($0, to: active) }
     }
 
+    /// Says that these keys, each behind `prefix`, will be read next, so that their searches overlap.
+    ///
+    /// Home scheduler only.
+    package func announceReads(_ prefix: UInt8, _ keys: [UnsafeRawBufferPointer]) {
+        guard active.isWorthPrefetching else { return }
+        prefetch.add(prefix, keys, to: active)
+        prefetch.run()
+    }
+
     /// Applies a batch atomically and moves the tablet to `mark`.
     ///
     /// An empty batch only moves the mark. The batch is not durable on return, unless a `TabletLog` made it so. Home scheduler only.

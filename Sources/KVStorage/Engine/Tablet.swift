@@ -32,6 +32,8 @@ package final class Tablet: @unchecked Sendable {
     /// How many bytes the active memtable may have before it is one with the sealed ones too many; no bound where none is sealed.
     let activeBytesMax = Atomic<Int>(.max)
     let counters = TabletCounters()
+    /// Sets this tablet's remembered values apart from those of all others in the block cache.
+    let cacheSpace: UInt64
     /// Set with `background.state` where writes must stop.
     let refusesWrites = Atomic<Bool>(false)
     /// False where the workers were not behind when memtables or version last changed: spares writers the look.
@@ -75,6 +77,7 @@ package final class Tablet: @unchecked Sendable {
         self.environment = environment
         self.manifest = manifest
         self.active = active
+        cacheSpace = options.shared.blockCache.makeSpace()
         picker = CompactionPicker(options: options.compaction)
         nextMemtableID = active.id + 1
         sealAt = min(options.firstMemtableBytes, options.memtableBytes)

@@ -26,6 +26,15 @@ package struct WritePrefetch {
         memtables.append((memtable, walks.count - before))
     }
 
+    mutating func add(_ prefix: UInt8, _ suffixes: [UnsafeRawBufferPointer], to memtable: Memtable) {
+        for suffix in suffixes {
+            walks.append((memtable.list, keys.count, 1 + suffix.count))
+            keys.append(prefix)
+            keys.append(contentsOf: suffix)
+        }
+        memtables.append((memtable, suffixes.count))
+    }
+
     /// Looks everything up that was announced since the last run, and forgets it.
     package mutating func run() {
         defer {

@@ -13,7 +13,7 @@ struct Block: @unchecked Sendable {
     final class Storage: ManagedBuffer<Int, UInt8> {}
 
     /// What an object, its allocation and its entry in the cache take beside the bytes.
-    private static let overhead = 96
+    static let overhead = 96
 
     let storage: Storage
 

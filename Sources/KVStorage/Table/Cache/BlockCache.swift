@@ -15,6 +15,19 @@ struct BlockKey: Equatable {
     }
 }
 
+/// A table's block, or a value that the writer of a tablet wants to have at hand.
+enum CachedValue {
+    case block(Block)
+    case remembered([UInt8])
+
+    var charge: Int {
+        switch self {
+        case .block(let block): block.charge
+        case .remembered(let bytes): bytes.capacity + Block.overhead
+        }
+    }
+}
+
 /// The blocks in memory, of all tablets of a node: bounded by charge, in shards with a lock each; what was not used for
 /// long goes first.
 ///
@@ -24,6 +37,7 @@ package final class BlockCache: Sendable {
     private let shards: [Shard]
     private let negatives = Atomic<UInt64>(0)
     private let falsePositives = Atomic<UInt64>(0)
+    private let spaceCount = Atomic<UInt64>(0)
     /// How many bytes of blocks are kept at most.
     package let bytesMax: Int
 
@@ -42,17 +56,25 @@ package final class BlockCache: Sendable {
         shards = (0..<shardCount).map { _ in Shard(bytesMax: bytesMax / shardCount) }
     }
 
-    func find(_ key: BlockKey) -> Block? {
+    func find(_ key: BlockKey) -> Block? { if case .block(let block) = value(of: key) { block } else { nil } }
+
+    func insert(_ key: BlockKey, _ block: Block) { set(key, to: .block(block)) }
+
+    @inline(__always)
+    func value(of key: BlockKey) -> CachedValue? {
         let hash = key.hash
         return shards[Int(hash >> 56) & (shards.count - 1)].state.withLock { $0.find(key, hash) }
     }
 
-    func insert(_ key: BlockKey, _ block: Block) {
+    func set(_ key: BlockKey, to value: CachedValue?) {
         let hash = key.hash
         // The evicted blocks are let go after the lock.
-        let evicted = shards[Int(hash >> 56) & (shards.count - 1)].state.withLock { $0.insert(key, hash, block) }
+        let evicted = shards[Int(hash >> 56) & (shards.count - 1)].state.withLock { $0.set(key, hash, to: value) }
         withExtendedLifetime(evicted) {}
     }
+
+    /// A number from which a caller can count uids of its own; multiples of the golden ratio lie as far apart as any can.
+    func makeSpace() -> UInt64 { spaceCount.add(1, ordering: .relaxed).newValue &* 0x9e37_79b9_7f4a_7c15 }
 
     /// Whether a block that a look-up read in vain was read so before, not long ago: then it is worth its room.
     func wasReadInVain(_ key: BlockKey) -> Bool {

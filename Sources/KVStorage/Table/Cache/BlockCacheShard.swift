@@ -7,15 +7,16 @@
 ///    ends at the first empty bucket.
 ///
 /// Invariants: `charge` is the sum over the blocks, and at most `bytesMax` after each insert; at most three quarters of
-/// the buckets are taken; a block is retained once by its entry.
+/// the buckets are taken.
 ///
 /// SAFETY: `entries` holds `mask + 1` initialized entries; every index is masked.
 // SENDABLE: used under the shard's mutex only.
 final class BlockCacheShard: @unchecked Sendable {
     private struct Entry {
         var key = BlockKey(uid: 0, offset: 0)
-        /// Nil: an empty bucket.
-        var block: Unmanaged<Block.Storage>?
+        var value: CachedValue?
+        /// 0 for an empty bucket; kept here so that neither searching nor evicting touches the value.
+        var charge: Int32 = 0
         /// How often the hand spares it.
         var marks: UInt8 = 0
     }
@@ -43,34 +44,40 @@ final class BlockCacheShard: @unchecked Sendable {
     }
 
     deinit {
-        for index in 0...mask { entries[index].block?.release() }
+        entries.deinitialize(count: mask + 1)
         entries.deallocate()
     }
 
     @inline(__always)
-    func find(_ key: BlockKey, _ hash: UInt64) -> Block? {
+    func find(_ key: BlockKey, _ hash: UInt64) -> CachedValue? {
         let index = bucket(of: key, hash)
-        guard let block = entries[index].block else {
+        guard entries[index].charge != 0 else {
             misses &+= 1
             return nil
         }
         hits &+= 1
         if entries[index].marks < Self.marksMax { entries[index].marks &+= 1 }
-        return Block(block.takeUnretainedValue())
+        return entries[index].value
     }
 
-    /// Keeps `block`; returns the blocks that had to go.
-    func insert(_ key: BlockKey, _ hash: UInt64, _ block: Block) -> [Block] {
-        var evicted: [Block] = []
-        let present = bucket(of: key, hash)
-        if entries[present].block != nil { remove(at: present, &evicted) }
-        guard block.charge <= bytesMax else { return evicted }
-        while charge + block.charge > bytesMax { evictNext(&evicted) }
+    /// Keeps `value`, or only removes the old one if it is nil; returns the values that had to go for lack of room.
+    func set(_ key: BlockKey, _ hash: UInt64, to value: CachedValue?) -> [CachedValue] {
+        var evicted: [CachedValue] = []
+        let (present, needed) = (bucket(of: key, hash), value?.charge ?? .max)
+        let held = Int(entries[present].charge)
+        if held != 0, needed <= min(bytesMax - charge + held, Int(Int32.max)) {
+            (entries[present].value, entries[present].charge) = (value, Int32(needed))
+            charge += needed - held
+            return []
+        }
+        remove(at: present, &evicted)
+        guard needed <= min(bytesMax, Int(Int32.max)) else { return evicted }
+        while charge + needed > bytesMax { evictNext(&evicted) }
         if count * 4 >= (mask + 1) * 3 { grow() }
         let index = bucket(of: key, hash)
-        entries[index] = Entry(key: key, block: .passRetained(block.storage), marks: 0)
+        entries[index] = Entry(key: key, value: value, charge: Int32(needed))
         count += 1
-        charge += block.charge
+        charge += needed
         return evicted
     }
 
@@ -82,12 +89,12 @@ final class BlockCacheShard: @unchecked Sendable {
     }
 
     /// Lets go of the blocks of these files.
-    func removeAll(of uids: Set<UInt64>) -> [Block] {
-        var evicted: [Block] = []
+    func removeAll(of uids: Set<UInt64>) -> [CachedValue] {
+        var evicted: [CachedValue] = []
         var index = 0
         while index <= mask {
             // After a removal another entry may have come to this bucket.
-            if entries[index].block != nil, uids.contains(entries[index].key.uid) {
+            if entries[index].charge != 0, uids.contains(entries[index].key.uid) {
                 remove(at: index, &evicted)
             } else {
                 index += 1
@@ -95,7 +102,7 @@ final class BlockCacheShard: @unchecked Sendable {
         }
         // An entry that wrapped round may have come to a bucket already passed.
         for index in stride(from: mask, through: 0, by: -1)
-        where entries[index].block != nil && uids.contains(entries[index].key.uid) {
+        where entries[index].charge != 0 && uids.contains(entries[index].key.uid) {
             remove(at: index, &evicted)
         }
         return evicted
@@ -105,18 +112,18 @@ final class BlockCacheShard: @unchecked Sendable {
     @inline(__always)
     private func bucket(of key: BlockKey, _ hash: UInt64) -> Int {
         var index = Int(truncatingIfNeeded: hash) & mask
-        while entries[index].block != nil, entries[index].key != key { index = (index &+ 1) & mask }
+        while entries[index].charge != 0, entries[index].key != key { index = (index &+ 1) & mask }
         return index
     }
 
     /// Lets the hand go on to the next block that has no mark, which goes.
     ///
     /// - Precondition: there is one block at least.
-    private func evictNext(_ evicted: inout [Block]) {
+    private func evictNext(_ evicted: inout [CachedValue]) {
         precondition(count > 0, "\(charge) bytes in a cache without blocks")
         while true {
             let index = hand & mask
-            if entries[index].block == nil {
+            if entries[index].charge == 0 {
                 hand = index &+ 1
             } else if entries[index].marks > 0 {
                 entries[index].marks &-= 1
@@ -127,18 +134,18 @@ final class BlockCacheShard: @unchecked Sendable {
         }
     }
 
-    private func remove(at index: Int, _ evicted: inout [Block]) {
-        guard let block = entries[index].block.map({ Block($0.takeRetainedValue()) }) else { return }
-        charge -= block.charge
+    private func remove(at index: Int, _ evicted: inout [CachedValue]) {
+        guard let value = entries[index].value.take() else { return }
+        charge -= Int(entries[index].charge)
         count -= 1
-        evicted.append(block)
+        evicted.append(value)
         var hole = index
         var next = (hole &+ 1) & mask
-        while entries[next].block != nil {
+        while entries[next].charge != 0 {
             let home = Int(truncatingIfNeeded: entries[next].key.hash) & mask
             // It may move back to the hole unless its home lies behind the hole.
             if (next &- home) & mask >= (next &- hole) & mask {
-                entries[hole] = entries[next]
+                entries[hole] = exchange(&entries[next], with: Entry())
                 hole = next
             }
             next = (next &+ 1) & mask
@@ -152,8 +159,9 @@ final class BlockCacheShard: @unchecked Sendable {
         mask = oldCount * 2 - 1
         entries = .allocate(capacity: mask + 1)
         entries.initialize(repeating: Entry(), count: mask + 1)
-        for index in 0..<oldCount where old[index].block != nil {
-            entries[bucket(of: old[index].key, old[index].key.hash)] = old[index]
+        for index in 0..<oldCount where old[index].charge != 0 {
+            let key = old[index].key
+            entries[bucket(of: key, key.hash)] = (old + index).move()
         }
         old.deallocate()
         hand = 0

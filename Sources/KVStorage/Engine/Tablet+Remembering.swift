@@ -1,0 +1,34 @@
+/// Names a value that the writer of a tablet keeps in the block cache.
+package struct RememberedKey: Hashable, Sendable {
+    let family: UInt64
+    let number: UInt64
+
+    /// The two numbers are the writer's to choose; they need to be unique only within the tablet.
+    package init(family: UInt64, number: UInt64) {
+        self.family = family
+        self.number = number
+    }
+}
+
+// A writer that reads its own rows again and again can keep copies in the block cache. That spares it the search through
+// memtables and tables, and the disk read after a flush. The tablet does not connect the copies with its rows: the writer must
+// replace a copy whenever it changes the row.
+
+extension Tablet {
+    /// Keeps `value` while the cache has room; nil forgets the old value.
+    package func remember(_ value: [UInt8]?, as key: RememberedKey) {
+        options.shared.blockCache.set(blockKey(key), to: value.map(CachedValue.remembered))
+    }
+
+    /// The value that was last remembered; nil if the cache has dropped it.
+    ///
+    /// Any thread.
+    package func recall(_ key: RememberedKey) -> [UInt8]? {
+        if case .remembered(let value) = options.shared.blockCache.value(of: blockKey(key)) { value } else { nil }
+    }
+
+    private func blockKey(_ key: RememberedKey) -> BlockKey {
+        // The top bit sets these keys apart from all offsets in files.
+        BlockKey(uid: cacheSpace &+ key.family, offset: key.number | 1 << 63)
+    }
+}
