@@ -3,10 +3,13 @@ package struct ScriptArguments {
     /// The values, in their order.
     package let values: [ScriptValue]
     private let name: String
+    /// Whether the first value stood before a colon, so that error messages do not count it.
+    private let isMethodCall: Bool
 
-    init(_ values: [ScriptValue], of name: String) {
+    init(_ values: [ScriptValue], of name: String, isMethodCall: Bool) {
         self.values = values
         self.name = name
+        self.isMethodCall = isMethodCall
     }
 
     /// How many there are.
@@ -17,7 +20,10 @@ package struct ScriptArguments {
 
     /// The error for an argument that does not fit.
     package func fault(_ index: Int, _ what: String, _ run: ScriptRun) -> ScriptError {
-        run.failure("bad argument #\(index + 1) to '\(name)' (\(what))")
+        let number = isMethodCall ? index : index + 1
+        return run.failure(
+            number == 0 ? "calling '\(name)' on bad self (\(what))" : "bad argument #\(number) to '\(name)' (\(what))"
+        )
     }
 
     private func wrongType(_ index: Int, _ expected: String, _ run: ScriptRun) -> ScriptError {

@@ -274,7 +274,8 @@ package final class ScriptRun {
     private func enter(
         _ function: ScriptValue,
         _ arguments: [ScriptValue],
-        byScript: Bool
+        byScript: Bool,
+        isMethodCall: Bool = false
     ) throws(ScriptError) -> [ScriptValue] {
         guard case .function(let function) = function else {
             throw failure("attempt to call a \(function.typeName) value")
@@ -287,7 +288,8 @@ package final class ScriptRun {
         try deeper()
         defer { shallower() }
         switch function.kind {
-        case .host(let body): return try body(self, ScriptArguments(arguments, of: function.name))
+        case .host(let body):
+            return try body(self, ScriptArguments(arguments, of: function.name, isMethodCall: isMethodCall))
         case .closure(let index, let captured):
             guard function.chunk == number else { return try call(inOtherText: function, arguments) }
             return try call(index, captured, arguments)
@@ -355,7 +357,8 @@ package final class ScriptRun {
         let before = line
         meter.line = Int(script.lines[index])
         defer { meter.line = before }
-        return try enter(function, arguments, byScript: true)
+        let isMethodCall = if case .method = script.expressions[index] { true } else { false }
+        return try enter(function, arguments, byScript: true, isMethodCall: isMethodCall)
     }
 
     /// An error at an expression.

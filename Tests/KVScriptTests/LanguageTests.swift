@@ -98,7 +98,8 @@ private func shown(_ value: ScriptValue) -> String {
         ("local s='a'; return s:foo()", "attempt to call method 'foo' (a nil value)"),
         ("x = 1", "Attempt to modify a readonly table"), ("error('boom')", "boom"),
         ("local t = {} t[nil] = 1", "table index is nil"),
-        ("return ('x'):rep()", "bad argument #2 to 'rep' (number expected, got no value)"),
+        ("return ('x'):rep()", "bad argument #1 to 'rep' (number expected, got no value)"),
+        ("local t = {rep = string.rep} return t:rep(1)", "calling 'rep' on bad self (string expected, got table)"),
         ("local function f() return f() + 1 end return f()", "stack overflow"),
         ("for i = 'x', 1 do end", "'for' initial value must be a number"),
     ]) func `names what went wrong`(_ source: String, _ expected: String) {
