@@ -32,6 +32,9 @@ extension EndToEnd {
 
                 let cut = try cluster.kvctl("import", "-", input: Array(file.prefix(200)))
                 #expect(cut.code == 1 && cut.errors.contains("ends too early"), "\(cut.everything)")
+                try Data().write(to: redis.folder.file("empty.RDB"))
+                let empty = try cluster.kvctl("import", redis.folder.file("empty.RDB").path)
+                #expect(empty.code == 1 && empty.errors.contains("like an RDB file"), "\(empty.everything)")
             }
         }
 

@@ -37,7 +37,9 @@ struct RequestFields {
         let (encoded, plain) = (try text(name), try text(name + "Utf8"))
         guard let encoded else { return plain.map { Array($0.utf8) } }
         guard plain == nil else { throw .badRequest("\(location) cannot have both \(name) and \(name)Utf8") }
-        guard let bytes = Base64.decode(encoded) else { throw .badRequest("\(location): '\(name)' is not base64") }
+        guard let bytes = Base64.decode(encoded) else {
+            throw .badRequest("\(location): '\(name)' is not base64; send text as '\(name)Utf8'")
+        }
         return bytes
     }
 

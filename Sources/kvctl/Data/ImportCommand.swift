@@ -130,6 +130,10 @@ struct ImportCommand: AsyncParsableCommand {
             let isStandardInput = file == "-"
             let source = try FileSource(path: isStandardInput ? nil : file)
             if format == nil, try source.isRDB() { return try await importFromRedis(session, file: source) }
+            guard format != nil || !file.lowercased().hasSuffix(".rdb") else {
+                let remedy = "save it again with redis-cli --rdb, or pass --format if it is a text file"
+                throw CtlFailure(.error, "bad_record", "\(file) is empty or does not start like an RDB file; \(remedy)")
+            }
             var options = ImportOptions(try specification(source))
             options.inFlightMax = inFlight
             options.requestTimeout = global.timeout.duration

@@ -61,10 +61,11 @@ final class RedisLink {
     @discardableResult
     func accepted(_ reply: RESPValue, _ command: String) throws -> RESPValue {
         guard case .error(let code, let message) = reply else { return reply }
-        let refusal = "Redis at \(endpoint) refused \(command): \(code) \(message)"
+        let refusal =
+            "Redis at \(endpoint) refused \(command): \(code) \(message.hasSuffix(".") ? message.dropLast() : message[...])"
         switch code {
         case "NOAUTH", "WRONGPASS", "NOPERM":
-            let remedy = "check the user and the password in --from, and the user's permissions"
+            let remedy = "check redis://USER:PASSWORD@ in --from or $REDISCLI_AUTH, and the user's permissions"
             throw CtlFailure(.notAuthorised, "not_authorised", "\(refusal); \(remedy)")
         case "MOVED", "ASK", "TRYAGAIN":
             throw CtlFailure(.error, "source_refused", "\(refusal); import from a master whose slots are not moving")
