@@ -148,6 +148,9 @@ class Comparison:
             return self.is_same_leaves(ours, theirs, lambda one, other: is_near(one, other, TIMES[name]))
         if name.startswith(b"Z"):
             return self.is_same_leaves(ours, theirs, lambda one, other: self.is_same_score(one, other, is_in_script))
+        if name in SORTS and is_in_script and b"GET" in words and self.has_open_order(words):
+            # A null ends a script's array, so the order decides which values are left.
+            return isinstance(ours, list) and isinstance(theirs, list)
         if not (isinstance(ours, list) and isinstance(theirs, list) and ours[0] == theirs[0] and len(ours) == len(theirs)):
             return False
         if name == b"LCS" and is_in_script:
