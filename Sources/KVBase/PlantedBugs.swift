@@ -96,4 +96,6 @@ package struct PlantedBugs: OptionSet, Sendable {
     package static let releasesLaneEarly = PlantedBugs(rawValue: 1 << 32)
     /// Collections are logged before all members have confirmed that they know them.
     package static let logsCollectionsEarly = PlantedBugs(rawValue: 1 << 33)
+    /// A shard applies its part of an entry on a condition about the entry's other shards: that they have not changed since.
+    package static let decidesConditionsAtApply = PlantedBugs(rawValue: 1 << 34)
 }

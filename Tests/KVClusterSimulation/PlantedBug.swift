@@ -68,6 +68,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case releasesLaneEarly = "releases-lane-early"
     /// Collections are logged before all members support them.
     case logsCollectionsEarly = "logs-collections-early"
+    /// A condition over several shards is decided when the entry is applied, so it can fail when the entry is replayed.
+    case decidesConditionsAtApply = "decides-conditions-at-apply"
 
     /// Switches the bug on, and the faults that it takes to show.
     package func plant(in options: inout SimulationOptions) {
@@ -132,6 +134,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .rollbackKeepsPages: options.plantWithCollections(.rollbackKeepsPages)
         case .collectorOverlooksRename: options.plantWithCollections(.collectorOverlooksRename)
         case .releasesLaneEarly: options.plantWithCollections(.releasesLaneEarly)
+        case .decidesConditionsAtApply: options.plantWithCollections(.decidesConditionsAtApply)
         case .logsCollectionsEarly:
             options.plantWithCollections(.logsCollectionsEarly)
             options.upgrades = true

@@ -45,20 +45,21 @@ import Testing
         }
         let keys = run.keys.sorted { $0.key.lexicographicallyPrecedes($1.key) }.flatMap(\.value.bytes)
         let pages = run.pages.sorted { $0.key < $1.key }.flatMap { $0.key.rowKey + $0.value }
-        #expect((keys + pages).withUnsafeBytes { SipHash.hash($0, seed: 0) } == 17_086_199_500_969_896_261)
+        #expect((keys + pages).withUnsafeBytes { SipHash.hash($0, seed: 0) } == 17_529_588_610_966_478_946)
     }
 
     /// The expected texts are the replies of redis-server 7.4.
     @Test(arguments: [
         ("3", "3"), ("0.1", "0.1"), ("-2.50", "-2.5"), ("1e18", "1000000000000000000"), ("1e25", "1e+25"),
         ("0.00001", "0.00001"), ("1e-7", "1e-7"), ("1234567.125", "1234567.125"), ("+inf", "inf"), ("0x10", "16"),
+        ("0012", "12"), ("000", "0"), ("00.5", "0.5"), ("010e1", "100"),
         ("1.2345678901234567e19", "12345678901234567000"),
     ])
     func `scores are written as Redis writes them`(given: String, shown: String) {
         #expect(Array(given.utf8).withUnsafeBytes(ScoreText.read).map(ScoreText.write) == shown)
     }
 
-    @Test(arguments: ["", " 1", "1 ", "nan", "1e999", "1e-999", "one", "1\0"])
+    @Test(arguments: ["", " 1", "1 ", "nan", "1e999", "1e-999", "one", "1\0", "0-1"])
     func `other texts are not scores`(text: String) {
         #expect(Array(text.utf8).withUnsafeBytes(ScoreText.read) == nil)
     }

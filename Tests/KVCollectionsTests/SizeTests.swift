@@ -34,6 +34,15 @@ import Testing
         #expect(try run(.llen, "l").number == 10)
     }
 
+    @Test func `a change that keeps the counts rewrites no branch`() throws {
+        let run = try filled(50_000)
+        try run(.zincrby, "z", 0.5, "member25000")
+        #expect(run.last?.changes.pages.count == 2, "a bucket and a leaf")
+        try run(.lset, "l", 25_000, "other")
+        #expect(run.last?.changes.pages.count == 1)
+        try run.verify()
+    }
+
     @Test func `an emptied collection leaves no row behind`() throws {
         let run = try filled(2_000)
         for _ in 0..<20 {

@@ -45,7 +45,7 @@ extension FakeService.State: CollectionRows {
 
     mutating func store(_ outcome: CommandOutcome) -> FakeReply {
         let lastID = revision + outcome.changes.idsUsed
-        for (key, page) in outcome.changes.pages { pages[key] = page }
+        for change in outcome.changes.pages { pages[change.key] = change.page }
         for (key, row) in outcome.changes.keys {
             revision += 1
             rows[Array(key)] = row.map {

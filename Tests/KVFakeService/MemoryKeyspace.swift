@@ -44,7 +44,7 @@ package final class MemoryKeyspace: CollectionRows {
         context.secret &+= 1
         context.revision += max(outcome.changes.idsUsed, UInt64(outcome.changes.keys.count))
         for (key, row) in outcome.changes.keys { keys[Array(key)] = row }
-        for (key, page) in outcome.changes.pages { pages[key] = page }
+        for change in outcome.changes.pages { pages[change.key] = change.page }
         var tokens = try outcome.result.get()
         while let rest = outcome.rest {
             outcome = try CollectionEngine.resume(rest, on: self, context)
@@ -56,6 +56,25 @@ package final class MemoryKeyspace: CollectionRows {
     @discardableResult
     package func run(_ command: CollectionCommand, words: [String]) throws -> CollectionResult {
         try run(command, words.map { Array($0.utf8) })
+    }
+
+    /// The row and the reply that `PackedAddition` would give a command; nil if it does not apply. Nothing changes.
+    package func shortcut(
+        _ command: CollectionCommand,
+        _ arguments: [[UInt8]]
+    ) throws -> (row: [UInt8], kind: ValueKind, number: Int)? {
+        var batch = RequestBatch()
+        batch.collection(command, arguments, tag: 0, packedElementsMax: packedElementsMax)
+        let row = row(of: arguments[0][...])
+        return try batch.bytes.withUnsafeBytes { request in
+            guard case .collection(let collection) = try Request(request).body else { return nil }
+            return (row?.bytes ?? []).withUnsafeBytes { bytes in
+                guard let addition = PackedAddition(collection, to: row.map { ($0.kind, bytes) }) else { return nil }
+                var made = [UInt8](repeating: 0, count: addition.size)
+                made.withUnsafeMutableBytes(addition.write(to:))
+                return (made, ValueKind(addition.type), addition.number)
+            }
+        }
     }
 
     /// Verifies every collection, and that every page under its id is in use.

@@ -34,6 +34,13 @@ enum CollectionTargets {
             }
             guard command.accepts(argumentCount: arguments.count) else { continue }
             do {
+                let shortcut = try keyspace.shortcut(command, arguments)
+                defer {
+                    require(
+                        shortcut == nil || shortcut?.row == keyspace.keys[arguments[0]]?.bytes,
+                        "\(command) differs"
+                    )
+                }
                 try keyspace.run(command, arguments)
             } catch DecodingError.invalid(_, let what) {
                 require(!what.hasPrefix("a collection"), "\(command) found \(what)")
@@ -71,7 +78,11 @@ enum CollectionTargets {
             }
         }
         for key in keys.map({ String(decoding: $0, as: UTF8.self) }) {
-            for (command, arguments) in accesses { consume(try? keyspace.run(command, words: [key] + arguments)) }
+            for (command, words) in accesses {
+                let arguments = ([key] + words).map { Array($0.utf8) }
+                consume(try? keyspace.shortcut(command, arguments))
+                consume(try? keyspace.run(command, arguments))
+            }
         }
     }
 

@@ -26,12 +26,9 @@ final class Call {
     convenience init(_ request: CollectionRequest, _ workspace: Workspace) throws {
         try workspace.spend(request.encodedArguments.count)
         let bytes = Array(request.encodedArguments)
-        var (reader, arguments) = (ByteReader(request.encodedArguments), [Bytes]())
+        var (reader, arguments) = (CellReader(request.encodedArguments), [Bytes]())
         arguments.reserveCapacity(4)
-        while !reader.isAtEnd {
-            let count = try reader.readLengthPrefixed().count
-            arguments.append(bytes[reader.offset - count..<reader.offset])
-        }
+        while !reader.isAtEnd { arguments.append(bytes[try reader.readField()]) }
         self.init(request.command, arguments, workspace)
         millisecondsAhead = min(request.millisecondsAhead, 1 << 48)
         draws = Draws(seed: workspace.context.secret ^ request.seed, workspace.context.revision)

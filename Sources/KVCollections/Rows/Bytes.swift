@@ -44,10 +44,6 @@ extension Bytes {
     }
 }
 
-extension [UInt8] {
-    mutating func append(bigEndian number: UInt64) { append(littleEndian: number.byteSwapped) }
-}
-
 /// Bytes as a key of a dictionary; a slice alone would be hashed one byte at a time.
 struct HashedBytes: Hashable {
     let bytes: Bytes

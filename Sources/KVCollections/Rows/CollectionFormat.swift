@@ -23,7 +23,7 @@ package enum CollectionFormat {
     /// A longer value of a spread hash gets a page of its own, so that its neighbours are cheap to change.
     static let inlineValueBytesMax = 512
     /// A table gains a bucket if the average bucket has more members or more bytes than this.
-    static let bucketMembersMax = 8
+    static let bucketMembersMax = 16
     static let bucketBytesMax = 512
     /// The bytes that a changed row counts beyond its value: its key, and its framing in a batch.
     package static let rowOverheadBytes = 48
@@ -39,7 +39,7 @@ package enum CollectionFormat {
 /// When the pages of a tree are split; tests use small limits to get deep trees.
 package struct PageLimits: Sendable {
     package var leafBytesMax = 768
-    package var branchBytesMax = 512
+    package var branchBytesMax = 1_024
 
     package init() {}
 }
@@ -85,31 +85,31 @@ package struct PageKey: Hashable, Comparable, Sendable {
     }
 
     package var rowKey: [UInt8] {
-        var bytes = prefix(part == .head ? CollectionFormat.headPrefix : CollectionFormat.pagePrefix)
-        guard part != .head else { return bytes }
-        bytes.append(part.rawValue)
-        bytes.append(bigEndian: number)
-        return bytes
+        var key: [UInt8] = []
+        withRowKey { key = Array($0) }
+        return key
+    }
+
+    /// Hands over the row's key without allocating.
+    package func withRowKey(_ body: (UnsafeRawBufferPointer) throws -> Void) rethrows {
+        try withUnsafeTemporaryAllocation(byteCount: 20, alignment: 1) { bytes in
+            bytes[0] = part == .head ? CollectionFormat.headPrefix : CollectionFormat.pagePrefix
+            bytes.storeBytes(of: slot.rawValue.bigEndian, toByteOffset: 1, as: UInt16.self)
+            bytes.storeBytes(of: id.bigEndian, toByteOffset: 3, as: UInt64.self)
+            bytes[11] = part.rawValue
+            bytes.storeBytes(of: number.bigEndian, toByteOffset: 12, as: UInt64.self)
+            try body(UnsafeRawBufferPointer(rebasing: bytes[..<(part == .head ? 11 : 20)]))
+        }
     }
 
     /// The row keys between which all pages of the collection lie.
     package var pageBounds: (lower: [UInt8], upper: [UInt8]) {
-        let lower = prefix(CollectionFormat.pagePrefix)
+        let lower = [CollectionFormat.pagePrefix] + rowKey[1..<11]
         return (lower, lower + [.max])
     }
 
-    private func prefix(_ first: UInt8) -> [UInt8] {
-        var bytes: [UInt8] = []
-        bytes.reserveCapacity(20)
-        bytes.append(first)
-        bytes.append(littleEndian: slot.rawValue.byteSwapped)
-        bytes.append(bigEndian: id)
-        return bytes
-    }
-
-    package func hash(into hasher: inout Hasher) {
-        hasher.combine((id &* 0x9e37_79b9_7f4a_7c15) ^ (number << 2) ^ UInt64(part.rawValue))
-    }
+    /// The part and the number in one word, which is unique among the rows of the collection.
+    package var place: UInt64 { number << 2 | UInt64(part.rawValue) }
 
     package static func < (a: Self, b: Self) -> Bool {
         (a.slot.rawValue, a.id, a.part.rawValue, a.number) < (b.slot.rawValue, b.id, b.part.rawValue, b.number)

@@ -4,7 +4,7 @@ import KVService
 /// The rows that a command has changed; nil removes a row.
 package struct RowChanges {
     package var keys: [(key: Bytes, row: KeyRow?)] = []
-    package var pages: [PageKey: [UInt8]?] = [:]
+    package var pages = PageChanges()
     /// How many revisions became ids of collections.
     package var idsUsed: UInt64 = 0
 
@@ -24,7 +24,8 @@ final class Workspace {
     private(set) var workBytes = 0
     private let rows: any CollectionRows
     private var heldBytes = 0
-    private var changedBytes = 0
+    /// The page that was read last: a member is often looked up and then changed.
+    private var lastRead: (key: PageKey, page: [UInt8]?)?
 
     init(_ rows: any CollectionRows, _ context: CommandContext, slot: Slot, packedElementsMax: Int) {
         self.rows = rows
@@ -45,15 +46,21 @@ final class Workspace {
     func set(_ key: Bytes, to row: KeyRow?) { changes.keys.append((key, row)) }
 
     func page(_ key: PageKey) throws -> [UInt8]? {
-        let page = if !changes.pages.isEmpty, let changed = changes.pages[key] { changed } else { try rows.page(key) }
+        let page = if let changed = changes.pages[key] { changed } else { try storedPage(key) }
         try spend((page?.count ?? 0) + CollectionFormat.accessWorkBytes)
         return page
     }
 
+    private func storedPage(_ key: PageKey) throws -> [UInt8]? {
+        if lastRead?.key != key { lastRead = (key, try rows.page(key)) }
+        return lastRead?.page
+    }
+
     func set(_ key: PageKey, to page: [UInt8]?) throws {
-        let before = changes.pages.updateValue(page, forKey: key)
-        changedBytes += (page?.count ?? 0) - (before.map { $0?.count ?? 0 } ?? -CollectionFormat.rowOverheadBytes)
-        guard changedBytes <= Limits.stagedCollectionBytesMax / 4 * 3 else { throw ServiceError.changesTooMuch }
+        changes.pages.set(key, to: page)
+        guard changes.pages.byteCount <= Limits.stagedCollectionBytesMax / 4 * 3 else {
+            throw ServiceError.changesTooMuch
+        }
     }
 
     /// An id that no collection of this shard has ever had.

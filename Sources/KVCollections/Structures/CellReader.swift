@@ -3,7 +3,7 @@ import KVBase
 /// Reads the varints and fields of a page.
 ///
 /// This is the innermost loop of every command. Calls to `ByteReader` are not inlined across modules, so it is used only for
-/// numbers of over two bytes.
+/// numbers of over three bytes.
 ///
 /// SAFETY: it holds a view; whoever makes one keeps the bytes alive. Every length is checked before it is used.
 struct CellReader {
@@ -16,6 +16,16 @@ struct CellReader {
     }
 
     var isAtEnd: Bool { offset >= bytes.count }
+    /// The bytes that are not read yet.
+    var rest: UnsafeRawBufferPointer { UnsafeRawBufferPointer(rebasing: bytes[offset...]) }
+
+    /// Eight bytes as a little-endian number.
+    @inline(__always)
+    mutating func readWord() throws -> UInt64 {
+        guard bytes.count &- offset >= 8 else { throw DecodingError.truncated(offset: offset) }
+        offset &+= 8
+        return UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: offset &- 8, as: UInt64.self))
+    }
 
     /// A number that is small enough for sums of such numbers not to overflow.
     @inline(__always)
@@ -27,6 +37,10 @@ struct CellReader {
         if offset &+ 1 < bytes.count, bytes[offset &+ 1] < 0x80 {
             offset &+= 2
             return Int(bytes[offset &- 2] & 0x7f) | Int(bytes[offset &- 1]) << 7
+        }
+        if offset &+ 2 < bytes.count, bytes[offset &+ 2] < 0x80 {
+            offset &+= 3
+            return Int(bytes[offset &- 3] & 0x7f) | Int(bytes[offset &- 2] & 0x7f) << 7 | Int(bytes[offset &- 1]) << 14
         }
         var reader = ByteReader(bytes, at: offset)
         defer { offset = reader.offset }

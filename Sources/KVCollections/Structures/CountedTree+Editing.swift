@@ -3,7 +3,7 @@ import KVBase
 // Every change edits one leaf, and then repairs the pages on the way back to the root.
 
 extension CountedTree {
-    /// The effect of an edit on its leaf.
+    /// The effect of an edit on the pages above its leaf.
     private struct Edit {
         /// The change in the number of elements.
         var growth: Int
@@ -11,6 +11,8 @@ extension CountedTree {
         ///
         /// Splitting there leaves full pages behind if elements arrive in order.
         var cut: Int?
+        /// False once the way back to the root has reached a branch that stays as it is.
+        var changesPage = true
     }
 
     /// A page that is ready to be stored under a branch.
@@ -21,11 +23,7 @@ extension CountedTree {
     }
 
     mutating func insert(_ element: Bytes, at place: Place, _ space: inout PageSpace) throws {
-        try edit(at: place, &space) { leaf, offset in
-            let size = leaf.size
-            leaf.replace(offset..<offset, key: element)
-            return Edit(growth: 1, cut: offset == size ? size : offset == 0 ? leaf.size - size : nil)
-        }
+        try edit(at: place, &space) { Self.insert(element, into: &$0, at: $1) }
     }
 
     mutating func replace(at rank: Int, with element: Bytes, _ space: inout PageSpace) throws {
@@ -38,13 +36,14 @@ extension CountedTree {
 
     /// Removes an element of an ordered tree.
     mutating func remove(_ element: Bytes, _ space: inout PageSpace) throws {
-        try edit(at: .element(element), &space) { leaf, offset in
-            guard let cell = try leaf.cell(at: offset), leaf.key(of: cell).compared(to: element) == 0 else {
-                throw DecodingError.inconsistent("a member that its order lacks")
-            }
-            leaf.remove(cell.range)
-            return Edit(growth: -1)
-        }
+        try edit(at: .element(element), &space) { try Self.remove(element, from: &$0, at: $1) }
+    }
+
+    /// Replaces an element of an ordered tree; the pages above the point where their two ways part stay as they are.
+    mutating func replace(_ old: Bytes, with new: Bytes, _ space: inout PageSpace) throws {
+        var page = root
+        try space.workspace.spend(page.size)
+        try finish(try replace(old, with: new, in: &page, height, &space), root: page, &space)
     }
 
     /// Removes a range of ranks, one leaf at a time.
@@ -69,7 +68,7 @@ extension CountedTree {
     mutating func settleRoot(_ space: inout PageSpace, cut: Int? = nil) throws {
         guard space.isSpread else { return }
         var cut = cut
-        while root.size > Self.bytesMax(height, space) {
+        while root.size > bytesMax(height, space) {
             let pieces = try split(root, height, cut: cut.take(), space)
             guard pieces.count > 1 else { break }
             root = try Self.store(pieces, reusing: [], &space)
@@ -84,6 +83,40 @@ extension CountedTree {
         }
     }
 
+    private static func insert(_ element: Bytes, into leaf: inout Page, at offset: Int) -> Edit {
+        let size = leaf.size
+        leaf.replace(offset..<offset, key: element)
+        return Edit(growth: 1, cut: offset == size ? size : offset == 0 ? leaf.size - size : nil)
+    }
+
+    private static func remove(_ element: Bytes, from leaf: inout Page, at offset: Int) throws -> Edit {
+        guard let cell = try leaf.cell(at: offset), leaf.key(of: cell).compared(to: element) == 0 else {
+            throw DecodingError.inconsistent("a member that its order lacks")
+        }
+        leaf.remove(cell.range)
+        return Edit(growth: -1)
+    }
+
+    private func replace(
+        _ old: Bytes,
+        with new: Bytes,
+        in page: inout Page,
+        _ height: Int,
+        _ space: inout PageSpace
+    ) throws -> Edit {
+        if height > 0 {
+            let (cell, child, _) = try Self.descend(in: page, to: .element(old))
+            if try Self.descend(in: page, to: .element(new)).cell.start == cell.start {
+                return try edit(child, at: cell, of: &page, height, &space) {
+                    try replace(old, with: new, in: &$0, height - 1, &$1)
+                }
+            }
+        }
+        _ = try edit(&page, height, .element(old), &space) { try Self.remove(old, from: &$0, at: $1) }
+        _ = try edit(&page, height, .element(new), &space) { Self.insert(new, into: &$0, at: $1) }
+        return Edit(growth: 0)
+    }
+
     private mutating func edit(
         at place: Place,
         _ space: inout PageSpace,
@@ -91,7 +124,10 @@ extension CountedTree {
     ) throws {
         var page = root
         try space.workspace.spend(page.size)
-        let edit = try edit(&page, height, place, &space, change)
+        try finish(try edit(&page, height, place, &space, change), root: page, &space)
+    }
+
+    private mutating func finish(_ edit: Edit, root page: Page, _ space: inout PageSpace) throws {
         root = page
         count += edit.growth
         guard count >= 0 else { throw DecodingError.inconsistent("a count that is too low") }
@@ -106,25 +142,40 @@ extension CountedTree {
         _ change: (inout Page, _ offset: Int) throws -> Edit
     ) throws -> Edit {
         guard height > 0 else { return try change(&page, Self.locate(place, inLeaf: page).offset) }
-        var (cell, child, skipped) = try Self.step(in: page, to: place)
+        let (cell, child, placeBelow) = try Self.descend(in: page, to: place)
+        return try edit(child, at: cell, of: &page, height, &space) {
+            try edit(&$0, height - 1, placeBelow, &$1, change)
+        }
+    }
+
+    /// Lets `change` edit a child of a branch, and then stores, splits, merges or removes that child.
+    private func edit(
+        _ child: Child,
+        at cell: Page.Cell,
+        of branch: inout Page,
+        _ height: Int,
+        _ space: inout PageSpace,
+        _ change: (inout Page, inout PageSpace) throws -> Edit
+    ) throws -> Edit {
         var below = try space.node(child.number)
-        let (sizeBefore, bytesMax) = (below.size, Self.bytesMax(height - 1, space))
-        let placeBelow = if case .rank(let rank) = place { Place.rank(rank - skipped) } else { place }
-        let edit = try edit(&below, height - 1, placeBelow, &space, change)
-        child.count += edit.growth
-        guard child.count >= 0 else { throw DecodingError.inconsistent("a count that is too low") }
+        let (sizeBefore, bytesMax) = (below.size, self.bytesMax(height - 1, space))
+        var edit = try change(&below, &space)
+        guard edit.changesPage else { return edit }
+        guard child.count + edit.growth >= 0 else { throw DecodingError.inconsistent("a count that is too low") }
         if below.isEmpty {
             try space.setNode(child.number, to: nil)
-            page.remove(cell.range)
+            branch.remove(cell.range)
         } else if below.size > bytesMax {
             var pieces = try split(below, height - 1, cut: height == 1 ? edit.cut : nil, space)
-            pieces[0].separator = page.key(of: cell)
-            page.replace(cell.range, cells: try Self.store(pieces, reusing: [child.number], &space))
+            pieces[0].separator = branch.key(of: cell)
+            branch.replace(cell.range, cells: try Self.store(pieces, reusing: [child.number], &space))
         } else {
             try space.setNode(child.number, to: below)
-            page.replace(cell.range, key: page.key(of: cell), value: child.encoded)
+            if edit.growth != 0 { branch.replaceValue(of: cell, with: child.number, UInt64(child.count + edit.growth)) }
             // Only at the moment of shrinking, or a small page would rewrite a huge neighbour with every change.
-            if below.size < bytesMax / 4, sizeBefore >= bytesMax / 4 { try merge(&page, height, cell.start, &space) }
+            let merges = below.size < bytesMax / 4 && sizeBefore >= bytesMax / 4
+            if merges { try merge(&branch, height, cell.start, &space) }
+            edit.changesPage = merges || edit.growth != 0
         }
         return edit
     }
@@ -148,7 +199,7 @@ extension CountedTree {
 
     /// Cuts a page into pieces of about equal size; a page that fits, or has too few cells, stays one piece.
     private func split(_ page: Page, _ height: Int, cut: Int?, _ space: PageSpace) throws -> [Piece] {
-        let (cells, bytesMax) = (try page.cells(), Self.bytesMax(height, space))
+        let (cells, bytesMax) = (try page.cells(), self.bytesMax(height, space))
         let cellsMin = height == 0 ? 1 : 2
         let size = page.size / ((page.size + bytesMax - 1) / bytesMax)
         var pieces: [Piece] = []
@@ -199,8 +250,9 @@ extension CountedTree {
         return cells
     }
 
-    private static func bytesMax(_ height: Int, _ space: PageSpace) -> Int {
+    private func bytesMax(_ height: Int, _ space: PageSpace) -> Int {
         let limits = space.workspace.context.pageLimits
-        return height == 0 ? limits.leafBytesMax : limits.branchBytesMax
+        // Without separators, half the bytes hold as many children.
+        return height == 0 ? limits.leafBytesMax : limits.branchBytesMax / (isOrdered ? 1 : 2)
     }
 }

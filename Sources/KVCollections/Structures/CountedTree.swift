@@ -152,6 +152,26 @@ struct CountedTree {
         return found
     }
 
+    /// Like `step`, but without adding up the counts where the place does not need them.
+    static func descend(in branch: Page, to place: Place) throws -> (cell: Page.Cell, child: Child, below: Place) {
+        switch place {
+        case .rank(let rank):
+            let (cell, child, skipped) = try step(in: branch, to: place)
+            return (cell, child, .rank(rank - skipped))
+        case .element(let element):
+            var start = 0
+            _ = try element.withUnsafeBytes { element in
+                try branch.first { cell, key, _ in
+                    if cell.start > 0, compare(key, element) > 0 { return true }
+                    start = cell.start
+                    return false
+                }
+            }
+            guard let cell = try branch.cell(at: start) else { throw DecodingError.inconsistent("an empty branch") }
+            return (cell, try branch.value(of: cell).withUnsafeBytes(Child.init), place)
+        }
+    }
+
     /// The byte offset of a place in a leaf, and the number of elements before it.
     static func locate(_ place: Place, inLeaf leaf: Page) throws -> (offset: Int, index: Int) {
         switch place {

@@ -79,15 +79,20 @@ struct Page {
 
     /// Puts a cell in place of the bytes in `range`, which must start and end between cells.
     mutating func replace(_ range: Range<Int>, key: Bytes, value: Bytes = []) {
-        var made: [UInt8] = []
-        made.reserveCapacity(bytes.count - range.count + key.count + value.count + 10)
-        made.append(contentsOf: bytes[..<range.lowerBound])
-        made.append(varint: UInt64(key.count))
-        made.append(contentsOf: key)
-        made.append(varint: UInt64(value.count))
-        made.append(contentsOf: value)
-        made.append(contentsOf: bytes[range.upperBound...])
-        bytes = made
+        splice(range, count: CellWriter.size(ofField: key.count) + CellWriter.size(ofField: value.count)) { writer in
+            writer.write(field: key)
+            writer.write(field: value)
+        }
+    }
+
+    /// Makes two numbers the value of a cell.
+    mutating func replaceValue(of cell: Cell, with first: UInt64, _ second: UInt64) {
+        let count = CellWriter.size(of: first) + CellWriter.size(of: second)
+        splice(cell.key.upperBound..<cell.end, count: 1 + count) { writer in
+            writer.write(UInt64(count))
+            writer.write(first)
+            writer.write(second)
+        }
     }
 
     mutating func append(key: Bytes, value: Bytes = []) { replace(size..<size, key: key, value: value) }
@@ -97,5 +102,23 @@ struct Page {
 
     mutating func replace(_ range: Range<Int>, cells: Page) { bytes.replaceSubrange(range, with: cells.bytes) }
 
-    mutating func remove(_ range: Range<Int>) { bytes.removeSubrange(range) }
+    mutating func remove(_ range: Range<Int>) { splice(range, count: 0) { _ in } }
+
+    /// Replaces a range by `count` bytes, all of which `fill` writes.
+    @inline(__always)
+    private mutating func splice(_ range: Range<Int>, count: Int, _ fill: (inout CellWriter) -> Void) {
+        guard count != range.count else {
+            return bytes.withUnsafeMutableBytes { bytes in
+                var writer = CellWriter(bytes, at: range.lowerBound)
+                fill(&writer)
+            }
+        }
+        bytes = bytes.withUnsafeBytes { old in
+            CellWriter.make(count: old.count - range.count + count) { writer in
+                writer.write(UnsafeRawBufferPointer(rebasing: old[..<range.lowerBound]))
+                fill(&writer)
+                writer.write(UnsafeRawBufferPointer(rebasing: old[range.upperBound...]))
+            }
+        }
+    }
 }

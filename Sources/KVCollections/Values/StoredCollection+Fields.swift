@@ -29,13 +29,13 @@ struct Field {
     }
 
     var encoded: Bytes {
-        var bytes: [UInt8] = []
-        bytes.reserveCapacity(value.count + 12)
-        bytes.append((expiresAt == 0 ? 0 : Self.hasExpiry) | (page == nil ? 0 : Self.hasPage))
-        if expiresAt != 0 { bytes.append(varint: expiresAt) }
-        if let page { bytes.append(varint: page) }
-        bytes.append(contentsOf: value)
-        return bytes[...]
+        let numberBytes = (expiresAt == 0 ? 0 : CellWriter.size(of: expiresAt)) + (page.map(CellWriter.size(of:)) ?? 0)
+        return CellWriter.make(count: 1 + numberBytes + value.count) { writer in
+            writer.write(UInt64((expiresAt == 0 ? 0 : Self.hasExpiry) | (page == nil ? 0 : Self.hasPage)))
+            if expiresAt != 0 { writer.write(expiresAt) }
+            if let page { writer.write(page) }
+            value.withUnsafeBytes { writer.write($0) }
+        }[...]
     }
 
     func isExpired(at time: UInt64) -> Bool { expiresAt != 0 && expiresAt <= time }

@@ -21,11 +21,10 @@ struct SortableScore {
 
     /// The entry of a member in an ordered tree.
     func entry(_ member: Bytes = []) -> Bytes {
-        var bytes: [UInt8] = []
-        bytes.reserveCapacity(8 + member.count)
-        bytes.append(bigEndian: bits)
-        bytes.append(contentsOf: member)
-        return bytes[...]
+        CellWriter.make(count: 8 + member.count) { writer in
+            writer.write(littleEndian: bits.byteSwapped)
+            member.withUnsafeBytes { writer.write($0) }
+        }[...]
     }
 }
 
@@ -41,10 +40,13 @@ extension StoredCollection {
     /// Adds or moves a member, whose score is `old` now.
     func setScore(of member: Bytes, to score: Double, from old: Double?) throws {
         guard score != old else { return }
-        if let old { try tree.remove(SortableScore(old).entry(member), &space) }
         let entry = SortableScore(score).entry(member)
-        try tree.insert(entry, at: .element(entry), &space)
         if space.isSpread { try table.set(member, to: entry.prefix(8), space) }
+        if let old {
+            try tree.replace(SortableScore(old).entry(member), with: entry, &space)
+        } else {
+            try tree.insert(entry, at: .element(entry), &space)
+        }
         try changed()
     }
 

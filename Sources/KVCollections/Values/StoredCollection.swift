@@ -48,7 +48,10 @@ final class StoredCollection {
     convenience init(_ key: Bytes, _ row: KeyRow, _ workspace: Workspace) throws {
         self.init(key, row.kind.type, workspace)
         expiresAt = row.expiresAt
-        try row.bytes[...].read { row.kind.isSpread ? try readSpread(&$0) : try readPacked(&$0) }
+        try row.bytes.withUnsafeBytes { bytes in
+            var reader = CellReader(bytes)
+            try row.kind.isSpread ? readSpread(&reader) : readPacked(&reader)
+        }
         hasFieldExpiries = row.kind.firstFieldExpiry != 0
         let context = workspace.context
         guard row.kind.hasExpiredFields(at: context.wallTime) else { return }
@@ -67,9 +70,9 @@ final class StoredCollection {
 
     // MARK: The key's row
 
-    private func readPacked(_ reader: inout ByteReader) throws {
-        let count = try reader.readElementCount()
-        let cells = Page(Array(try reader.readBytes(reader.remaining)))
+    private func readPacked(_ reader: inout CellReader) throws {
+        let count = try reader.readCount()
+        let cells = Page(Array(reader.rest))
         guard (1...max(1, cells.size)).contains(count) else { throw DecodingError.inconsistent("a count of \(count)") }
         if isRanked {
             (tree.root, tree.count) = (cells, count)
@@ -78,16 +81,16 @@ final class StoredCollection {
         }
     }
 
-    private func readSpread(_ reader: inout ByteReader) throws {
-        space.id = try reader.readLittleEndian()
-        table.seed = try reader.readLittleEndian()
-        space.nextNode = UInt64(try reader.readElementCount())
-        table.bucketCount = try reader.readElementCount()
-        table.count = try reader.readElementCount()
-        table.byteCount = try reader.readElementCount()
-        tree.count = try reader.readElementCount()
-        tree.height = try reader.readElementCount()
-        tree.root = Page(Array(try reader.readBytes(reader.remaining)))
+    private func readSpread(_ reader: inout CellReader) throws {
+        space.id = try reader.readWord()
+        table.seed = try reader.readWord()
+        space.nextNode = UInt64(try reader.readCount())
+        table.bucketCount = try reader.readCount()
+        table.count = try reader.readCount()
+        table.byteCount = try reader.readCount()
+        tree.count = try reader.readCount()
+        tree.height = try reader.readCount()
+        tree.root = Page(Array(reader.rest))
         guard space.isSpread, (1...1 << 31).contains(table.bucketCount), tree.height <= Self.heightMax, count > 0 else {
             throw DecodingError.inconsistent("an impossible header")
         }
@@ -99,20 +102,27 @@ final class StoredCollection {
         var row = KeyRow(kind: ValueKind(type), expiresAt: expiresAt, bytes: [])
         row.kind.isSpread = space.isSpread
         if hasFieldExpiries { (row.kind.firstFieldExpiry, row.kind.lastFieldExpiry) = try fieldExpiries() }
-        let cells = space.isSpread || isRanked ? tree.root : table.packed
-        row.bytes.reserveCapacity(cells.size + 48)
-        if space.isSpread {
-            row.bytes.append(littleEndian: space.id)
-            row.bytes.append(littleEndian: table.seed)
-            row.bytes.append(varint: space.nextNode)
-            for number in [table.bucketCount, table.count, table.byteCount, tree.count, tree.height] {
-                row.bytes.append(varint: UInt64(number))
-            }
-        } else {
-            row.bytes.append(varint: UInt64(isRanked ? tree.count : table.count))
-        }
-        row.bytes.append(contentsOf: cells.bytes)
+        row.bytes = space.isSpread ? spreadBytes : packedBytes
         return row
+    }
+
+    private var packedBytes: [UInt8] {
+        let (cells, count) = isRanked ? (tree.root, UInt64(tree.count)) : (table.packed, UInt64(table.count))
+        return CellWriter.make(count: CellWriter.size(of: count) + cells.size) { writer in
+            writer.write(count)
+            cells.bytes.withUnsafeBytes { writer.write($0) }
+        }
+    }
+
+    private var spreadBytes: [UInt8] {
+        let numbers = [Int(space.nextNode), table.bucketCount, table.count, table.byteCount, tree.count, tree.height]
+        let numberBytes = numbers.reduce(0) { $0 + CellWriter.size(of: UInt64($1)) }
+        return CellWriter.make(count: 16 + numberBytes + tree.root.size) { writer in
+            writer.write(littleEndian: space.id)
+            writer.write(littleEndian: table.seed)
+            for number in numbers { writer.write(UInt64(number)) }
+            tree.root.bytes.withUnsafeBytes { writer.write($0) }
+        }
     }
 
     /// Hands the changed row to the workspace.

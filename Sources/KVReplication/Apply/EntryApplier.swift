@@ -147,6 +147,12 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
         } catch {
             throw .unreadableEntry(index: entry.index, error)
         }
+        if touched.first?.plantedBugs.contains(.decidesConditionsAtApply) == true,
+            touched.contains(where: { $0.mark.appliedIndex >= entry.index })
+        {
+            for machine in touched { machine.commands.removeAll() }
+            touched.removeAll()
+        }
         let time = localClock?.wallMilliseconds ?? entry.time
         let stamp = EntryStamp(index: entry.index, term: entry.term, time: time)
         var missing: [MissingRows<Store>] = []

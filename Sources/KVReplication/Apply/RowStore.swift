@@ -38,6 +38,15 @@ package protocol RowStore: AnyObject, Sendable {
     /// Says that `batch` will be written next, so that `prefetch` can bring what that looks at into the cache.
     func announce(_ batch: borrowing WriteBatch, to prefetch: inout WritePrefetch)
 
+    /// Says that these keys, each behind `prefix`, will be read next. Home scheduler only.
+    func announceReads(_ prefix: UInt8, _ keys: [UnsafeRawBufferPointer])
+
+    /// Keeps a copy of a value in memory while there is room; nil forgets the copy. Home scheduler only.
+    func remember(_ value: [UInt8]?, as key: RememberedKey)
+
+    /// The value that was last remembered; nil if it is no longer kept. Any thread.
+    func recall(_ key: RememberedKey) -> [UInt8]?
+
     /// Now, as a moment to go back to. Any thread.
     func snapshot() -> Snapshot
 
@@ -57,6 +66,12 @@ extension RowStore {
 
     /// Nothing to fetch.
     package func announce(_ batch: borrowing WriteBatch, to prefetch: inout WritePrefetch) {}
+
+    package func announceReads(_ prefix: UInt8, _ keys: [UnsafeRawBufferPointer]) {}
+
+    package func remember(_ value: [UInt8]?, as key: RememberedKey) {}
+
+    package func recall(_ key: RememberedKey) -> [UInt8]? { nil }
 }
 
 /// Whether a row is there.

@@ -1,4 +1,5 @@
 import KVBase
+import KVCollections
 import KVService
 import KVStorage
 
@@ -13,7 +14,7 @@ extension ShardStateMachine {
         var staged: TabletMark
         var batch: WriteBatch.Mark
         var stagedBytes: Int
-        var known: [BorrowedKey: KnownRow]
+        var known: KnownRows
         var records: [[UInt8]: [UInt8]?]
         var collections: CollectionStage
     }
@@ -60,8 +61,7 @@ extension ShardStateMachine {
 
     /// A row that is known already stays as it is: a program notes its keys as it goes.
     private func note(_ key: UnsafeRawBufferPointer) {
-        guard known[BorrowedKey(key)]?.state ?? .unread == .unread else { return }
-        known[BorrowedKey(key)] = .unread
+        known[BorrowedKey(key), default: .unread].needsValue = true
     }
 
     /// Does a compound request.
@@ -256,7 +256,7 @@ extension ShardStateMachine {
         staged.chainedHash = hash.value
         // Rows of before would be read from the store again: they are known to be gone.
         for key in Array(known.keys) { known[key] = .absent }
-        collections.pages = [:]
+        collections.pages = PageChanges()
         collections.isCleared = true
         return StagedReply(outcome: .done)
     }

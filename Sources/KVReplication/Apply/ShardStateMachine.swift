@@ -1,4 +1,5 @@
 package import KVBase
+import KVCollections
 import KVService
 package import KVStorage
 
@@ -35,13 +36,15 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     var stagedBytes = 0
     /// Rows read or rewritten in this entry, one after the other; only grows within an entry.
     var arena: [UInt8] = []
+    /// Holds a new row until it can go into the arena, which holds the old one.
+    var rowBuffer: [UInt8] = []
     /// The commands' requests, decoded: views into the payload, gone when `prepare` returns.
     private var requests: [Request] = []
     /// The rows that commands of this entry read, by user key, as they stand after the commands so far.
     ///
     /// Writes to other keys are not tracked: nobody looks at them in this entry. Its keys are views into the payload as
     /// well.
-    var known: [BorrowedKey: KnownRow] = [:]
+    var known: KnownRows = [:]
     /// The rows of sessions and tokens that this entry read or wrote, by row key; nil for one that is not there.
     var records: [[UInt8]: [UInt8]?] = [:]
     var missing: [[UInt8]] = []
@@ -49,10 +52,14 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     private(set) var missingHeads: Set<[UInt8]> = []
     var fetched = FetchedRows()
     var collections = CollectionStage()
+    /// Whether the entry in `staged` is prepared, and waits only for other shards.
+    private var isReady = false
     /// Whether this is a twin on a worker, which may read the disk and take long.
     private(set) var isOnWorker = false
     /// How large an arena is kept for the next entry.
     private static var arenaBytesKept: Int { 1 << 20 }
+    /// With fewer keys, too few searches overlap to pay for searching twice.
+    private static var announcedReadsMin: Int { 6 }
     var plantedBugs: PlantedBugs = []
     var replies: [StagedReply] = []
     /// Why replies of this entry failed.
@@ -106,6 +113,8 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         payload: UnsafeRawBufferPointer,
         wantsReplies: Bool
     ) throws(ApplyError) -> Preparation {
+        if isReady, staged.appliedIndex == entry.index { return .ready }
+        isReady = false
         replies.removeAll(keepingCapacity: true)
         if !faults.isEmpty { faults.removeAll() }
         guard entry.index > mark.appliedIndex else { return .skipped }
@@ -116,6 +125,9 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
             requests.removeAll(keepingCapacity: true)
         }
         try decodeCommands(entry, payload)
+        if known.count >= Self.announcedReadsMin, !isOnWorker {
+            store.announceReads(TabletRows.userPrefix, known.keys.map(\.bytes))
+        }
         for position in commands.indices where !collections.needsWorker {
             try prepare(requests[position], commands[position], wantsReply: wantsReplies)
         }
@@ -124,6 +136,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
             return collections.needsWorker ? .needsWorker : .blocked(missing)
         }
         if collections.byteCount > 0 { writeDeferredRows() }
+        isReady = true
         return .ready
     }
 
@@ -148,6 +161,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         if case .failure = prepared { fetched = FetchedRows() }
         let entry = try prepared.get()
         (staged, batch, arena, replies, faults) = (entry.mark, entry.batch, entry.arena, entry.replies, entry.faults)
+        collections.pages = entry.pages
         return .ready
     }
 
@@ -160,6 +174,8 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     func commit() throws(StorageError) {
         try store.write(batch, mark: staged)
         mark = staged
+        isReady = false
+        if !collections.pages.isEmpty { rememberPages() }
         fetched = FetchedRows()
         // One large command must not keep its memory for good.
         if batch.byteCount > Self.arenaBytesKept { batch = WriteBatch() }
@@ -169,6 +185,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     func continueFrom(_ next: TabletMark) throws(StorageError) {
         try store.write(WriteBatch(), mark: next)
         mark = next
+        isReady = false
     }
 
     /// Takes rows that were read for the entry at hand.
@@ -367,13 +384,18 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     /// Adds the row that was staged last to the chained hash.
     @inline(__always)
     func hashLastRow(keyCount: Int, valueCount: Int) {
-        var hash = ContentHash(staged.chainedHash)
+        staged.chainedHash = hash(ofLastRow: keyCount, valueCount, after: staged.chainedHash)
+    }
+
+    @inline(__always)
+    func hash(ofLastRow keyCount: Int, _ valueCount: Int, after previous: UInt64) -> UInt64 {
+        var hash = ContentHash(previous)
         hash.add(staged.revision)
         batch.withLast(keyCount + valueCount) { bytes in
             hash.add(UnsafeRawBufferPointer(rebasing: bytes[..<keyCount]))
             hash.add(UnsafeRawBufferPointer(rebasing: bytes[keyCount...]))
         }
-        staged.chainedHash = hash.value
+        return hash.value
     }
 
     /// Remembers the row just written, for the commands that follow.
@@ -416,26 +438,19 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
             needsValue = row.needsValue
         }
         let bytesMax = needsValue ? Int.max : TabletRows.headerBytesMax
-        let rowKey = TabletRows.key(key)
         let start = arena.count
-        if !fetched.isEmpty, let row = fetched.rows[rowKey] {
+        if !fetched.isEmpty, let row = fetched.rows[TabletRows.key(key)] {
             guard let row else { return remember(key, .absent) }
             arena.append(contentsOf: row)
         } else {
-            var presence = RowPresence.absent
-            do {
-                presence = try rowKey.withUnsafeBufferPointer { (rowKey) throws(StorageError) in
-                    try store.withRow(UnsafeRawBufferPointer(rowKey), memoryOnly: !isOnWorker) { row in
-                        arena.append(contentsOf: UnsafeRawBufferPointer(rebasing: row.prefix(bytesMax)))
-                    }
-                }
-            } catch {
-                throw .storage(shard, error)
+            let presence = try reader.withRow(key, !isOnWorker) { row in
+                arena.append(contentsOf: UnsafeRawBufferPointer(rebasing: row.prefix(bytesMax)))
             }
             switch presence {
             case .found: break
             case .absent: return remember(key, .absent)
             case .needsDisk:
+                let rowKey = TabletRows.key(key)
                 missing.append(rowKey)
                 if !needsValue { missingHeads.insert(rowKey) }
                 _ = remember(key, .missing)

@@ -84,6 +84,8 @@ struct NewRow {
     }
 }
 
+typealias KnownRows = [BorrowedKey: KnownRow]
+
 /// A row of the entry at hand; its bytes are in the arena.
 struct KnownRow {
     var version: UInt64
@@ -125,19 +127,6 @@ struct KnownRow {
     }
     static let missing = KnownRow(.missing)
     static let absent = KnownRow(.absent)
-}
-
-/// A key in the payload, to look up by its bytes.
-///
-/// SAFETY: used only while the payload is borrowed; the dictionary is emptied before `prepare` returns.
-struct BorrowedKey: Hashable {
-    let bytes: UnsafeRawBufferPointer
-
-    init(_ bytes: UnsafeRawBufferPointer) { self.bytes = bytes }
-
-    static func == (a: Self, b: Self) -> Bool { a.bytes.elementsEqual(b.bytes) }
-
-    func hash(into hasher: inout Hasher) { hasher.combine(bytes: bytes) }
 }
 
 /// Bytes with others in the middle, zeros before those where they are too few.

@@ -3,6 +3,11 @@ package enum ScoreText {
     /// The number that the text denotes; nil for NaN, for numbers that no double holds, and for other text.
     package static func read(_ text: UnsafeRawBufferPointer) -> Double? {
         if let whole = decimal(text) { return Double(whole) }
+        if text.first == UInt8(ascii: "0"), let start = text.firstIndex(where: { $0 != UInt8(ascii: "0") }),
+            let whole = decimal(UnsafeRawBufferPointer(rebasing: text[start...])), whole > 0
+        {
+            return Double(whole)
+        }
         guard !text.contains(0), let number = Double(String(decoding: text, as: UTF8.self)), !number.isNaN else {
             return nil
         }

@@ -51,6 +51,29 @@ private func members(_ count: Int) -> [String] { (0..<count).map { "member\($0)"
         #expect(store.rows == coldStore.rows && store.mark == coldStore.mark)
     }
 
+    @Test(arguments: [false, true])
+    func `remembered pages spare the reads, and change neither rows nor replies`(isCold: Bool) throws {
+        let cachingStore = MemoryRowStore()
+        cachingStore.change { ($0.remembered, $0.everyKeyIsCold) = ([:], isCold) }
+        let caching = ApplyBench([cachingStore])
+        for round in 0..<6 {
+            let payload = bench.payload { batch in
+                batch.command(.sadd, "{k}set", members(300))
+                batch.command(.spop, "{k}set \(round.isMultiple(of: 2) ? 290 : 30)")
+                batch.command(.rpush, "{k}list", members(200))
+                batch.command(.hset, "{k}hash field", [String(repeating: "\(round)", count: 3_000 + round * 400)])
+                batch.transaction(.allOrNothing) {
+                    $0.command(.lpop, "{k}list 100")
+                    $0.increment("{k}list")
+                }
+                if round == 3 { batch.delete("{k}list") }
+            }
+            #expect(try bench.apply(payload) == caching.apply(payload))
+        }
+        #expect(store.rows == cachingStore.rows && store.mark == cachingStore.mark)
+        #expect(cachingStore.state.withLock { $0.reads } < store.state.withLock { $0.reads })
+    }
+
     @Test func `a command with much work leaves the event loop, and later commands of its entry still follow it`()
         throws
     {

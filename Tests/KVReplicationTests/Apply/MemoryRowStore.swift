@@ -18,7 +18,10 @@ final class MemoryRowStore: RowStore {
         var failure: StorageError?
         var writeFailure: StorageError?
         var writes = 0
+        var reads = 0
         var diskReads = 0
+        /// Nil for a store whose cache keeps nothing.
+        var remembered: [RememberedKey: [UInt8]]?
         /// What is on the disk: a crash goes back to it.
         var flushed: (rows: [[UInt8]: [UInt8]], mark: TabletMark) = ([:], TabletMark())
     }
@@ -39,6 +42,7 @@ final class MemoryRowStore: RowStore {
         let key = [UInt8](key)
         let result = state.withLock { state -> Result<(RowPresence, [UInt8]?), StorageError> in
             if let failure = state.failure { return .failure(failure) }
+            state.reads += 1
             if state.everyKeyIsCold || state.coldKeys.contains(key) {
                 if memoryOnly { return .success((.needsDisk, nil)) }
                 state.diskReads += 1
@@ -84,6 +88,10 @@ final class MemoryRowStore: RowStore {
         }
         if let failure { throw failure }
     }
+
+    func remember(_ value: [UInt8]?, as key: RememberedKey) { state.withLock { $0.remembered?[key] = value } }
+
+    func recall(_ key: RememberedKey) -> [UInt8]? { state.withLock { $0.remembered?[key] } }
 
     func snapshot() -> [[UInt8]: [UInt8]] { rows }
 

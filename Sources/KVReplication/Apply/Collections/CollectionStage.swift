@@ -7,11 +7,15 @@ import KVStorage
 ///
 /// Their rows enter the batch only at the end of the entry, so a row that many commands change is written once.
 struct CollectionStage {
-    /// How many bytes the commands of one entry may read on the home scheduler; a few milliseconds of work.
-    static let homeWorkBytesMax = 4 << 20
+    /// How many bytes so many commands of one entry may read on the home scheduler.
+    ///
+    /// A long pipeline of short commands gets more than a single command, because it would otherwise run twice.
+    static func homeWorkBytesMax(_ commandCount: Int) -> Int { min(12 << 20, 4 << 20 + commandCount * 8 << 10) }
 
-    /// Changed pages; nil removes one.
-    var pages: [PageKey: [UInt8]?] = [:]
+    /// A larger page holds one long value, and would push many small pages out of the block cache.
+    static let rememberedBytesMax = 4 << 10
+
+    var pages = PageChanges()
     /// The size of the changed pages and of the deferred rows of keys.
     var byteCount = 0
     /// Whether all keys were removed, so that the store's rows no longer count.
@@ -35,7 +39,15 @@ struct CollectionStage {
 struct PreparedEntry: Sendable {
     let mark: TabletMark
     let batch: WriteBatch
+    let pages: PageChanges
     let arena: [UInt8]
     let replies: [StagedReply]
     let faults: [ServiceError]
+}
+
+extension PageKey {
+    /// The page's name in the block cache.
+    ///
+    /// Heads have none. They are the only rows that are read after a range deletion has removed them, since ids are never reused.
+    var remembered: RememberedKey? { part == .head ? nil : RememberedKey(family: id, number: place) }
 }

@@ -120,7 +120,7 @@ extension ShardStateMachine {
         }
         guard isOrphan == true else { return StagedReply(outcome: .absent) }
         var changes = RowChanges()
-        for key in [head] + (pages ?? []) { changes.pages.updateValue(nil, forKey: key) }
+        for key in [head] + (pages ?? []) { changes.pages.set(key, to: nil) }
         guard stage(changes) else { return failed(Self.entryIsFull(shard)) }
         if pages == nil { batch.deleteRange(head.pageBounds.lower, head.pageBounds.upper) }
         return StagedReply(outcome: .done)

@@ -62,9 +62,11 @@ extension ShardReader {
     }
 
     func page(_ key: PageKey, memoryOnly: Bool) throws -> [UInt8]? {
+        if moment == nil, let page = key.remembered.flatMap(store.recall) { return page }
         var page: [UInt8]?
-        let presence = try key.rowKey.withUnsafeBytes { key in
-            try store.withRow(key, at: moment, memoryOnly: memoryOnly) { page = Array($0) }
+        var presence = RowPresence.absent
+        try key.withRowKey { key in
+            presence = try store.withRow(key, at: moment, memoryOnly: memoryOnly) { page = Array($0) }
         }
         guard presence != .needsDisk else { throw Interruption.needsWorker }
         return page
@@ -85,6 +87,7 @@ final class ReadRows<Store: RowStore>: CollectionRows {
         self.memoryOnly = memoryOnly
     }
 
+    @_specialize(where Store == Tablet)
     func row(of key: Bytes) throws -> KeyRow? {
         var row = try key.withUnsafeBytes { try reader.keyRow($0, memoryOnly: memoryOnly) }
         if row?.isExpired(at: clocks.logged) == true { row = nil }
@@ -93,6 +96,7 @@ final class ReadRows<Store: RowStore>: CollectionRows {
         return row
     }
 
+    @_specialize(where Store == Tablet)
     func page(_ key: PageKey) throws -> [UInt8]? { try reader.page(key, memoryOnly: memoryOnly) }
 
     func answer(_ outcome: CommandOutcome, _ body: (borrowing Reply) -> Void) {

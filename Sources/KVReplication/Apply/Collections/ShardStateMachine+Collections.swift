@@ -3,11 +3,14 @@ package import KVCollections
 import KVService
 import KVStorage
 
-// Runs commands on collections, and stages their changes.
+// Runs commands on collections.
 
 extension ShardStateMachine {
     func run(_ collection: CollectionRequest, _ request: Request) throws(ApplyError) -> StagedReply {
-        try stage(outcomeFor: request.key) { try CollectionEngine.run(collection, in: request.slot, on: self, $0) }
+        if let answer = addToPacked(collection, request.key) { return answer }
+        return try stage(outcomeFor: request.key) {
+            try CollectionEngine.run(collection, in: request.slot, on: self, $0)
+        }
     }
 
     /// RENAME or COPY of a spread collection that exists.
@@ -27,7 +30,7 @@ extension ShardStateMachine {
                 on: self,
                 context
             )
-            if !keepsSource, plantedBugs.contains(.collectorOverlooksRename) { outcome.changes.pages = [:] }
+            if !keepsSource, plantedBugs.contains(.collectorOverlooksRename) { outcome.changes.pages = PageChanges() }
             return outcome
         }
         if answer.outcome == .result { (answer.outcome, answer.value, answer.type) = (.done, nil, .string) }
@@ -42,7 +45,8 @@ extension ShardStateMachine {
         var context = CommandContext(time: staged.loggedTime)
         context.revision = staged.revision
         context.secret = mark.chainedHash
-        let workBytesMax = collections.workBytesMax ?? (isOnWorker ? .max : CollectionStage.homeWorkBytesMax)
+        let workBytesMax =
+            collections.workBytesMax ?? (isOnWorker ? .max : CollectionStage.homeWorkBytesMax(commands.count))
         context.interruptionBytes = workBytesMax - collections.workBytes
         guard let outcome = try unlessInterrupted({ try run(context) }) else { return StagedReply(outcome: .absent) }
         collections.workBytes += outcome.workBytes
@@ -70,81 +74,6 @@ extension ShardStateMachine {
             throw ApplyError(error, in: shard)
         }
     }
-
-    /// Returns false, and stages nothing, if the entry has no room for the changes.
-    func stage(_ changes: RowChanges) -> Bool {
-        guard !changes.isEmpty else { return true }
-        let overhead = CollectionFormat.rowOverheadBytes
-        var growth = 0
-        for (key, page) in changes.pages {
-            growth += (page?.count ?? 0) - (collections.pages[key].map { $0?.count ?? 0 } ?? -overhead)
-        }
-        for (key, row) in changes.keys {
-            let before = key.withUnsafeBytes { known[BorrowedKey($0)] }
-            let counted = before?.deferredCapacity == nil ? nil : before?.bytes.count
-            growth += (row?.bytes.count ?? 0) - (counted ?? -key.count - overhead - TabletRows.headerBytesMax)
-        }
-        guard collections.byteCount + growth <= Limits.stagedCollectionBytesMax else { return false }
-        collections.byteCount += growth
-        for (key, page) in changes.pages { collections.pages.updateValue(page, forKey: key) }
-        if !changes.pages.isEmpty { staged.flags.insert(.holdsCollections) }
-        let lastID = staged.revision + changes.idsUsed
-        for (key, row) in changes.keys { key.withUnsafeBytes { deferWrite(of: row, to: $0) } }
-        staged.revision = max(staged.revision, lastID)
-        return true
-    }
-
-    private func deferWrite(of row: KeyRow?, to key: UnsafeRawBufferPointer) {
-        guard let index = known.index(forKey: BorrowedKey(key)) else {
-            preconditionFailure("a command wrote a key that it does not name")
-        }
-        staged.revision += 1
-        let (before, count) = (known.values[index], row?.bytes.count ?? 0)
-        var (start, capacity) = (before.bytes.lowerBound, before.deferredCapacity ?? -1)
-        if capacity < count || start < collections.arenaFloor {
-            // A row that changes twice in one entry is likely to grow further.
-            (start, capacity) = (arena.count, before.deferredCapacity == nil ? count : count + count / 2)
-            arena.append(contentsOf: repeatElement(0, count: capacity))
-        }
-        var after = KnownRow.absent
-        if let row {
-            arena.replaceSubrange(start..<start + count, with: row.bytes)
-            after = KnownRow(version: 0, expiresAt: row.expiresAt, bytes: 0..<0, kind: row.kind)
-            if row.kind.type != .string { staged.flags.insert(.holdsCollections) }
-            if row.expiresAt != 0 || row.kind.firstFieldExpiry != 0 { staged.flags.insert(.holdsExpiries) }
-        }
-        (after.version, after.bytes, after.deferredCapacity) = (staged.revision, start..<start + count, capacity)
-        known.values[index] = after
-    }
-
-    /// Puts the deferred rows and the pages into the batch, in an order that is the same on all replicas.
-    func writeDeferredRows() {
-        let rows = known.filter { $0.value.deferredCapacity != nil }.sorted { $0.value.version < $1.value.version }
-        for (key, row) in rows {
-            guard row.state == .present else {
-                batch.delete(TabletRows.userPrefix, key.bytes)
-                hashLastRow(keyCount: key.bytes.count + 1, valueCount: 0)
-                continue
-            }
-            withUnsafeTemporaryAllocation(byteCount: TabletRows.headerBytesMax, alignment: 1) { scratch in
-                let count = TabletRows.writeHeader(
-                    version: row.version,
-                    expiresAt: row.expiresAt,
-                    kind: row.kind,
-                    to: scratch
-                )
-                let header = UnsafeRawBufferPointer(rebasing: scratch[..<count])
-                arena[row.bytes].withUnsafeBytes { batch.put(TabletRows.userPrefix, key.bytes, header, $0, .empty) }
-                hashLastRow(keyCount: key.bytes.count + 1, valueCount: count + row.bytes.count)
-            }
-        }
-        for (key, page) in collections.pages.sorted(by: { $0.key < $1.key }) {
-            let rowKey = key.rowKey
-            if let page { batch.put(rowKey, page) } else { batch.delete(rowKey) }
-            hashLastRow(keyCount: rowKey.count, valueCount: page?.count ?? 0)
-        }
-        collections.pages = [:]
-    }
 }
 
 extension ShardStateMachine: CollectionRows {
@@ -153,18 +82,21 @@ extension ShardStateMachine: CollectionRows {
     }
 
     /// A key's row as the commands so far left it, even if it has expired.
+    @_specialize(where Store == Tablet)
     func storedRow(of key: Bytes) throws -> KeyRow? {
         try key.withUnsafeBytes { key in
             if let row = known[BorrowedKey(key)], row.state == .present || row.state == .absent {
                 guard row.state == .present else { return nil }
-                return KeyRow(kind: row.kind, expiresAt: row.expiresAt, bytes: Array(arena[row.bytes]))
+                let bytes = arena.withUnsafeBytes { Array(UnsafeRawBufferPointer(rebasing: $0[row.bytes])) }
+                return KeyRow(kind: row.kind, expiresAt: row.expiresAt, bytes: bytes)
             }
             return collections.isCleared ? nil : try reader.keyRow(key, memoryOnly: !isOnWorker)
         }
     }
 
+    @_specialize(where Store == Tablet)
     package func page(_ key: PageKey) throws -> [UInt8]? {
-        if !collections.pages.isEmpty, let page = collections.pages[key] { return page }
+        if let page = collections.pages[key] { return page }
         return collections.isCleared ? nil : try reader.page(key, memoryOnly: !isOnWorker)
     }
 }

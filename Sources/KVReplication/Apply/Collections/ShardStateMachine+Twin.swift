@@ -13,7 +13,10 @@ extension ShardStateMachine {
                 try prepare(entry, payload: UnsafeRawBufferPointer(payload), wantsReplies: wantsReplies)
             }
             guard case .ready = preparation else { preconditionFailure("a twin came to \(preparation)") }
-            return .success(PreparedEntry(mark: staged, batch: batch, arena: arena, replies: replies, faults: faults))
+            let pages = collections.pages
+            return .success(
+                PreparedEntry(mark: staged, batch: batch, pages: pages, arena: arena, replies: replies, faults: faults)
+            )
         } catch {
             return .failure(error)
         }

@@ -1,0 +1,110 @@
+import KVBase
+package import KVService
+
+/// A shortcut for the commonest writes: HSET, SADD, LPUSH, RPUSH or ZADD of one element to a collection that stays packed.
+///
+/// `CollectionEngine` would spend most of such a command on allocations. The row and the reply here must equal the engine's, byte
+/// for byte. Whatever is unusual or wrong is left to the engine.
+///
+/// SAFETY: it holds views into the request and the row; whoever makes one keeps both alive and unchanged.
+package struct PackedAddition {
+    package let type: ValueType
+    /// The command's reply.
+    package private(set) var number = 1
+
+    private var cells: UnsafeRawBufferPointer
+    private var count: Int
+    /// The cell that goes, or the empty range where the new one is inserted.
+    private var replaced: Range<Int>
+    private var score: SortableScore?
+    private var member: UnsafeRawBufferPointer
+    private var value: UnsafeRawBufferPointer?
+
+    /// Nil if the shortcut does not apply; `row` is nil for an absent key.
+    package init?(_ request: CollectionRequest, to row: (kind: ValueKind, bytes: UnsafeRawBufferPointer)?) {
+        switch request.command {
+        case .hset: type = .hash
+        case .sadd: type = .set
+        case .lpush, .rpush: type = .list
+        case .zadd: type = .sortedSet
+        default: return nil
+        }
+        (cells, count, replaced, member) = (.init(start: nil, count: 0), 0, 0..<0, .init(start: nil, count: 0))
+        if let row {
+            var reader = CellReader(row.bytes)
+            guard row.kind == ValueKind(type), let stored = try? reader.readCount() else { return nil }
+            (cells, count) = (reader.rest, stored)
+            guard count > 0, count <= cells.count else { return nil }
+        }
+        guard (try? readArguments(request.encodedArguments)) == true, (try? place(request.command)) == true else {
+            return nil
+        }
+        guard count <= request.packedElementsMax, cellBytes <= CollectionFormat.packedBytesMax else { return nil }
+    }
+
+    /// The size of the new row.
+    package var size: Int { CellWriter.size(of: UInt64(count)) + cellBytes }
+
+    /// Writes the new row into memory of its size.
+    package func write(to bytes: UnsafeMutableRawBufferPointer) {
+        var writer = CellWriter(bytes)
+        writer.write(UInt64(count))
+        writer.write(UnsafeRawBufferPointer(rebasing: cells[..<replaced.lowerBound]))
+        writer.write(UInt64(keyBytes))
+        if let score { writer.write(littleEndian: score.bits.byteSwapped) }
+        writer.write(member)
+        writer.write(UInt64(valueBytes))
+        if let value {
+            // The flags of a field without expiry.
+            writer.write(0)
+            writer.write(value)
+        }
+        writer.write(UnsafeRawBufferPointer(rebasing: cells[replaced.upperBound...]))
+    }
+
+    private var keyBytes: Int { member.count + (score == nil ? 0 : 8) }
+    private var valueBytes: Int { value.map { $0.count + 1 } ?? 0 }
+    private var cellBytes: Int {
+        cells.count - replaced.count + CellWriter.size(ofField: keyBytes) + CellWriter.size(ofField: valueBytes)
+    }
+
+    /// Returns whether the arguments are the key and exactly one element.
+    private mutating func readArguments(_ encoded: UnsafeRawBufferPointer) throws -> Bool {
+        var reader = CellReader(encoded)
+        func next() throws -> UnsafeRawBufferPointer {
+            UnsafeRawBufferPointer(rebasing: encoded[try reader.readField()])
+        }
+        _ = try next()
+        if type == .sortedSet {
+            guard let number = ScoreText.read(try next()) else { return false }
+            score = SortableScore(number)
+        }
+        member = try next()
+        if type == .hash { value = try next() }
+        return reader.isAtEnd
+    }
+
+    /// Finds the element's place; returns false unless it is new, or a field with a plain old value.
+    private mutating func place(_ command: CollectionCommand) throws -> Bool {
+        var (reader, start) = (CellReader(cells), command == .lpush ? 0 : cells.count)
+        while type != .list, !reader.isAtEnd {
+            let offset = reader.offset
+            var key = UnsafeRawBufferPointer(rebasing: cells[try reader.readField()])
+            let stored = try reader.readField()
+            if let score {
+                var entry = CellReader(key)
+                let bits = try entry.readWord().byteSwapped
+                key = entry.rest
+                if offset < start, bits > score.bits || bits == score.bits && compare(key, member) > 0 {
+                    start = offset
+                }
+            }
+            guard key.count == member.count, compare(key, member) == 0 else { continue }
+            (replaced, number) = (offset..<reader.offset, 0)
+            return type == .hash && !stored.isEmpty && cells[stored.lowerBound] == 0
+        }
+        (replaced, count) = (start..<start, count + 1)
+        if type == .list { number = count }
+        return true
+    }
+}

@@ -1,0 +1,62 @@
+/// Writes the varints and fields of a page into memory of a known size.
+///
+/// Appending to an array checks its capacity and uniqueness for every piece, which costs more than copying a page.
+///
+/// SAFETY: it holds a view; whoever makes one keeps the memory alive. Every write is checked against the end.
+struct CellWriter {
+    private let bytes: UnsafeMutableRawBufferPointer
+    private var offset: Int
+
+    init(_ bytes: UnsafeMutableRawBufferPointer, at offset: Int = 0) {
+        self.bytes = bytes
+        self.offset = offset
+    }
+
+    /// An array of exactly `count` bytes, all of which `fill` must write.
+    @inline(__always)
+    static func make(count: Int, _ fill: (inout CellWriter) -> Void) -> [UInt8] {
+        [UInt8](unsafeUninitializedCapacity: count) { memory, initializedCount in
+            var writer = CellWriter(UnsafeMutableRawBufferPointer(start: memory.baseAddress, count: count))
+            fill(&writer)
+            precondition(writer.offset == count, "a part of a page was not written")
+            initializedCount = count
+        }
+    }
+
+    @inline(__always)
+    static func size(of number: UInt64) -> Int { (70 - (number | 1).leadingZeroBitCount) / 7 }
+
+    @inline(__always)
+    static func size(ofField count: Int) -> Int { size(of: UInt64(count)) + count }
+
+    /// Writes a varint.
+    @inline(__always)
+    mutating func write(_ number: UInt64) {
+        precondition(Self.size(of: number) <= bytes.count - offset, "a page is too short")
+        var rest = number
+        while rest >= 0x80 {
+            bytes[offset] = UInt8(truncatingIfNeeded: rest) | 0x80
+            offset &+= 1
+            rest >>= 7
+        }
+        bytes[offset] = UInt8(truncatingIfNeeded: rest)
+        offset &+= 1
+    }
+
+    @inline(__always)
+    mutating func write(_ part: UnsafeRawBufferPointer) {
+        precondition(part.count <= bytes.count - offset, "a page is too short")
+        UnsafeMutableRawBufferPointer(rebasing: bytes[offset...]).copyMemory(from: part)
+        offset &+= part.count
+    }
+
+    @inline(__always)
+    mutating func write(littleEndian number: UInt64) { withUnsafeBytes(of: number.littleEndian) { write($0) } }
+
+    /// Writes bytes with their length before them.
+    @inline(__always)
+    mutating func write(field: Bytes) {
+        write(UInt64(field.count))
+        field.withUnsafeBytes { write($0) }
+    }
+}

@@ -1,0 +1,42 @@
+/// A key in the payload, to look up by its bytes.
+///
+/// SAFETY: used only while the payload is borrowed; the dictionary is emptied before `prepare` returns.
+struct BorrowedKey: Hashable {
+    /// Random for each process, so that clients cannot choose keys that collide.
+    private static let secrets = (UInt64(truncatingIfNeeded: 1.hashValue), UInt64(truncatingIfNeeded: 2.hashValue))
+
+    let bytes: UnsafeRawBufferPointer
+
+    init(_ bytes: UnsafeRawBufferPointer) { self.bytes = bytes }
+
+    static func == (a: Self, b: Self) -> Bool {
+        guard a.bytes.count == b.bytes.count else { return false }
+        return a.bytes.baseAddress == b.bytes.baseAddress
+            || stride(from: 0, to: a.bytes.count, by: 8).allSatisfy { a.word(at: $0) == b.word(at: $0) }
+    }
+
+    func hash(into hasher: inout Hasher) { hasher.combine(bytes: bytes) }
+
+    // swift-format-ignore: NoLeadingUnderscores
+    /// The hash that `Dictionary` asks for; `Hasher` would take a tenth of the time to apply a command.
+    ///
+    /// This is a folded multiplication with a secret in both factors. Without this method, `hash(into:)` is used.
+    func _rawHashValue(seed: Int) -> Int {
+        let secrets = Self.secrets
+        var state = secrets.0 &+ UInt64(truncatingIfNeeded: seed)
+        func mix(_ first: UInt64, _ second: UInt64) {
+            let product = (state ^ first).multipliedFullWidth(by: secrets.1 ^ second)
+            state = product.high ^ product.low
+        }
+        for offset in stride(from: 0, to: bytes.count, by: 16) { mix(word(at: offset), word(at: offset + 8)) }
+        mix(secrets.0, UInt64(bytes.count))
+        return Int(truncatingIfNeeded: state)
+    }
+
+    /// The eight bytes from `offset` on, or the last eight if fewer are left; all bytes of a shorter key.
+    @inline(__always)
+    private func word(at offset: Int) -> UInt64 {
+        guard bytes.count >= 8 else { return bytes.reduce(0) { $0 << 8 | UInt64($1) } }
+        return bytes.loadUnaligned(fromByteOffset: min(offset, bytes.count - 8), as: UInt64.self)
+    }
+}

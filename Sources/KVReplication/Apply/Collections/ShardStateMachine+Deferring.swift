@@ -1,0 +1,156 @@
+import KVBase
+import KVCollections
+import KVService
+import KVStorage
+
+// Holds back the rows that commands on collections change, and writes each of them once at the end of the entry.
+
+extension ShardStateMachine {
+    /// Returns false, and stages nothing, if the entry has no room for the changes.
+    func stage(_ changes: RowChanges) -> Bool {
+        guard !changes.isEmpty else { return true }
+        var growth = collections.pages.growth(byMerging: changes.pages)
+        for (key, row) in changes.keys {
+            growth += self.growth(of: known.values[index(of: key)], key.count, toRowOf: row?.bytes.count ?? 0)
+        }
+        guard reserve(growth) else { return false }
+        collections.pages.merge(changes.pages)
+        if !changes.pages.isEmpty { staged.flags.insert(.holdsCollections) }
+        let lastID = staged.revision + changes.idsUsed
+        for (key, row) in changes.keys {
+            (row?.bytes ?? []).withUnsafeBytes { deferWrite($0, row?.kind, row?.expiresAt ?? 0, at: index(of: key)) }
+        }
+        staged.revision = max(staged.revision, lastID)
+        return true
+    }
+
+    /// Stages a command that `PackedAddition` can do; nil, with nothing staged, for any other.
+    func addToPacked(_ collection: CollectionRequest, _ key: UnsafeRawBufferPointer) -> StagedReply? {
+        guard let index = known.index(forKey: BorrowedKey(key)) else { return nil }
+        let (before, isLive) = (known.values[index], isLive(known.values[index]))
+        guard before.state == .present || before.state == .absent else { return nil }
+        let added = arena.withUnsafeBytes { arena -> (number: Int, size: Int, kind: ValueKind)? in
+            let row = (before.kind, UnsafeRawBufferPointer(rebasing: arena[before.bytes]))
+            guard let addition = PackedAddition(collection, to: isLive ? row : nil) else { return nil }
+            if rowBuffer.count < addition.size { rowBuffer = Array(repeating: 0, count: 2 * addition.size) }
+            rowBuffer.withUnsafeMutableBytes(addition.write(to:))
+            return (addition.number, addition.size, ValueKind(addition.type))
+        }
+        guard let added, reserve(growth(of: before, key.count, toRowOf: added.size)) else { return nil }
+        var answer = StagedReply(outcome: .result)
+        (answer.expiresAt, answer.type) = (isLive ? before.expiresAt : 0, added.kind.type)
+        rowBuffer.withUnsafeBytes { bytes in
+            deferWrite(UnsafeRawBufferPointer(rebasing: bytes[..<added.size]), added.kind, answer.expiresAt, at: index)
+        }
+        collections.workBytes += added.size
+        let start = arena.count
+        arena.append(token: .integer(Int64(added.number)))
+        (answer.version, answer.value) = (staged.revision, start..<arena.count)
+        return answer
+    }
+
+    private func index(of key: Bytes) -> KnownRows.Index {
+        guard let index = key.withUnsafeBytes({ known.index(forKey: BorrowedKey($0)) }) else {
+            preconditionFailure("a command wrote a key that it does not name")
+        }
+        return index
+    }
+
+    /// How many more bytes the entry holds if a key's row gets this size.
+    private func growth(of row: KnownRow, _ keyCount: Int, toRowOf size: Int) -> Int {
+        guard row.deferredCapacity == nil else { return size - row.bytes.count }
+        return size + keyCount + CollectionFormat.rowOverheadBytes + TabletRows.headerBytesMax
+    }
+
+    /// Returns false if the entry has no room for so many more bytes.
+    private func reserve(_ growth: Int) -> Bool {
+        guard collections.byteCount + growth <= Limits.stagedCollectionBytesMax else { return false }
+        collections.byteCount += growth
+        return true
+    }
+
+    /// Gives a known key a new row, or removes it if `kind` is nil.
+    private func deferWrite(
+        _ bytes: UnsafeRawBufferPointer,
+        _ kind: ValueKind?,
+        _ expiresAt: UInt64,
+        at index: KnownRows.Index
+    ) {
+        staged.revision += 1
+        let (before, count) = (known.values[index], bytes.count)
+        var (start, capacity) = (before.bytes.lowerBound, before.deferredCapacity ?? -1)
+        if capacity < count || start < collections.arenaFloor {
+            // A row that changes twice in one entry is likely to grow further.
+            (start, capacity) = (arena.count, before.deferredCapacity == nil ? count : count + count / 2)
+            arena.append(contentsOf: bytes)
+            if capacity > count { arena.append(contentsOf: repeatElement(0, count: capacity - count)) }
+        } else {
+            arena.withUnsafeMutableBytes {
+                UnsafeMutableRawBufferPointer(rebasing: $0[start...]).copyMemory(from: bytes)
+            }
+        }
+        var after = KnownRow.absent
+        if let kind {
+            after = KnownRow(version: 0, expiresAt: expiresAt, bytes: 0..<0, kind: kind)
+            if kind.type != .string { staged.flags.insert(.holdsCollections) }
+            if expiresAt != 0 || kind.firstFieldExpiry != 0 { staged.flags.insert(.holdsExpiries) }
+        }
+        (after.version, after.bytes, after.deferredCapacity) = (staged.revision, start..<start + count, capacity)
+        known.values[index] = after
+    }
+
+    /// Puts the deferred rows and the pages into the batch.
+    ///
+    /// Their order differs between replicas, so the chained hash takes the sum of their hashes.
+    func writeDeferredRows() {
+        var sum: UInt64 = 0
+        for (key, row) in known where row.deferredCapacity != nil {
+            sum &+= hash(ofLastRow: key.bytes.count + 1, write(row, to: key.bytes), after: 0)
+        }
+        for change in collections.pages {
+            let page = change.page
+            change.key.withRowKey { rowKey in
+                if let page { page.withUnsafeBytes { batch.put(rowKey, $0) } } else { batch.delete(rowKey) }
+                sum &+= hash(ofLastRow: rowKey.count, page?.count ?? 0, after: 0)
+            }
+        }
+        var chained = ContentHash(staged.chainedHash)
+        chained.add(sum)
+        staged.chainedHash = chained.value
+    }
+
+    /// Returns the size of the row in the batch.
+    private func write(_ row: KnownRow, to key: UnsafeRawBufferPointer) -> Int {
+        guard row.state == .present else {
+            batch.delete(TabletRows.userPrefix, key)
+            return 0
+        }
+        return withUnsafeTemporaryAllocation(byteCount: TabletRows.headerBytesMax, alignment: 1) { scratch in
+            let count = TabletRows.writeHeader(
+                version: row.version,
+                expiresAt: row.expiresAt,
+                kind: row.kind,
+                to: scratch
+            )
+            let header = UnsafeRawBufferPointer(rebasing: scratch[..<count])
+            arena.withUnsafeBytes { arena in
+                batch.put(
+                    TabletRows.userPrefix,
+                    key,
+                    header,
+                    UnsafeRawBufferPointer(rebasing: arena[row.bytes]),
+                    .empty
+                )
+            }
+            return count + row.bytes.count
+        }
+    }
+
+    /// Brings the block cache up to date with the pages that were just committed.
+    func rememberPages() {
+        for change in exchange(&collections.pages, with: PageChanges()) {
+            guard let name = change.key.remembered else { continue }
+            store.remember(change.page?.count ?? 0 <= CollectionStage.rememberedBytesMax ? change.page : nil, as: name)
+        }
+    }
+}
