@@ -139,6 +139,9 @@ class Comparison:
             return True
         if name in RANDOM:
             return shape(ours) == shape(theirs) and self.is_possible_draw(words, flat(ours), flat(theirs))
+        if name == b"MEMORY" and len(words) > 2 and ours in ("_", "$-1") and theirs[0] == ":":
+            # Redis measures an expired key until it removes it.
+            return self.reference.call(b"EXISTS", words[2]) == ":0"
         if name in (b"OBJECT", b"MEMORY") and words[1:2] in ([b"ENCODING"], [b"USAGE"]):
             return all(isinstance(reply, bytes) or reply[0] == ":" for reply in (ours, theirs))
         if name == b"DBSIZE":
@@ -160,6 +163,9 @@ class Comparison:
             return ours[1] == theirs[1] and is_permutation(ours[2][1:], theirs[2][1:])
         if name in SORTS and self.has_open_order(words):
             return b"LIMIT" in words or is_permutation(ours[1:], theirs[1:])
+        if name in SORTS and b"ALPHA" in words and any(isinstance(word, bytes) and b"\0" in word for word in theirs):
+            # Redis compares only up to a zero byte.
+            return is_permutation(ours[1:], theirs[1:])
         return name in UNORDERED and is_permutation(grouped(ours[1:], UNORDERED[name]), grouped(theirs[1:], UNORDERED[name]))
 
     def is_same_leaves(self, ours, theirs, is_same):
