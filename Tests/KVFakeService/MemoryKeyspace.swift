@@ -58,7 +58,7 @@ package final class MemoryKeyspace: CollectionRows {
         try run(command, words.map { Array($0.utf8) })
     }
 
-    /// The row and the reply that `PackedAddition` would give a command; nil if it does not apply. Nothing changes.
+    /// The row and the reply that `PackedAddition` would give a command, without running it; nil if it does not apply.
     package func shortcut(
         _ command: CollectionCommand,
         _ arguments: [[UInt8]]
