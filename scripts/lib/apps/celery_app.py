@@ -1,0 +1,25 @@
+"""Use the store as Celery's broker and result backend."""
+
+from celery import Celery, exceptions
+
+import harness
+
+app = Celery("celery_app", broker=harness.URL, backend=harness.URL)
+# By default, a job that a worker reserved before it lost its connection returns to the queue after an hour.
+app.conf.broker_transport_options = {"visibility_timeout": 5, "unacked_restore_interval": 1, "unacked_restore_throttle": 1}
+
+
+@app.task(name="double")
+def double(job):
+    return harness.work(job)
+
+
+def result(handle):
+    try:
+        return handle.get(timeout=harness.RESULT_SECONDS)
+    except exceptions.TimeoutError:
+        return None
+
+
+if __name__ == "__main__":
+    harness.produce(double.delay, result)

@@ -1,0 +1,72 @@
+"""Crawl a site on the loopback address with scrapy-redis, which keeps the start URLs, requests, seen links and items.
+
+A job is a start page with two links to the same detail page. It is done when that page's item has been read.
+"""
+
+import http.server
+import json
+import sys
+import threading
+
+from redis import Redis
+
+import harness
+
+redis = Redis.from_url(harness.URL)
+
+
+class Site(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        job = self.path.rpartition("/")[2]
+        self.send_response(200)
+        self.send_header("Content-Type", "text/html")
+        self.end_headers()
+        self.wfile.write((f"<h1>{job}</h1>" + 2 * f'<a href="/detail/{job}">more</a>').encode())
+
+
+def crawl():
+    from scrapy.crawler import CrawlerProcess
+    from scrapy_redis.spiders import RedisSpider
+
+    class Pages(RedisSpider):
+        name = "pages"
+
+        def parse(self, response):
+            yield from response.follow_all(css="a", callback=self.parse_detail)
+
+        def parse_detail(self, response):
+            yield {"job": int(response.css("h1::text").get())}
+
+    process = CrawlerProcess({
+        "REDIS_URL": harness.URL,
+        "SCHEDULER": "scrapy_redis.scheduler.Scheduler",
+        "SCHEDULER_PERSIST": True,
+        "DUPEFILTER_CLASS": "scrapy_redis.dupefilter.RFPDupeFilter",
+        "ITEM_PIPELINES": {"scrapy_redis.pipelines.RedisPipeline": 300},
+        "CONCURRENT_REQUESTS": 32,
+        "HTTPPROXY_ENABLED": False,
+        "TELNETCONSOLE_ENABLED": False,
+        "LOG_LEVEL": "INFO",
+    })
+    process.crawl(Pages)
+    process.start()
+
+
+def read_items():
+    while True:
+        if popped := redis.blpop("pages:items", 2):
+            harness.work(json.loads(popped[1])["job"])
+
+
+def feed():
+    site = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Site)
+    threading.Thread(target=site.serve_forever, daemon=True).start()
+    harness.produce(lambda job: redis.rpush("pages:start_urls", json.dumps({"url": f"http://127.0.0.1:{site.server_port}/start/{job}"})))
+
+
+if sys.argv[1:] == ["crawl"]:
+    crawl()
+elif sys.argv[1:] == ["items"]:
+    read_items()
+else:
+    feed()
