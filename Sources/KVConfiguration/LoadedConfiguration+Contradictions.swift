@@ -4,6 +4,7 @@ extension LoadedConfiguration {
     /// Values that are right alone and wrong together.
     func contradictions() -> [ConfigurationProblem] {
         memberContradictions() + listenerContradictions() + securityContradictions() + sizeContradictions()
+            + keyspaceContradictions()
     }
 
     /// A problem of `path`, placed where it or else where `other` was set: a default is nobody's mistake.
@@ -11,6 +12,12 @@ extension LoadedConfiguration {
         let origins = [path, other].compactMap { $0 }.compactMap { settings[$0]?.origin }
         let origin = origins.first { $0 != .byDefault } ?? .byDefault
         return ConfigurationProblem(origin: origin, message: "\(path): \(message)")
+    }
+
+    private func keyspaceContradictions() -> [ConfigurationProblem] {
+        guard let text = configuration.respLimits.keyspaceEvents, KeyspaceFlags(letters: text) == nil else { return [] }
+        let message = "\(text) has an unknown letter; expected letters from A\(KeyspaceFlags.letters)"
+        return [problem("resp.notify_keyspace_events", message)]
     }
 
     private func memberContradictions() -> [ConfigurationProblem] {

@@ -118,6 +118,8 @@ package struct NodeConfiguration: Sendable, Equatable {
         package var commandTimeout: Duration = .seconds(60)
         /// The value of `resp.write_timeout`.
         package var writeTimeout: Duration = .seconds(60)
+        /// The value of `resp.notify_keyspace_events`.
+        package var keyspaceEvents: String?
     }
     /// What else is set for HTTP.
     package struct HTTPLimits: Sendable, Equatable {
