@@ -1,4 +1,4 @@
-import KVBase
+package import KVBase
 package import KVService
 import Synchronization
 
@@ -61,6 +61,15 @@ package final class ClientSession: KeyValueService {
         case .free: true
         case .locked: false
         case .limited(let principal): principal.readablePrefixes == [[]]
+        }
+    }
+
+    /// Whether the client may hear of a key or a channel.
+    package func mayRead(_ key: UnsafeRawBufferPointer) -> Bool {
+        switch standing {
+        case .free: true
+        case .locked: false
+        case .limited(let principal): principal.mayDo(.read, with: key)
         }
     }
 
@@ -162,9 +171,18 @@ package final class ClientSession: KeyValueService {
         }
     }
 
+    /// Whether a batch removes all keys or may name one of the cluster's own; it decodes no request.
+    private static func mayNeedAdministrator(_ batch: borrowing RequestBatch) -> Bool {
+        if batch.items.contains(where: { $0.operation == .clear || $0.operation == .clearDatabases }) { return true }
+        let prefix = Database.system.prefix
+        return batch.bytes.withUnsafeBytes { bytes in
+            bytes.indices.contains { bytes[$0] == 0xff && bytes[$0...].starts(with: prefix) }
+        }
+    }
+
     private func submit(_ batch: borrowing RequestBatch, to sink: any ReplySink, as principal: Principal) {
         let items = batch.items
-        if principal.isUnrestricted, !items.contains(where: { $0.operation == .clear }) {
+        if principal.isUnrestricted, !Self.mayNeedAdministrator(batch) {
             return service.submit(batch, to: sink)
         }
         let allowed = Self.allowed(batch, to: principal)
@@ -203,58 +221,21 @@ package final class ClientSession: KeyValueService {
         switch standing {
         case .free: service.scan(request, completion: completion)
         case .locked: completion(.failure(Self.lockedError))
-        case .limited(let principal):
-            let prefixes = principal.readablePrefixes.compactMap { allowed -> [UInt8]? in
-                if request.prefix.starts(with: allowed) { return request.prefix }
-                return allowed.starts(with: request.prefix) ? allowed : nil
-            }
-            let order = request.isReversed ? prefixes.reversed() : prefixes
-            scan(request, order[...], ScanPage(rows: [], hasMore: false), completion)
+        case .limited(let principal): service.scan(request, within: principal.readableRanges, completion: completion)
         }
     }
 
-    /// Reads what may be read of a page, one prefix after the other, and so in key order.
-    private func scan(
-        _ request: ScanRequest,
-        _ prefixes: ArraySlice<[UInt8]>,
-        _ found: ScanPage,
-        _ completion: @escaping @Sendable (Result<ScanPage, ServiceError>) -> Void
-    ) {
-        guard let prefix = prefixes.first else { return completion(.success(found)) }
-        // Whether the rest has a key is not worth a read: the next page tells.
-        guard found.rows.count < request.limit else {
-            return completion(.success(ScanPage(rows: found.rows, hasMore: true)))
-        }
-        var part = request
-        part.prefix = prefix
-        part.limit = request.limit - found.rows.count
-        service.scan(part) { [self] result in
-            switch result {
-            case .failure(let error): completion(.failure(error))
-            case .success(let page):
-                let rows = found.rows + page.rows
-                if page.hasMore { return completion(.success(ScanPage(rows: rows, hasMore: true))) }
-                scan(request, prefixes.dropFirst(), ScanPage(rows: rows, hasMore: false), completion)
-            }
-        }
-    }
-
-    package func count(
+    package func census(
         _ consistency: Consistency,
+        of database: Database?,
         in slots: SlotSet?,
-        completion: @escaping @Sendable (Result<UInt64, ServiceError>) -> Void
+        completion: @escaping @Sendable (Result<KeyCensus, ServiceError>) -> Void
     ) {
-        switch standing {
-        case .free: service.count(consistency, in: slots, completion: completion)
-        case .locked: completion(.failure(Self.lockedError))
-        case .limited(let principal):
-            guard principal.readablePrefixes == [[]] else {
-                return completion(
-                    .failure(ServiceError(.permissionDenied, "counting keys requires permission to read all keys"))
-                )
-            }
-            service.count(consistency, in: slots, completion: completion)
+        guard mayCount else {
+            let denied = ServiceError(.permissionDenied, "counting keys requires permission to read all keys")
+            return completion(.failure(isLocked ? Self.lockedError : denied))
         }
+        service.census(consistency, of: database, in: slots, completion: completion)
     }
 
     package func keepScanPosition(_ key: [UInt8], after previous: UInt64) -> UInt64 {
@@ -275,7 +256,7 @@ package final class ClientSession: KeyValueService {
 
     package func submit(_ request: ShardRequest, completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void) {
         if isLocked { return completion(.failure(Self.lockedError)) }
-        if request == .clear, !isAdministrator {
+        if request.clears, !isAdministrator {
             return completion(.failure(Self.administratorsOnly("remove all keys")))
         }
         if case .openSession = request, !mayWriteSomething {
@@ -311,5 +292,20 @@ package final class ClientSession: KeyValueService {
     }
 
     package var requestLimits: RequestLimits { service.requestLimits }
-    package var hasCollections: Bool { service.hasCollections }
+    package var featureLevel: UInt8 { service.featureLevel }
+    package func mayJoin(_ slots: [Slot]) -> Bool { service.mayJoin(slots) }
+
+    package func block(
+        _ request: BlockingRequest,
+        completion: @escaping @Sendable (Result<OwnedReply?, ServiceError>) -> Void
+    ) {
+        // A probe tells no more than the command itself.
+        let isAllowed = request.sources.allSatisfy { source in
+            source.take.withUnsafeBytes { (try? Request($0, from: .logged)).map(mayDo) ?? false }
+        }
+        guard isAllowed else { return completion(.failure(isLocked ? Self.lockedError : Self.deniedError)) }
+        service.block(request, completion: completion)
+    }
+
+    package func withdraw(_ client: UInt64) { service.withdraw(client) }
 }

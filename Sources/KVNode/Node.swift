@@ -34,13 +34,17 @@ package final class Node: KeyValueService, @unchecked Sendable {
     var placing: PlacementWork
     var peers: Peers
     var parked: ParkedRequests
-    var gate = CollectionGate()
-    /// Whether the cluster's feature level allows collections, for other threads.
-    let allowsCollections = Atomic(false)
+    var gate = FeatureGate()
+    /// The cluster's feature level, and its shard map if it has several data groups, for other threads.
+    let clusterLevel = Atomic<UInt8>(0)
+    let dividedMap = Mutex<ShardMap?>(nil)
+    var waits = Waits()
     var proxies: OutgoingProxies
     var remote: RemoteGroups
     var repliesReady: [IncomingProxy] = []
     let scanPositions: ScanPositions
+    let messages: MessageHub
+    let messageLinks: MessageLinks
     var participation: Participation
     var clocks: ClockWatch
     var readiness = Readiness()
@@ -97,6 +101,8 @@ package final class Node: KeyValueService, @unchecked Sendable {
             capacity: settings.scanPositionsMax,
             random: environment.randomness.next()
         )
+        messages = MessageHub(keyspaceFlags: settings.keyspaceFlags)
+        messageLinks = MessageLinks(messages, home: environment.home)
         let firstID = environment.randomness.next()
         proxies = OutgoingProxies(countMax: settings.proxiedRequestsMax, firstID: firstID)
         remote = RemoteGroups(calls: OpenCalls(firstID: firstID))
@@ -124,6 +130,7 @@ package final class Node: KeyValueService, @unchecked Sendable {
     package func start(_ transport: any PeerTransport) {
         outbox.attach(transport)
         turnEnd.onEnd { [weak self] in self?.endTurn() }
+        messageLinks.onDue = { [weak self] in self?.turnEnd.ask() }
         controller.onChange = { [weak self] in self?.controllerChanged() }
         controller.onAccessChange = { [weak self] in self?.accessChanged() }
         accessChanged()

@@ -74,6 +74,12 @@ package struct RESPSettings: Sendable {
     package var outputBytesMax = 256 << 20
     /// How many bytes of replies may wait for all clients of a listener together before one that does not read is disconnected.
     package var outputBytesTotalMax = 512 << 20
+    /// How many bytes may wait for a subscriber or a tracking client before the next push disconnects it.
+    package var pushBytesMax = 32 << 20
+    /// How many keys are tracked unless CONFIG SET says otherwise.
+    package var trackedKeysMax = 1_000_000
+    /// How much memory the tracked keys may take.
+    package var trackedBytesMax = 256 << 20
     /// How many requests a batch holds at most before it is submitted.
     package var batchRequestsMax = 1_024
     /// How many bytes a batch holds before it is submitted.
@@ -92,6 +98,8 @@ package struct RESPSettings: Sendable {
     package var processUsage: (@Sendable () -> ProcessUsage)?
     /// The wall clock, in milliseconds since 1970.
     package var now: @Sendable () -> UInt64
+    /// Shared by all listeners that are made from copies of these settings.
+    let oversight = Oversight()
 
     /// Settings with the defaults.
     package init(node: NodeID, softwareVersion: String, now: @escaping @Sendable () -> UInt64) {

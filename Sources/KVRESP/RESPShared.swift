@@ -15,6 +15,10 @@ final class ClientInfo: Sendable {
         var libraryVersion = ""
         var isRESP3 = false
         var isReadOnly = false
+        var isBlocked = false
+        var listening = ListeningSummary()
+        var isMonitor = false
+        var database = 0
     }
 
     let id: UInt64
@@ -87,11 +91,20 @@ final class RESPShared: Sendable {
     private let connectionGauge: Gauge
     private let connectionTotal: Counter
     private let connectionRejects: Counter
+    /// Clients that wait for an element.
+    let blockedCount = Atomic<Int>(0)
+    let blockedGauge: Gauge
     /// For INFO.
     let keyCount = KeyCount()
     let errors = ErrorCounts()
+    let messages: MessageCenter
+    let rates: TrafficRates
+    let oversight: Oversight
     let scripts = ScriptCache()
     let scriptGate = ScriptGate()
+    /// Scripts that were ended at a limit.
+    let scriptOverruns: Counter
+    let functions = Mutex(KnownCatalog())
     let packing = PackingLimits()
     private let state = Mutex(State())
 
@@ -108,7 +121,10 @@ final class RESPShared: Sendable {
         self.logger = logger
         limits = service.requestLimits
         table = commandTable
+        messages = MessageCenter(service.messageHub ?? MessageHub(), settings, registry)
         startedAt = settings.now()
+        rates = TrafficRates(startedAt: startedAt)
+        oversight = settings.oversight
         slowLog = SlowLog(lengthMax: settings.slowLogLengthDefault, microseconds: settings.slowLogMicrosecondsDefault)
         connectionsMax = Atomic(settings.connectionsMax)
         operations = (table.commands.map(\.name) + ["other"]).map {
@@ -119,6 +135,7 @@ final class RESPShared: Sendable {
         sentBytes = registry.counter(.sentBytesTotal, "resp")
         protocolErrors = registry.counter(.rejectedTotal, "resp", "protocol_error")
         foreignProtocols = registry.counter(.rejectedTotal, "resp", "cross_protocol")
+        scriptOverruns = registry.counter(.rejectedTotal, "resp", "script_limit")
         acceptFailures = registry.counter(.rejectedTotal, "resp", "accept")
         outputOverflows = registry.counter(.rejectedTotal, "resp", "output_bound")
         inputOverflows = registry.counter(.rejectedTotal, "resp", "input_bound")
@@ -133,6 +150,7 @@ final class RESPShared: Sendable {
             }
         )
         connectionGauge = registry.gauge(.connections, "resp")
+        blockedGauge = registry.gauge(.blockedClients)
         connectionTotal = registry.counter(.connectionsTotal, "resp")
         connectionRejects = registry.counter(.rejectedTotal, "resp", "too_many_connections")
     }
@@ -202,6 +220,8 @@ final class RESPShared: Sendable {
     var connections: [RESPConnection] {
         state.withLock { $0.members.values.compactMap(\.connection).sorted { $0.info.id < $1.info.id } }
     }
+
+    func connection(_ id: UInt64) -> RESPConnection? { state.withLock { $0.members[id]?.connection } }
 
     /// Remembers who leads, and where nodes are reached.
     @discardableResult

@@ -15,12 +15,15 @@ package protocol KeyValueService: AnyObject, Sendable {
     /// `stale`. `completion` is called once, on any thread.
     func scan(_ request: ScanRequest, completion: @escaping @Sendable (Result<ScanPage, ServiceError>) -> Void)
 
-    /// Counts the keys of the shards that have one of these slots, of all shards where `slots` is nil; expired ones that are not swept
-    /// yet may be counted. Takes time in proportion to the data, off the request path. `completion` is called once, on any thread.
-    func count(
+    /// Counts by database the keys of the shards that have one of these slots, or of all shards if `slots` is nil.
+    ///
+    /// With a `database`, only its count is valid. Expired keys that are not swept yet may be counted. Takes time in proportion to
+    /// the data, off the request path. `completion` is called once, on any thread.
+    func census(
         _ consistency: Consistency,
+        of database: Database?,
         in slots: SlotSet?,
-        completion: @escaping @Sendable (Result<UInt64, ServiceError>) -> Void
+        completion: @escaping @Sendable (Result<KeyCensus, ServiceError>) -> Void
     )
 
     /// Keeps the place where a SCAN goes on, for as long as a bounded table allows, and returns its cursor, which every node of the
@@ -48,19 +51,38 @@ package protocol KeyValueService: AnyObject, Sendable {
     /// The limits that edges enforce while they read, before a whole request is there.
     var requestLimits: RequestLimits { get }
 
-    /// Whether all members are known to understand collections; until then, no key holds one.
-    var hasCollections: Bool { get }
+    /// The node's hub for pub/sub and tracking; nil if the service has none, so that each listener makes its own.
+    var messageHub: MessageHub? { get }
+
+    /// The cluster's feature level as this node knows it.
+    var featureLevel: UInt8 { get }
+
+    /// Whether transactions on these slots may join each other; otherwise they need the lane to be atomic.
+    func mayJoin(_ slots: [Slot]) -> Bool
+
+    /// Serves a command as soon as one of its keys has something for it; of several clients, the one that came first is served.
+    ///
+    /// `completion` is called once, on any thread: with the command's reply, or with nil if its time is up or it was withdrawn.
+    func block(_ request: BlockingRequest, completion: @escaping @Sendable (Result<OwnedReply?, ServiceError>) -> Void)
+
+    /// Ends the wait of a client; if an element is already on its way, the client still gets it.
+    func withdraw(_ client: UInt64)
 }
 
 extension KeyValueService {
-    package var hasCollections: Bool { true }
+    package var messageHub: MessageHub? { nil }
+    package var featureLevel: UInt8 { FeatureLevel.applications }
+    package func mayJoin(_ slots: [Slot]) -> Bool { true }
 
-    /// Counts the keys of all shards.
+    /// Whether all members are known to understand collections; until then, no key holds one.
+    package var hasCollections: Bool { featureLevel >= FeatureLevel.collections }
+
+    /// Counts the keys of all shards and databases.
     package func count(
         _ consistency: Consistency,
         completion: @escaping @Sendable (Result<UInt64, ServiceError>) -> Void
     ) {
-        count(consistency, in: nil, completion: completion)
+        census(consistency, of: nil, in: nil) { completion($0.map(\.total)) }
     }
 }
 
@@ -72,8 +94,13 @@ package enum ShardRequest: Sendable, Equatable {
     case keepSession(UInt64)
     /// Ends a session.
     case endSession(UInt64)
-    /// Removes all keys.
+    /// Removes all keys, those of `Database.system` too.
     case clear
+    /// Removes all keys of some databases.
+    case clearDatabases(DatabaseSet)
+
+    /// Whether it removes keys.
+    package var clears: Bool { if case .clearDatabases = self { true } else { self == .clear } }
 
     /// Adds the request for the shard that has `slot` to a batch.
     package func add(to batch: inout RequestBatch, _ slot: Slot, tag: UInt64) {
@@ -83,6 +110,7 @@ package enum ShardRequest: Sendable, Equatable {
         case .keepSession(let session): batch.keepSession(session, slot, tag: tag)
         case .endSession(let session): batch.endSession(session, slot, tag: tag)
         case .clear: batch.clear(slot, tag: tag)
+        case .clearDatabases(let databases): batch.clear(databases, slot, tag: tag)
         }
     }
 }

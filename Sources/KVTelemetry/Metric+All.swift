@@ -30,7 +30,9 @@ extension Metric {
         .shardsMoving, .alarm, .certificateExpiry, .logLinesDroppedTotal, .featureLevel,
         .placementStepsTotal, .placementStepsUnderWay, .placementMovedBytesTotal, .placementUnmetSeconds,
         .placementUnderReplicatedGroups, .multiSlotRequestsTotal,
-        .keys, .dataBytes, .orphanedBytes, .orphansFoundTotal, .leaderScriptsTotal,
+        .keys, .dataBytes, .orphanedBytes, .orphansFoundTotal, .leaderScriptsTotal, .blockedClients,
+        .subscriptions, .messagesPublishedTotal, .messagesDeliveredTotal, .messageQueueBytes, .messageQueueDropsTotal,
+        .trackedKeys, .invalidationsTotal,
         .diskFreeBytes, .diskSizeBytes, .memoryLimitBytes, .processMaxDescriptors, .processThreads,
         .processVirtualBytes, .droppedTotal,
     ]

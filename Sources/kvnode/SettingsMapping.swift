@@ -40,6 +40,7 @@ extension NodeConfiguration {
         settings.demandsAuthentication = authentication.isRequired
         settings.slowRequestNanoseconds = logging.slowRequest.wholeNanoseconds
         settings.timesRequests = metrics.countsRequests
+        settings.keyspaceFlags = respLimits.keyspaceEvents.flatMap(KeyspaceFlags.init(letters:)) ?? []
         settings.blockCacheBytes = storage.blockCacheBytes
         apply(to: &settings.group)
         settings.tablet.memtableBytes = storage.memtableBytes

@@ -49,6 +49,8 @@ package final class FakeService: KeyValueService {
     }
 
     package let requestLimits: RequestLimits
+    package let hub = MessageHub()
+    package var messageHub: MessageHub? { hub }
     let state = Mutex(State())
     private let scanPositions: ScanPositions
 
@@ -147,6 +149,28 @@ package final class FakeService: KeyValueService {
         for one in replies { one.reply.hand(to: sink, one.tag) }
     }
 
+    /// Nobody waits here: if no key has an element, the time is up immediately.
+    package func block(
+        _ request: BlockingRequest,
+        completion: @escaping @Sendable (Result<OwnedReply?, ServiceError>) -> Void
+    ) {
+        for source in request.sources {
+            var found: Result<OwnedReply?, ServiceError>?
+            state.withLock { state in source.take.withUnsafeBytes { state.serve($0, isInParts: false) } }.lend {
+                reply in
+                if let error = reply.error {
+                    found = .failure(error)
+                } else if !reply.isEmptyHanded {
+                    found = .success(OwnedReply(copying: reply))
+                }
+            }
+            if let found { return completion(found) }
+        }
+        completion(.success(nil))
+    }
+
+    package func withdraw(_ client: UInt64) {}
+
     package func scan(_ request: ScanRequest, completion: @escaping @Sendable (Result<ScanPage, ServiceError>) -> Void)
     {
         completion(state.withLock { $0.scan(request) })
@@ -163,15 +187,20 @@ package final class FakeService: KeyValueService {
         completion(scanPositions.find(cursor).map { .success($0) } ?? .failure(ScanPositions.expired))
     }
 
-    package func count(
+    package func census(
         _ consistency: Consistency,
+        of database: Database?,
         in slots: SlotSet?,
-        completion: @escaping @Sendable (Result<UInt64, ServiceError>) -> Void
+        completion: @escaping @Sendable (Result<KeyCensus, ServiceError>) -> Void
     ) {
         completion(
             state.withLock { state in
                 if let error = state.error { return .failure(error) }
-                return .success(UInt64(state.rows.keys.count { slots?.contains($0) ?? true }))
+                var census = KeyCensus()
+                for (key, row) in state.rows where slots?.contains(key) ?? true {
+                    census.add(KeyCensus.Count(expiresAt: row.expiresAt), toDatabase: Database(of: key).number)
+                }
+                return .success(census)
             }
         )
     }

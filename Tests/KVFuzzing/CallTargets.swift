@@ -16,18 +16,67 @@ enum CallTargets {
         roundTrip(payload, SurvivingReplica.init(decoding:), \.encoded)
         roundTrip(payload, NodeReport.init(decoding:), \.encoded)
         roundTrip(payload, ClusterPlacement.init(decoding:), \.encoded)
+        roundTrip(payload, WaitOrder.init(decoding:), \.encoded)
+        roundTrip(payload, WaitAnswer.init(decoding:), \.encoded)
         consume(try? LeadershipRequest(decoding: payload))
         consume(try? Introduction(decoding: payload))
+        receiveMessages(payload)
     }
 
     private static func seeds() -> [[UInt8]] {
         let shards = [ShardID(1), ShardID(300)]
         let row = ScanPage.Row(key: [1, 2], value: [3], version: 4, expiresAt: 5)
+        var census = KeyCensus()
+        census.add(KeyCensus.Count(expiresAt: 5_000), toDatabase: 3)
         return [
+            ShardQuery(scan: nil, consistency: .stale, shards: shards, censusPrefix: [1]).encoded,
+            ShardFindings(shards, census: census).encoded,
             LeaderClaims([GroupID(1): 2, GroupID(3): 400]).encoded,
             ShardQuery(scan: ScanRequest(start: [1], end: [2]), consistency: .linearizable, shards: shards).encoded,
             ShardFindings(shards, page: ScanPage(rows: [row, row], hasMore: true)).encoded,
-        ] + placementSeeds()
+            messageSeed(),
+        ] + placementSeeds() + waitSeeds()
+    }
+
+    /// Whatever a peer has sent, the hub must be empty again once that peer is gone.
+    private static func receiveMessages(_ payload: [UInt8]) {
+        let hub = MessageHub()
+        let peer = hub.attach(isPeer: true) {}
+        payload.withUnsafeBytes { try? hub.receive($0, from: peer) }
+        hub.detach(peer)
+        require(Subscription.Kind.allCases.allSatisfy { hub.nameCount(of: $0) == 0 }, "a lost peer has subscribers")
+        require(!hub.wantsKeyEvents, "a lost peer still listens for events")
+    }
+
+    private static func messageSeed() -> [UInt8] {
+        var bytes: [UInt8] = []
+        Array("__key*".utf8).withUnsafeBytes { name in
+            let records: [MessageRecord] = [
+                .restart, .interest(Subscription(.pattern, Array(name)), count: 2), .interest(.changes, count: 1),
+                .message(.channel, channel: name, payload: name), .changed(name), .allChanged,
+            ]
+            for record in records { record.append(to: &bytes) }
+        }
+        return bytes + [5, 1, 0xff, 0x1f]
+    }
+
+    private static func waitSeeds() -> [[UInt8]] {
+        var batch = RequestBatch()
+        batch.collection(.llen, [[1]], tag: 0)
+        batch.collection(.rpoplpush, [[1], [2]], tag: 0)
+        batch.makeLastSpanSlots()
+        let order = WaitOrder(
+            group: GroupID(1),
+            claim: ClaimStamp(client: 2, sequence: 300),
+            since: 4,
+            holdMilliseconds: 500,
+            flags: .isFirst,
+            sources: [BlockingRequest.Source(key: [1], batch)]
+        )
+        let answers: [WaitAnswer] = [
+            .signal, .reply(.success(OwnedReply(.result, value: [1]))), .reply(.failure(.wrongType)),
+        ]
+        return [order.encoded] + answers.map(\.encoded)
     }
 
     private static func placementSeeds() -> [[UInt8]] {

@@ -92,7 +92,9 @@ private let expected: Set<String> = [
         }
     }
 
-    @Test(arguments: ["CLIENT", "CLUSTER", "COMMAND", "CONFIG", "FUNCTION", "MEMORY", "OBJECT", "SCRIPT", "SLOWLOG"])
+    @Test(arguments: [
+        "CLIENT", "CLUSTER", "COMMAND", "CONFIG", "FUNCTION", "MEMORY", "OBJECT", "PUBSUB", "SCRIPT", "SLOWLOG",
+    ])
     func `HELP lists what a command can be asked for, and all of that is answered`(container: String) throws {
         let harness = try RESPHarness()
         let help = try harness.call(container, "help")
@@ -105,6 +107,7 @@ private let expected: Set<String> = [
             #expect(help.contains("\r\n+\(part.usage)\r\n"))
             let words = [container, part.name] + Array(repeating: "1", count: abs(part.arity) - 2)
             let answer = try harness.send(encode(words))
+            _ = try harness.call("CLIENT", "UNPAUSE")
             #expect(!answer.isEmpty, "\(words)")
             #expect(!answer.contains("unknown subcommand") && !answer.contains("wrong number"), "\(words): \(answer)")
         }
@@ -112,10 +115,8 @@ private let expected: Set<String> = [
 
     /// How the rows that say *differs* differ: commands, and how the answers begin.
     static let differences: [String: [(words: String, answer: String)]] = [
-        "CLIENT": [("CLIENT PAUSE 100", "-ERR "), ("CLIENT TRACKING ON", "-ERR ")],
-        "COPY": [("COPY a b", "-CROSSSLOT "), ("COPY {k}a {k}b DB 1", "-ERR DB index is out of range")],
+        "CLIENT": [("CLIENT LIST TYPE master", "$0"), ("CLIENT TRACKING ON REDIRECT 99", "-ERR ")],
         "DEL": [("DEL a b c", ":0")],
-        "EXPIRE": [("EXPIRE k 1 XX LT", "-ERR XX together with LT is not supported")],
         "INCRBYFLOAT": [
             ("INCRBYFLOAT f 1e21", "-ERR value is not a valid float: decimal numbers below 10^21"),
             ("INCRBYFLOAT f 2e21", "-ERR value is not a valid float: decimal numbers below 10^21"),
@@ -123,21 +124,14 @@ private let expected: Set<String> = [
             ("INCRBYFLOAT f 0x10", "-ERR value is not a valid float: decimal numbers below 10^21"),
             ("INCRBYFLOAT f 123456789012345678.00000000000000001", "$36\r\n123456789012345678.00000000000000001"),
         ],
-        "LCS": [("LCS a b", "-CROSSSLOT ")],
-        "SORT": [("SORT a STORE b", "-CROSSSLOT "), ("SORT a BY w*", "-ERR BY option of SORT denied")],
-        "SORT_RO": [("SORT_RO {a}b GET {b}*", "-ERR GET option of SORT denied")],
-        "MSETNX": [("MSETNX a 1 b 2", "-CROSSSLOT ")],
+        "LCS": [("SETRANGE a 9000 x", ":9001"), ("LCS a a", "-ERR ")],
+        "SORT": [("RPUSH l a B", ":2"), ("SORT l ALPHA", "*2\r\n$1\r\nB")],
+        "SORT_RO": [("RPUSH l a B", ":2"), ("SORT_RO l ALPHA", "*2\r\n$1\r\nB")],
         "OBJECT": [
             ("OBJECT FREQ k", "-ERR no access times are kept"), ("OBJECT IDLETIME k", "-ERR no access times are kept"),
         ],
-        "PEXPIRE": [("PEXPIRE k 1 XX LT", "-ERR XX together with LT is not supported")],
-        "PEXPIREAT": [("PEXPIREAT k 1 XX LT", "-ERR XX together with LT is not supported")],
-        "EXPIREAT": [("EXPIREAT k 1 XX LT", "-ERR XX together with LT is not supported")],
         "RANDOMKEY": [("RANDOMKEY", "$-1")],
-        "RENAME": [("RENAME a b", "-CROSSSLOT ")],
-        "RENAMENX": [("RENAMENX a b", "-CROSSSLOT ")],
         "SCAN": [("SCAN 123456", "-ERR cursor expired, start again at 0")],
-        "SELECT": [("SELECT 1", "-ERR DB index is out of range")],
         "UNLINK": [("UNLINK a b c", ":0")],
         "WAIT": [("WAIT 0 0", ":1")],
     ]

@@ -21,11 +21,19 @@ enum PeerTopic: UInt32 {
     case placement = 21
     /// The state of a replica, for the recovery of its group.
     case survivingReplica = 30
+    /// A batch of published messages, changed keys and subscriptions.
+    case messages = 50
+    /// A blocked client's order to a leader.
+    case wait = 40
+    /// The end of such an order.
+    case withdraw = 41
+    /// A count by database over some shards.
+    case census = 60
 }
 
 extension PeerTopic {
     /// Whether an answer takes time in proportion to the data; the timeout then limits only the receiver's silence.
-    var isLengthy: Bool { self == .shardQuery }
+    var isLengthy: Bool { self == .shardQuery || self == .census }
 }
 
 /// Takes the answer to a call.
@@ -38,12 +46,15 @@ extension Node {
     func handle(_ topic: PeerTopic, _ payload: [UInt8], from node: NodeID, reply: @escaping CallCompletion) throws {
         switch topic {
         case .leaders: noteClaims(try LeaderClaims(decoding: payload), of: node)
-        case .shardQuery: readAvailableShards(try ShardQuery(decoding: payload)) { reply($0.map(\.encoded)) }
+        case .shardQuery, .census: readAvailableShards(try ShardQuery(decoding: payload)) { reply($0.map(\.encoded)) }
+        case .messages: messageLinks.receive(payload, from: node, reply: reply)
         case .fact: try proposeFact(payload)
         case .leadership: handOverIfFit(try LeadershipRequest(decoding: payload))
         case .introduction: meet(try Introduction(decoding: payload))
         case .report: reply(.success(makeReport().encoded))
         case .placement: describePlacement(reply: reply)
+        case .wait: takeWait(try WaitOrder(decoding: payload), from: node, reply: reply)
+        case .withdraw: try withdrawWait(payload)
         case .survivingReplica: reply(.success(try describeSurvivor(payload)))
         }
     }

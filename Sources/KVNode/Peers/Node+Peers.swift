@@ -94,6 +94,7 @@ extension Node: PeerReceiver {
         formIfComplete()
         introduceVoters(to: hello.node)
         announceLeaders(to: hello.node)
+        updateMessageLink(to: hello.node)
         retryWaiting()
         turnEnd.ask()
     }
@@ -104,7 +105,9 @@ extension Node: PeerReceiver {
         log.info("peer disconnected", metadata: ["peer": "\(node)", "closedByPeer": "\(closedByPeer)"])
         failProxies(to: node)
         noteClaims(LeaderClaims(), of: node)
+        updateMessageLink(to: node)
         failCalls(to: node)
+        dismissWaiters { $1 == node }
         for group in sortedGroups {
             if closedByPeer { group.leaderConnectionClosed(node) }
             group.peerUnreachable(node)
@@ -168,7 +171,7 @@ package enum PeerProtocol {
     /// The peer protocols that this version speaks.
     package static let supported: ClosedRange<UInt32> = 1...1
     /// The newest feature level that this version supports: 2 has more groups than two, and shards that move between them.
-    package static let featureLevel: UInt32 = 4
+    package static let featureLevel: UInt32 = 5
     /// The level to which a cluster rises automatically; it still allows a downgrade to the previous release.
     package static let usualFeatureLevel: UInt32 = 1
 }

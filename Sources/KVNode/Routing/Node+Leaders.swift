@@ -53,6 +53,7 @@ extension Node {
         remote.isPlaced = state.placement != nil || groups[GroupID(1)] == nil
         remote.holders = remote.isPlaced ? GroupHolders(state, seenFrom: settings.node) : GroupHolders()
         announceLeaders()
+        if shardMap != former { dismissMisplacedWaiters() }
         guard remote.isPlaced, shardMap != former else { return }
         for (old, new) in zip(former.owners, shardMap.owners) where old.group != new.group {
             expectRefusals(from: old.group)
@@ -82,8 +83,10 @@ extension Node {
 
     /// Sends waiting requests to the new leaders of these groups.
     func leadersChanged(of changed: [GroupID]) {
+        noteLeadersForTracking(of: changed)
         if remote.isPlaced { sendForwarded() }
         for group in changed { proxies.leaderChanged(of: group, to: leader(of: group)) }
+        for client in blockedClients { client.leadersChanged() }
         releaseFollowing()
         retryWaiting()
     }

@@ -20,6 +20,7 @@ extension Node {
         if isFormed {
             for group in sortedGroups { group.apply() }
         }
+        sendMessages()
         let ready = repliesReady
         repliesReady.removeAll(keepingCapacity: true)
         for proxy in ready { proxy.sendReplies() }

@@ -52,6 +52,8 @@ package struct NodeSettings: Sendable {
     package var leaderWaitersMax: Int
     /// How many unfinished SCANs are remembered; the oldest goes first.
     package var scanPositionsMax = 16_384
+    /// The keyspace notifications that are published until CONFIG SET chooses others.
+    package var keyspaceFlags: KeyspaceFlags = []
     /// How many requests may be on their way to other nodes.
     package var proxiedRequestsMax: Int
     /// From how many nanoseconds on a request is kept and logged as slow; 0 for never.

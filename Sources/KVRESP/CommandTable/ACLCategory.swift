@@ -3,14 +3,17 @@
 /// Access control does not use categories.
 enum ACLCategory: String {
     case keyspace, string, hash, list, set, sortedset, bitmap
-    case read, write, fast, slow
-    case admin, dangerous, connection, transaction, scripting
+    case hyperloglog, geo, stream
+    case read, write, fast, slow, blocking
+    case admin, dangerous, connection, transaction, scripting, pubsub
 
     /// Whether commands of this category are also `read` or `write`, according to their flags.
     var isAboutData: Bool {
         switch self {
         case .keyspace, .string, .hash, .list, .set, .sortedset, .bitmap: true
-        case .read, .write, .fast, .slow, .admin, .dangerous, .connection, .transaction, .scripting: false
+        case .hyperloglog, .geo, .stream: true
+        case .read, .write, .fast, .slow, .blocking, .admin, .dangerous, .connection, .transaction, .scripting, .pubsub:
+            false
         }
     }
 }

@@ -1,7 +1,7 @@
 /// Everything that the server knows about one command.
 struct Command: Sendable {
     struct Flags: OptionSet, Sendable {
-        let rawValue: UInt16
+        let rawValue: UInt32
         static let readOnly = Flags(rawValue: 1 << 0)
         static let write = Flags(rawValue: 1 << 1)
         static let fast = Flags(rawValue: 1 << 2)
@@ -27,6 +27,8 @@ struct Command: Sendable {
         static let allowedInScripts = Flags(rawValue: 1 << 13)
         /// A read whose reply can be too long for a transaction.
         static let mayBeLong = Flags(rawValue: 1 << 14)
+        /// Can wait for an element.
+        static let blocking = Flags(rawValue: 1 << 24)
     }
 
     /// Parses the arguments, then either replies or adds requests to the connection's batch.
@@ -82,7 +84,7 @@ struct Command: Sendable {
         if worksOnNamedKeys || flags.contains(.allowedInScripts) { return command }
         let worksOnAllKeys = keys.first == 0 && command.categories.contains(.keyspace)
         command.reasonAgainstScripts =
-            worksOnAllKeys ? "it works on all keys, but a script is limited to one slot" : reason
+            worksOnAllKeys ? "it works on all keys, but a script is limited to one group" : reason
         return command
     }
 
@@ -108,8 +110,10 @@ struct Command: Sendable {
         var names: [String] = []
         if flags.contains(.write) { names.append("write") }
         if flags.contains(.readOnly) { names.append("readonly") }
+        if flags.contains(.blocking) { names.append("blocking") }
         if flags.contains(.fast) { names.append("fast") }
         if flags.contains(.admin) { names.append("admin") }
+        if categories.contains(.pubsub) { names.append("pubsub") }
         if flags.contains(.loading) { names.append("loading") }
         if flags.contains(.alone) { names.append("no_multi") }
         if flags.contains(.script) || keys.movable != nil { names.append("movablekeys") }

@@ -4,8 +4,9 @@
 /// To add a command, add its entry and its handler to that file. To add a group, also list it in `all`.
 struct CommandGroup: Sendable {
     static let all: [CommandGroup] = [
-        .string, .hash, .list, .set, .sortedSet, .bitmap, .generic, .connection, .server, .transactions, .session,
-        .cluster, .scripting, .dump,
+        .string, .hash, .list, .set, .sortedSet, .blockingList, .blockingSortedSet, .bitmap, .hyperLogLog, .geo,
+        .stream, .generic, .connection, .server, .transactions, .session,
+        .cluster, .pubSub, .scripting, .dump, .acl, .inspection,
     ]
 
     let commands: [Command]

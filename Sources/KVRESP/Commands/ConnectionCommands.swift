@@ -1,4 +1,5 @@
 import KVAccess
+import KVBase
 import KVService
 import NIOCore
 
@@ -20,7 +21,7 @@ private let entries: [Command] = [
     Command("echo", 2, [.fast, .allowedInScripts], "Returns the argument.") { (client, arguments) throws(RESPError) in
         try client.echo(arguments)
     },
-    Command("select", 2, [.fast, .loading], "Chooses the database; only 0 exists.") {
+    Command("select", 2, [.fast, .loading, .allowedInScripts], "Chooses one of the databases 0 to 15.") {
         (client, arguments) throws(RESPError) in
         try client.select(arguments)
     },
@@ -47,15 +48,21 @@ private let entries: [Command] = [
 ]
 
 private let clientSubcommands: [Subcommand] = [
+    Subcommand("caching", 3, "CACHING YES|NO", "Tracks or skips the keys of the next command, with OPTIN or OPTOUT."),
     Subcommand("getname", 2, "GETNAME", "Returns the name of this connection."),
-    Subcommand("getredir", 2, "GETREDIR", "Returns -1, because keys are not tracked."),
+    Subcommand(
+        "getredir",
+        2,
+        "GETREDIR",
+        "Returns the client that gets the invalidations: 0 for this one, -1 for none."
+    ),
     Subcommand("id", 2, "ID", "Returns this connection's id."),
     Subcommand("info", 2, "INFO", "Returns the line of this connection in CLIENT LIST."),
     Subcommand(
         "kill",
         -3,
         categories: [.admin, .dangerous],
-        "KILL address:port | [ID n] [ADDR address:port] [LADDR address:port] [USER name] [TYPE type] [SKIPME yes|no]",
+        "KILL address:port | [ID n] [ADDR address:port] [LADDR address:port] [USER name] [TYPE type] [MAXAGE s] [SKIPME yes|no]",
         "Closes the connections that match all filters; administrators only."
     ),
     Subcommand(
@@ -65,6 +72,7 @@ private let clientSubcommands: [Subcommand] = [
         "LIST [TYPE normal|master|replica|pubsub | ID n …]",
         "Lists the connections; administrators only."
     ),
+    Subcommand("unblock", -3, "UNBLOCK id [TIMEOUT|ERROR]", "Ends the wait of a blocked client."),
     Subcommand(
         "no-evict",
         3,
@@ -73,28 +81,35 @@ private let clientSubcommands: [Subcommand] = [
         "Changes nothing: no connection is closed to save memory."
     ),
     Subcommand("no-touch", 3, "NO-TOUCH ON|OFF", "Changes nothing: no access times are kept."),
-    Subcommand("reply", 3, "REPLY ON", "Changes nothing: replies are always on."),
+    Subcommand(
+        "pause",
+        -3,
+        categories: [.admin, .dangerous],
+        "PAUSE milliseconds [WRITE|ALL]",
+        "Holds back the commands of this node's Redis clients; administrators only."
+    ),
+    Subcommand("reply", 3, "REPLY ON|OFF|SKIP", "Turns replies on or off, or skips the next one."),
     Subcommand("setinfo", 4, "SETINFO LIB-NAME|LIB-VER text", "Says which library the client uses."),
     Subcommand("setname", 3, "SETNAME name", "Names this connection."),
-    Subcommand("tracking", -3, "TRACKING OFF", "Changes nothing: keys are not tracked."),
+    Subcommand(
+        "tracking",
+        -3,
+        "TRACKING ON|OFF [REDIRECT id] [BCAST] [PREFIX prefix …] [OPTIN] [OPTOUT] [NOLOOP]",
+        "Reports changes to the keys that this client may have cached."
+    ),
+    Subcommand("trackinginfo", 2, "TRACKINGINFO", "Returns the tracking options of this connection."),
+    Subcommand("unpause", 2, categories: [.admin, .dangerous], "UNPAUSE", "Ends a pause; administrators only."),
     .help,
 ]
 
-private let refusals: [RefusedCommands] = [
-    RefusedCommands(
-        of: "client",
-        "pause unpause",
-        "clients cannot be paused; every acknowledged write is already on a majority"
-    ),
-    RefusedCommands(of: "client", "unblock", "there are no blocking commands"),
-    RefusedCommands(of: "client", "caching trackinginfo", "key tracking is not supported"),
-]
+private let refusals: [RefusedCommands] = []
 
 // MARK: Handlers
 
 extension RESPConnection {
     fileprivate func ping(_ arguments: Arguments) throws(RESPError) {
         guard arguments.count <= 2 else { throw .wrongArity("ping") }
+        if isInSubscriberMode, capture == nil { return pingAsSubscriber(arguments) }
         reply { output, _ in
             if arguments.count == 2 { output.writeBulk(arguments[1]) } else { output.writeStaticString("+PONG\r\n") }
         }
@@ -102,12 +117,6 @@ extension RESPConnection {
 
     fileprivate func echo(_ arguments: Arguments) throws(RESPError) {
         reply { output, _ in output.writeBulk(arguments[1]) }
-    }
-
-    fileprivate func select(_ arguments: Arguments) throws(RESPError) {
-        let index = try arguments.databaseIndex(1)
-        guard index == 0 else { throw .line("ERR DB index is out of range") }
-        replyOK()
     }
 
     fileprivate func quit(_ arguments: Arguments) throws(RESPError) {
@@ -118,8 +127,12 @@ extension RESPConnection {
     fileprivate func resetConnection(_ arguments: Arguments) throws(RESPError) {
         // Earlier commands still run as the previous user.
         submitBatch()
+        stopListening()
         isRESP3 = false
         consistency = .linearizable
+        database = .first
+        resumeReplies()
+        stopMonitoring()
         queue = nil
         watch.removeAll()
         service.begin(as: nil)
@@ -243,15 +256,13 @@ extension RESPConnection {
                 throw .line("NOPERM only administrators may list or close other connections")
             }
             if arguments.matches(1, "LIST") { try listClients(arguments) } else { try killClients(arguments) }
+        } else if arguments.matches(1, "UNBLOCK") {
+            try unblockClient(arguments)
         } else if arguments.matches(1, "REPLY") {
-            guard arguments.matches(2, "ON") else { throw .line("ERR CLIENT REPLY: only ON is supported") }
-            replyOK()
-        } else if arguments.matches(1, "TRACKING") {
-            guard arguments.matches(2, "OFF") else { throw .line("ERR CLIENT TRACKING: only OFF is supported") }
-            replyOK()
-        } else if arguments.matches(1, "GETREDIR") {
-            reply { output, _ in output.writeNumber(-1) }
-        } else {
+            try setReplyMode(arguments)
+        } else if arguments.matches(1, "PAUSE") || arguments.matches(1, "UNPAUSE") {
+            try pauseClients(arguments)
+        } else if try !runTrackingSubcommand(arguments) {
             // NO-EVICT and NO-TOUCH.
             guard arguments.matches(2, "ON") || arguments.matches(2, "OFF") else { throw .syntax }
             replyOK()
@@ -291,7 +302,7 @@ extension RESPConnection {
     fileprivate func listClients(_ arguments: Arguments) throws(RESPError) {
         if arguments.count == 2 { return tell(of: shared.clients) }
         if arguments.count == 4, arguments.matches(2, "TYPE") {
-            return tell(of: try isNormal(arguments, 3) ? shared.clients : [])
+            return tell(of: shared.clients.filter(try typeFilter(arguments, 3)))
         }
         guard arguments.count > 3, arguments.matches(2, "ID") else { throw .syntax }
         var asked: Set<UInt64> = []
@@ -302,14 +313,17 @@ extension RESPConnection {
         tell(of: shared.clients.filter { asked.contains($0.id) })
     }
 
-    /// Parses a client type; all connections are of the type `normal`.
-    private func isNormal(_ arguments: Arguments, _ index: Int) throws(RESPError) -> Bool {
-        if arguments.matches(index, "NORMAL") { return true }
+    /// Parses a client type; subscribers are of the type `pubsub`, and all other connections are `normal`.
+    private func typeFilter(_ arguments: Arguments, _ index: Int) throws(RESPError) -> (ClientInfo) -> Bool {
+        let wantsSubscribers = arguments.matches(index, "PUBSUB")
+        if wantsSubscribers || arguments.matches(index, "NORMAL") {
+            return { $0.names.withLock { $0.listening.isSubscriber } == wantsSubscribers }
+        }
         guard
             arguments.matches(index, "MASTER") || arguments.matches(index, "REPLICA")
-                || arguments.matches(index, "SLAVE") || arguments.matches(index, "PUBSUB")
+                || arguments.matches(index, "SLAVE")
         else { throw .line("ERR Unknown client type '\(arguments.text(index))'") }
-        return false
+        return { _ in false }
     }
 
     /// CLIENT KILL address, or CLIENT KILL [ID id] [ADDR address] [LADDR address] [USER name] [TYPE type] [SKIPME yes|no].
@@ -339,7 +353,7 @@ extension RESPConnection {
                 }
                 chosen.id = UInt64(id)
             } else if arguments.matches(index, "TYPE") {
-                chosen.isNormal = try isNormal(arguments, index + 1)
+                chosen.hasType = try typeFilter(arguments, index + 1)
             } else if arguments.matches(index, "ADDR") {
                 chosen.address = arguments.text(index + 1)
             } else if arguments.matches(index, "LADDR") {
@@ -348,6 +362,13 @@ extension RESPConnection {
                 let name = arguments.text(index + 1)
                 guard shared.isUser(name) else { throw .line("ERR No such user '\(name)'") }
                 chosen.user = name
+            } else if arguments.matches(index, "MAXAGE") {
+                guard let seconds = decimal(arguments[index + 1]) else {
+                    throw .line("ERR maxage is not an integer or out of range")
+                }
+                guard seconds > 0 else { throw .line("ERR maxage should be greater than 0") }
+                let now = shared.settings.now()
+                chosen.connectedBy = now - min(now / 1_000, UInt64(seconds)) * 1_000
             } else if arguments.matches(index, "SKIPME") {
                 guard arguments.matches(index + 1, "YES") || arguments.matches(index + 1, "NO") else { throw .syntax }
                 chosen.sparesOwn = arguments.matches(index + 1, "YES")
@@ -365,12 +386,14 @@ private struct ClientChoice {
     var address: String?
     var localAddress: String?
     var user: String?
-    var isNormal = true
+    /// In milliseconds since 1970.
+    var connectedBy = UInt64.max
+    var hasType: (ClientInfo) -> Bool = { _ in true }
     var sparesOwn = false
 
     func includes(_ info: ClientInfo) -> Bool {
-        isNormal && (id.map { $0 == info.id } ?? true) && (address.map { $0 == info.remoteAddress } ?? true)
-            && (localAddress.map { $0 == info.localAddress } ?? true)
+        hasType(info) && (id.map { $0 == info.id } ?? true) && (address.map { $0 == info.remoteAddress } ?? true)
+            && info.connectedAt <= connectedBy && (localAddress.map { $0 == info.localAddress } ?? true)
             && (user.map { name in info.names.withLock { $0.user == name } } ?? true)
     }
 }

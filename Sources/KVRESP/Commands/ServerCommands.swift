@@ -1,4 +1,5 @@
 import KVAccess
+import KVBase
 import KVService
 import NIOCore
 import Synchronization
@@ -36,7 +37,7 @@ private let entries: [Command] = [
         [.readOnly, .waitsForWrites, .alone],
         categories: [.keyspace],
         routing: .allShards(.sum),
-        "Counts the keys."
+        "Counts the keys of the selected database."
     ) { (client, arguments) throws(RESPError) in
         try client.countKeys(arguments)
     },
@@ -46,9 +47,9 @@ private let entries: [Command] = [
         [.write, .admin, .alone],
         categories: [.keyspace, .dangerous],
         routing: .allShards(.allSucceeded),
-        "Removes all keys."
+        "Removes the keys of all databases."
     ) { (client, arguments) throws(RESPError) in
-        try client.flush(arguments)
+        try client.flush(.all, arguments)
     },
     Command(
         "flushdb",
@@ -56,9 +57,9 @@ private let entries: [Command] = [
         [.write, .admin, .alone],
         categories: [.keyspace, .dangerous],
         routing: .allShards(.allSucceeded),
-        "Removes all keys."
+        "Removes the keys of the selected database."
     ) { (client, arguments) throws(RESPError) in
-        try client.flush(arguments)
+        try client.flush(DatabaseSet(client.database), arguments)
     },
     Command(
         "memory",
@@ -164,7 +165,7 @@ private let commandSubcommands: [Subcommand] = [
 ]
 
 private let refusals: [RefusedCommands] = [
-    RefusedCommands("swapdb", "only database 0 exists"),
+    RefusedCommands("swapdb", "it would have to rewrite every key of both databases; use MOVE for single keys"),
     RefusedCommands(
         "save bgsave lastsave",
         "every acknowledged write is already on a majority's disks; for a backup, use kvctl snapshot save"
@@ -173,10 +174,7 @@ private let refusals: [RefusedCommands] = [
     RefusedCommands("replicaof slaveof psync replconf sync", "use kvctl member to change the membership"),
     RefusedCommands("failover", "use kvctl member transfer-leader to change the leader"),
     RefusedCommands("shutdown", "stop the process with a signal or with kvctl member stop"),
-    RefusedCommands("acl", "use kvctl user to manage users and permissions"),
-    RefusedCommands("module", "there are no modules"),
     RefusedCommands("lolwut", "it is not supported: INFO shows the version"),
-    RefusedCommands("latency monitor", "it is not supported: see the metrics and SLOWLOG"),
     RefusedCommands("debug", "it is not supported"),
     RefusedCommands(
         of: "memory",
@@ -203,7 +201,12 @@ extension RESPConnection {
         let shared = shared
         shared.service.status { [self] status in
             let map = shared.note(status)
-            let writer = InfoWriter(status: status, map: shared.settings.isRedirecting ? map : nil, shared: shared)
+            let writer = InfoWriter(
+                status: status,
+                map: shared.settings.isRedirecting ? map : nil,
+                shared: shared,
+                port: info.localPort
+            )
             // Without the count the section is empty; the reason is in the metrics.
             let answer: KeyCount.Answer = { [self] keys in
                 let text = writer.text(sections, keys: keys)
@@ -212,7 +215,7 @@ extension RESPConnection {
             // As DBSIZE: monitors of Redis Cluster add up what the masters say.
             let slots = shared.settings.isRedirecting ? map.ownSlots : nil
             if sections.contains("keyspace") {
-                service.count(.stale, in: slots) { answer(try? $0.get()) }
+                service.census(.stale, of: nil, in: slots) { answer(try? $0.get()) }
             } else if InfoWriter.showsKeyspace(sections), service.mayCount {
                 var moment = KeyCounting.Moment(status.groups, slots)
                 if slots == nil, status.locations.contains(where: { !$0.nodes.contains(status.node) }) {
@@ -254,9 +257,9 @@ extension RESPConnection {
 
     fileprivate func countKeys(_ arguments: Arguments) throws(RESPError) {
         let sequence = expectCustom(.read)
-        shared.findScope { [self, consistency] slots in
-            service.count(consistency, in: slots) { [self] result in
-                switch result {
+        shared.findScope { [self, consistency, database] slots in
+            service.census(consistency, of: database, in: slots) { [self] result in
+                switch result.map({ $0[database].keys }) {
                 case .failure(let error): fail(sequence, error)
                 case .success(let count): finish(sequence) { output, _ in output.writeNumber(Int64(clamping: count)) }
                 }
@@ -264,13 +267,13 @@ extension RESPConnection {
         }
     }
 
-    fileprivate func flush(_ arguments: Arguments) throws(RESPError) {
+    fileprivate func flush(_ databases: DatabaseSet, _ arguments: Arguments) throws(RESPError) {
         if arguments.count > 1 {
             let isKnown = arguments.matches(1, "ASYNC") || arguments.matches(1, "SYNC")
             guard arguments.count == 2, isKnown else { throw .syntax }
         }
         let sequence = expectCustom(.write)
-        service.submit(.clear) { [self] result in
+        service.submit(.clearDatabases(databases)) { [self] result in
             switch result {
             case .failure(let error): fail(sequence, error)
             case .success: finish(sequence) { output, _ in output.writeStaticString("+OK\r\n") }
@@ -352,14 +355,17 @@ extension RESPConnection {
     /// `appendfsync` is `always`, because every write is on a majority's disks before it is acknowledged.
     private var configuration: [(String, String)] {
         [
-            ("appendfsync", "always"), ("appendonly", "yes"), ("databases", "1"),
+            ("appendfsync", "always"), ("appendonly", "yes"), ("bind", info.localHost),
+            ("cluster-enabled", shared.settings.isRedirecting ? "yes" : "no"), ("daemonize", "no"),
+            ("databases", String(shared.settings.isRedirecting ? 1 : Database.count)),
             ("maxclients", String(shared.connectionsMax.load(ordering: .relaxed))), ("maxmemory", "0"),
-            ("maxmemory-policy", "noeviction"),
+            ("maxmemory-clients", "0"), ("maxmemory-policy", "noeviction"), ("maxmemory-samples", "5"),
+            ("port", info.localPort), ("replicaof", ""), ("slaveof", ""),
             ("proto-max-bulk-len", String(shared.limits.valueBytesMax)), ("save", ""),
             ("slowlog-log-slower-than", String(shared.slowLog.thresholdMicroseconds)),
             ("slowlog-max-len", String(shared.slowLog.lengthMax)),
             ("timeout", String(shared.settings.idleTimeout.components.seconds)),
-        ] + shared.packing.values
+        ] + shared.packing.values + messageSettings
     }
 
     /// CONFIG SET: changes settings of this node until it restarts; a fixed setting accepts only its current value.
@@ -367,13 +373,13 @@ extension RESPConnection {
         guard arguments.count % 2 == 0 else { throw .syntax }
         var changes: [() -> Void] = []
         var named: Set<String> = []
+        for word in stride(from: 2, to: arguments.count, by: 2).map(arguments.text)
+        where !named.insert(word.lowercased()).inserted {
+            throw .line("ERR CONFIG SET failed (possibly related to argument '\(word)') - duplicate parameter")
+        }
         let present = Dictionary(configuration) { first, _ in first }
         for index in stride(from: 2, to: arguments.count, by: 2) {
             let (name, value) = (arguments.text(index).lowercased(), arguments.text(index + 1))
-            guard named.insert(name).inserted else {
-                let word = arguments.text(index)
-                throw .line("ERR CONFIG SET failed (possibly related to argument '\(word)') - duplicate parameter")
-            }
             let (slowLog, connectionsMax) = (shared.slowLog, shared.connectionsMaxChange)
             switch name {
             case "slowlog-log-slower-than":
@@ -388,6 +394,8 @@ extension RESPConnection {
                 changes.append({ [number = try number(value, 1...Int64(shared.settings.connectionsMax), name)] in
                     connectionsMax(Int(number))
                 })
+            case Self.keyspaceSetting: changes.append(try keyspaceChange(to: value))
+            case Self.trackingSetting: changes.append(trackingChange(to: try number(value, 0...Int64.max, name)))
             // RESTORE always checks its payload.
             case "sanitize-dump-payload" where ["yes", "no", "clients"].contains(value): break
             case _ where PackingLimits.isSetting(name):
@@ -400,12 +408,13 @@ extension RESPConnection {
                     throw .line("ERR Unknown option or number of arguments for CONFIG SET - '\(name)'")
                 }
                 guard fixed == value else {
-                    throw .line("ERR CONFIG SET '\(name)' - the value is fixed at '\(fixed)' while the node runs")
+                    throw .line("ERR CONFIG SET '\(name)' - the setting is immutable, and stays '\(fixed)'")
                 }
             }
         }
         for change in changes { change() }
-        replyOK()
+        guard named.contains(Self.keyspaceSetting) else { return replyOK() }
+        replyWhenSettled(holdingCommands: true) { output, _ in output.writeSimple("OK") }
     }
 
     private func number(_ text: String, _ bounds: ClosedRange<Int64>, _ name: String) throws(RESPError) -> Int64 {

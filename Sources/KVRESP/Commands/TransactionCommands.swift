@@ -3,9 +3,9 @@ import KVService
 import NIOCore
 
 // Commands between MULTI and EXEC are queued. EXEC runs them into a `Capture` and submits one request, which becomes
-// one log entry. The entry applies atomically, or not at all if a watched key has changed. Without WATCH the keys
-// may be in several slots, as for MSET. A transaction that only reads one slot needs no log entry, unless earlier
-// writes of the connection are in flight.
+// one log entry. The entry applies atomically, or not at all if a watched key has changed. If its parts for several slots
+// depend on each other, the leader's lane decides them first. A transaction that only reads one slot needs no log entry,
+// unless earlier writes of the connection are in flight.
 
 extension CommandGroup {
     /// Commands that make several commands atomic.
@@ -79,7 +79,7 @@ extension RESPConnection {
         var keys: [[UInt8]] = []
         for index in 1...parts { keys.append(Array(try key(arguments, index))) }
         let slots = Set((watch.keys.map(\.key) + keys).map { Slot(key: $0) })
-        guard slots.count == 1 else { throw .crossSlot }
+        if slots.count > 1 { try requireSpanning() }
         let tag = expect(parts: parts, .watched, .read)
         pending[tag >> 20].aggregate?.versions = Array(repeating: 0, count: parts)
         watch.ask(keys)
@@ -96,6 +96,10 @@ extension RESPConnection {
         watch.removeAll()
         guard !queue.isRefused else {
             throw .line("EXECABORT Transaction discarded because of previous errors.")
+        }
+        if let survey = queue.commands.first, isSurvey(survey.index) {
+            guard stamp == nil else { throw .line("EXECABORT a session cannot hold this command; send it on its own") }
+            return runSurveys(queue)
         }
         guard !watched.isBroken else { throw .line("EXECABORT a watched key could not be read; nothing was done") }
         let first = batch.items.count
@@ -126,7 +130,11 @@ extension RESPConnection {
         let command = shared.table.commands[index]
         current.command = CommandTable.Index(index)
         guard command.accepts(argumentCount: arguments.count) else { return refuseArity(of: command.name) }
-        guard !entry.flags.contains(.alone) else {
+        if let refusal = refusalAmongSurveys(index) {
+            queue?.isRefused = true
+            return replyError(refusal)
+        }
+        guard !entry.flags.contains(.alone) || isSurvey(index) else {
             queue?.isRefused = true
             return replyError("ERR '\(command.name)' is not supported in a transaction")
         }
@@ -137,7 +145,8 @@ extension RESPConnection {
             queue?.isRefused = true
             return replyError("ERR the transaction is too long: send less between MULTI and EXEC")
         }
-        queue?.append(index, arguments, mayWrite: entry.flags.contains(.write))
+        queue?.append(index, arguments, mayWrite: entry.flags.contains(.write) || entry.flags.contains(.publishes))
+        if command.flags.contains(.script), command.name.hasPrefix("fcall") { refreshCatalogForTransaction() }
         reply { output, _ in output.writeSimple("QUEUED") }
     }
 }

@@ -15,6 +15,8 @@ final class LoopContext: @unchecked Sendable {
     }
 
     let eventLoop: any EventLoop
+    /// Made for the first subscriber or tracking client.
+    var station: MessageStation?
     let scripts: ScriptPace
     private let operations: [OperationMetrics]
     private let isCounting: Bool

@@ -8,6 +8,11 @@ extension RESPConnection {
     /// Runs the command that the parser found.
     /// - Returns: false if the command must wait for earlier ones; nothing was done in that case.
     func execute(_ bytes: UnsafeRawBufferPointer) -> Bool {
+        guard tentativeSelection == nil || settleSelection() else { return false }
+        return replyMode == .on ? dispatch(bytes) : dispatchSilently(bytes)
+    }
+
+    func dispatch(_ bytes: UnsafeRawBufferPointer) -> Bool {
         parser.ranges.withUnsafeBufferPointer { ranges in
             guard let base = bytes.baseAddress ?? UnsafeRawPointer(bitPattern: 1) else { return true }
             let arguments = Arguments(base: base, ranges: ranges)
@@ -23,10 +28,11 @@ extension RESPConnection {
                 return true
             }
             let entry = table.entries[index]
-            if isAuthenticating || isScripting { return false }
+            if isAuthenticating || isScripting || isTakenByLoneCommand { return false }
             if let refusal = refusal(of: entry) {
                 current.command = CommandTable.Index(index)
                 queue?.isRefused = true
+                if !service.isLocked { noteDenial(.command, of: index) }
                 replyError(refusal)
                 return true
             }
@@ -36,8 +42,13 @@ extension RESPConnection {
                 replyError(refusal.text)
                 return true
             }
+            if let listening, let isTaken = intercept(index, listening) { return isTaken }
+            if shared.oversight.pause.isOn, isHeldByPause(index, arguments) { return false }
+            // EXEC runs a survey without further ordering, so earlier commands must end before it is queued.
+            if queue != nil, !pending.isEmpty, isSurvey(index) { return false }
             if entry.flags.contains(.admin) { audit(table.commands[index], arguments) }
             if queue != nil, !entry.flags.contains(.transaction) {
+                if entry.flags.contains(.publishes), submitted.writes + batched.writes > 0 { return false }
                 enqueue(index, entry, arguments)
                 return true
             }
@@ -48,12 +59,15 @@ extension RESPConnection {
                 refuseArity(of: table.commands[index].name)
                 return true
             }
+            if shared.oversight.monitors.count > 0 { showToMonitors(index, arguments) }
+            if listening != nil { trackReads(index, arguments) }
             do throws(RESPError) {
                 if turn == .behindWrite {
                     try readBehindWrite(index, arguments)
                 } else {
-                    try table.handlers[index](self, arguments)
+                    try invoke(index, arguments)
                 }
+                if listening != nil { trackWrites(index, arguments) }
             } catch {
                 replyError(error.text)
             }
@@ -90,22 +104,26 @@ extension RESPConnection {
     /// Returns an argument as a key, or throws if it is too long.
     func key(_ arguments: Arguments, _ index: Int) throws(RESPError) -> UnsafeRawBufferPointer {
         let key = arguments[index]
-        guard key.count <= shared.limits.keyBytesMax else {
-            throw .line("ERR key of \(key.count) bytes is over the limit of \(shared.limits.keyBytesMax)")
-        }
+        try requireLength(ofKey: key)
         return key
     }
 
-    /// Throws unless all keys are in one slot; keys start at the first argument and are `step` apart.
-    func requireOneSlot(_ arguments: Arguments, step: Int) throws(RESPError) {
+    @inline(__always)
+    func requireLength(ofKey key: some RandomAccessCollection<UInt8>) throws(RESPError) {
+        guard !shared.limits.allows(key: key) else { return }
+        let count = Database.name(of: key).count
+        let limit = min(shared.limits.keyBytesMax, Limits.keyBytesMax - (key.count - count))
+        throw .line("ERR key of \(count) bytes is over the limit of \(limit)")
+    }
+
+    /// Whether the keys are in several slots; keys start at the first argument and are `step` apart.
+    func hasSeveralSlots(_ arguments: Arguments, step: Int) -> Bool {
         let slot = Slot(key: arguments[1])
-        for index in stride(from: 1 + step, to: arguments.count, by: step) where Slot(key: arguments[index]) != slot {
-            throw .crossSlot
-        }
+        return stride(from: 1 + step, to: arguments.count, by: step).contains { Slot(key: arguments[$0]) != slot }
     }
 
     /// Requires one slot on the cluster listener, as Redis Cluster does.
     func requireOneSlotIfRedirecting(_ arguments: Arguments, step: Int = 1) throws(RESPError) {
-        if shared.settings.isRedirecting { try requireOneSlot(arguments, step: step) }
+        if shared.settings.isRedirecting, hasSeveralSlots(arguments, step: step) { throw .crossSlot }
     }
 }

@@ -57,6 +57,7 @@ extension RESPConnection {
                 shape: shape,
                 access: access,
                 isRESP3: isRESP3,
+                isSilent: isSilent,
                 command: current.command,
                 startedAt: current.startedAt
             )
@@ -67,14 +68,19 @@ extension RESPConnection {
     func reply(_ outcome: OperationOutcome = .ok, _ write: (inout ByteBuffer, _ isRESP3: Bool) -> Void) {
         if let capture { return capture.reply(write, isRESP3: isRESP3) }
         loop.record(current.command, outcome, startedAt: current.startedAt)
+        if !isSilent { writeInOrder(outcome, write: { write(&$0, isRESP3) }) }
+    }
+
+    /// Writes behind the replies to all earlier commands.
+    func writeInOrder(_ outcome: OperationOutcome = .ok, write: (inout ByteBuffer) -> Void) {
         if pending.isEmpty {
             let start = output.writerIndex
-            write(&output, isRESP3)
+            write(&output)
             if outcome == .failed { shared.errors.count(output, from: start) }
         } else {
             let sequence = take(.custom, .none)
             let offset = pending.stash.writerIndex
-            write(&pending.stash, isRESP3)
+            write(&pending.stash)
             if outcome == .failed { shared.errors.count(pending.stash, from: offset) }
             pending.stashed(sequence, from: offset)
         }
@@ -164,6 +170,8 @@ extension RESPConnection {
         }
         settle(slot.access)
         if reply.outcome == .failed { shared.reject(reply.error) }
+        if reply.outcome == .failed, listening != nil { distrustOwnWrites() }
+        if reply.outcome == .failed, reply.error?.code == .permissionDenied { noteDenial(.key, of: Int(slot.command)) }
         if let aggregate = slot.aggregate {
             if slot.shape.isWhole { return finish(sequence, slot, aggregate, reply) }
             aggregate.take(part: Int(tag & 0xfffff), reply, bytesMax: shared.settings.outputBytesMax)
@@ -179,6 +187,7 @@ extension RESPConnection {
             longReplies.commandCount -= 1
         }
         let outcome = reply.operationOutcome
+        if slot.isSilent { return emit(sequence, slot, outcome) { _ in } }
         if sequence == pending.head {
             let start = output.writerIndex
             output.write(reply, as: slot.shape, isRESP3: slot.isRESP3, now: shared.settings.now)
@@ -225,15 +234,22 @@ extension RESPConnection {
         _ write: (inout ByteBuffer) -> Void
     ) {
         pending[sequence].aggregate = nil
+        defer {
+            if let capture = slot.aggregate?.capture, capture.hasTakenEffect {
+                for action in capture.actions { action() }
+            }
+        }
         if sequence == pending.head {
             let start = output.writerIndex
             write(&output)
             shared.errors.count(output, from: start, slot)
+            if slot.isSilent { output.moveWriterIndex(to: start) }
             pending.advance(&output)
         } else {
             let offset = pending.stash.writerIndex
             write(&pending.stash)
             shared.errors.count(pending.stash, from: offset, slot)
+            if slot.isSilent { pending.stash.moveWriterIndex(to: offset) }
             pending.stashed(sequence, from: offset)
             pending.compactStash()
         }

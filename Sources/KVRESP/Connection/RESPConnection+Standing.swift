@@ -92,15 +92,21 @@ extension RESPConnection {
 }
 
 extension ClientInfo {
+    /// The parts of the address at which the client has reached the node.
+    var localHost: String { String(localAddress.dropLast(localPort.count + 1).filter { $0 != "[" && $0 != "]" }) }
+    var localPort: String { String(localAddress.split(separator: ":").last ?? "") }
+
     /// The client's line of CLIENT LIST.
     func line(now: UInt64, _ table: CommandTable) -> String {
         let names = names.withLock { $0 }
         let age = now > connectedAt ? (now - connectedAt) / 1_000 : 0
         let isQueuing = standing.load.withLock { $0.queued >= 0 }
-        let flags = (isQueuing ? "x" : "") + (names.isReadOnly ? "r" : "")
+        let flags =
+            (names.isMonitor ? "O" : "") + names.listening.flags + (isQueuing ? "x" : "") + (names.isBlocked ? "b" : "")
+            + (names.isReadOnly ? "r" : "")
         return "id=\(id) addr=\(remoteAddress) laddr=\(localAddress) fd=-1 name=\(names.name) age=\(age)"
-            + " idle=\(standing.idleSeconds) flags=\(flags.isEmpty ? "N" : flags) db=0 sub=0 psub=0 ssub=0 \(standing.sizes) events=r"
-            + " cmd=\(standing.commandName(in: table)) user=\(names.user) redir=-1 resp=\(names.isRESP3 ? 3 : 2)"
+            + " idle=\(standing.idleSeconds) flags=\(flags.isEmpty ? "N" : flags) db=\(names.database) \(names.listening.counts) \(standing.sizes) events=r"
+            + " cmd=\(standing.commandName(in: table)) user=\(names.user) redir=\(names.listening.redirect) resp=\(names.isRESP3 ? 3 : 2)"
             + " lib-name=\(names.libraryName) lib-ver=\(names.libraryVersion)"
     }
 }

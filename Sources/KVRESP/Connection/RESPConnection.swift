@@ -35,6 +35,8 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
     var strangerLimit: Scheduled<Void>?
     /// Whether a script is running; later commands wait for it.
     var isScripting = false
+    var loneCommand: LoneCommand?
+    var blocking = Blocking()
     let mailbox = ReplyMailbox()
     var letters = ReplyMailbox.Letters()
     private var context: ChannelHandlerContext?
@@ -46,7 +48,7 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
     var heldBytes = 0
     private var isPaused = false
     var isReadHeld = false
-    private var inputHasEnded = false
+    private(set) var inputHasEnded = false
     private var isProcessing = false
 
     /// Checked periodically to close idle and slow connections.
@@ -88,6 +90,13 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
     // The client's options.
     var isRESP3 = false
     var consistency = Consistency.linearizable
+    var database = Database.first
+    var tentativeSelection: TentativeSelection?
+    var replyMode = ReplyMode.on
+    /// Whether the reply to the command that is being dispatched will be dropped.
+    var isSilent = false
+    var isMonitor = false
+    var listening: Listening?
 
     init(_ shared: RESPShared, _ loop: LoopContext, _ info: ClientInfo) {
         self.shared = shared
@@ -102,7 +111,7 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
     var channel: (any Channel)? { context?.channel }
 
     /// Whether it waits for the node: for answers, or for its turn.
-    var isWaitedFor: Bool { !pending.isEmpty || isPaused || isAuthenticating || isClosing }
+    var isWaitedFor: Bool { !pending.isEmpty || isPaused || isAuthenticating || isMonitor || isClosing }
 
     /// Whether it has begun a command and not ended it.
     var hasPartOfCommand: Bool { input.readableBytes > 0 }
@@ -153,6 +162,7 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
         // The client will send no more but may still read: what is complete is answered, then we close.
         if !isPaused { stopReading() }
         inputHasEnded = true
+        interruptBlocking(Self.inputEndedLine)
         markDirty()
     }
 
@@ -162,11 +172,16 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
         input = ByteBuffer()
         output = ByteBuffer()
         batch.removeAll()
+        interruptBlocking(nil)
+        loneCommand = nil
         longReplies = LongReplies()
         queue = nil
         watch.removeAll()
         countInput()
         forgetUnread()
+        stopMonitoring()
+        shared.oversight.pause.forget(self)
+        stopListening()
         shared.remove(info)
         context.fireChannelInactive()
     }
@@ -280,14 +295,10 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
     func turnEnded() {
         isDirty = false
         guard let context, !isClosed, ending != .cut else { return }
-        let count = output.readableBytes
-        if count > 0 {
-            shared.sentBytes.add(UInt64(count))
-            context.writeAndFlush(Self.wrapOutboundOut(output), promise: nil)
-            if output.capacity > 256 * 1024 { output = ByteBuffer() } else { output.clear() }
-            if !isWritable { leaveUnread(count) }
-        }
+        if listening != nil { continuePushes() }
+        writeOutput(context)
         if !longReplies.isEmpty { continueLongReply() }
+        if loneCommand != nil { startLoneCommand() }
         if isPaused, !isClosing, requestsInFlight <= shared.settings.requestsInFlightMax / 2 || pending.isEmpty {
             resume(context)
         }
@@ -296,6 +307,20 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
         if isEmpty, isClosing || (inputHasEnded && !isPaused) {
             if ending == .afterError, !inputHasEnded { linger(context) } else { context.close(promise: nil) }
         }
+    }
+
+    private func writeOutput(_ context: ChannelHandlerContext) {
+        let count = output.readableBytes
+        guard count > 0 else { return }
+        shared.sentBytes.add(UInt64(count))
+        context.writeAndFlush(Self.wrapOutboundOut(output), promise: nil)
+        if output.capacity > 256 * 1024 { output = ByteBuffer() } else { output.clear() }
+        if !isWritable { leaveUnread(count) }
+    }
+
+    /// Writes before the turn ends, unless a command is running: a failed write would free the input under it.
+    func writeOutputEarly() {
+        if let context, !isProcessing { writeOutput(context) }
     }
 
     private func resume(_ context: ChannelHandlerContext) {
@@ -313,6 +338,7 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
         guard !isClosed else { return }
         if ending == .lingering { return closeNow() }
         isClosing = true
+        interruptBlocking("UNBLOCKED the node is stopping; connect to another node")
         submitBatch()
         markDirty()
     }

@@ -1,5 +1,7 @@
 import KVBase
+import KVScript
 import KVService
+import Synchronization
 
 /// Writes INFO: the sections and names that Redis's exporters read, from how the node stands.
 struct InfoWriter: Sendable {
@@ -7,6 +9,7 @@ struct InfoWriter: Sendable {
     /// The cluster as its clients know it, on their listener.
     let map: ClusterMap?
     let shared: RESPShared
+    let port: String
 
     private static let order = [
         "server", "clients", "memory", "persistence", "stats", "replication", "cpu", "commandstats",
@@ -19,7 +22,7 @@ struct InfoWriter: Sendable {
     }
 
     /// The sections asked for; all of them where none is, or `all`, `everything` or `default`.
-    func text(_ asked: Set<String>, keys: UInt64?) -> String {
+    func text(_ asked: Set<String>, keys: KeyCensus?) -> String {
         let isComplete = !asked.isDisjoint(with: ["all", "everything"])
         let isAll = Self.showsKeyspace(asked)
         let parts = Self.order.filter { $0 != "commandstats" || isComplete || asked.contains($0) }.filter {
@@ -31,7 +34,7 @@ struct InfoWriter: Sendable {
         return parts.joined(separator: "\r\n")
     }
 
-    private func lines(of section: String, keys: UInt64?) -> [(String, String)] {
+    private func lines(of section: String, keys: KeyCensus?) -> [(String, String)] {
         switch section {
         case "server":
             let now = shared.settings.now()
@@ -39,7 +42,7 @@ struct InfoWriter: Sendable {
             return [
                 ("redis_version", redisVersion), ("redis_mode", isCluster ? "cluster" : "standalone"),
                 ("server_name", "kvnode"), ("kvnode_version", status.softwareVersion), ("os", "Linux"),
-                ("arch_bits", "64"),
+                ("arch_bits", "64"), ("tcp_port", port), ("server_time_usec", String(now * 1_000)),
                 ("run_id", status.incarnation.description), ("node_id", status.node.description),
                 ("cluster_id", status.cluster.description), ("uptime_in_seconds", String(uptime)),
                 ("uptime_in_days", String(uptime / 86_400)),
@@ -47,19 +50,25 @@ struct InfoWriter: Sendable {
         case "clients":
             return [
                 ("connected_clients", String(shared.clientCount)),
+                ("monitors", String(shared.oversight.monitors.count)),
+                ("paused_actions", "\(shared.oversight.pause.scope)"),
                 ("maxclients", String(shared.connectionsMax.load(ordering: .relaxed))),
-                ("blocked_clients", "0"),
-            ]
+                ("blocked_clients", "\(shared.blockedCount.load(ordering: .relaxed))"),
+            ] + shared.messages.clientLines
         case "memory":
             // Resident memory for both: how much of it is allocated is not known.
             let usage = shared.settings.processUsage.map { usage in
                 let now = usage()
                 return [
-                    ("used_memory", String(now.residentBytes)), ("used_memory_rss", String(now.residentBytes)),
-                    ("used_memory_peak", String(now.residentBytesPeak)),
+                    ("used_memory", now.residentBytes), ("used_memory_rss", now.residentBytes),
+                    ("used_memory_peak", now.residentBytesPeak),
                 ]
             }
-            return (usage ?? []) + [("maxmemory", "0"), ("maxmemory_policy", "noeviction")]
+            let lua = shared.scripts.engine.idleByteCount
+            let sizes = (usage ?? []) + [("used_memory_lua", .init(lua)), ("maxmemory", 0)]
+            return sizes.flatMap { [($0, String($1)), ("\($0)_human", human(bytes: $1))] }
+                + [("number_of_cached_scripts", String(shared.scripts.count))]
+                + [("maxmemory_policy", "noeviction")]
         case "persistence":
             return [
                 ("loading", status.isReady ? "0" : "1"), ("rdb_changes_since_last_save", "0"),
@@ -69,15 +78,25 @@ struct InfoWriter: Sendable {
                 ("tables", String(status.storage.tables)), ("table_bytes", String(status.storage.tableBytes)),
             ]
         case "stats":
+            let commands = shared.commandTotals.reduce(0) { $0 + $1.count }
+            let totals = TrafficRates.Amounts(
+                commands: Double(commands),
+                inputBytes: Double(shared.receivedBytes.value),
+                outputBytes: Double(shared.sentBytes.value)
+            )
+            let rates = shared.rates.rates(totals, now: shared.settings.now())
             return [
                 ("total_connections_received", String(shared.clientTotal)),
-                ("total_commands_processed", String(shared.commandTotals.reduce(0) { $0 + $1.count })),
+                ("total_commands_processed", String(commands)),
+                ("instantaneous_ops_per_sec", String(Int(rates.commands))),
+                ("instantaneous_input_kbps", twoDecimals(rates.inputBytes / 1_024)),
+                ("instantaneous_output_kbps", twoDecimals(rates.outputBytes / 1_024)),
                 ("total_net_input_bytes", String(shared.receivedBytes.value)),
                 ("total_net_output_bytes", String(shared.sentBytes.value)),
                 ("total_error_replies", String(shared.errors.all.reduce(0) { $0 + $1.count })),
                 ("rejected_connections", String(shared.rejectedTotal)), ("evicted_keys", "0"),
                 ("keyspace_hits", String(shared.reads(.ok))), ("keyspace_misses", String(shared.reads(.notFound))),
-            ]
+            ] + shared.messages.statisticLines
         case "replication": return replication
         case "cpu":
             guard let usage = shared.settings.processUsage?() else { return [] }
@@ -97,7 +116,11 @@ struct InfoWriter: Sendable {
         case "cluster": return [("cluster_enabled", isCluster ? "1" : "0")]
         default:
             guard let keys else { return [] }
-            return keys == 0 ? [] : [("db0", "keys=\(keys),expires=0,avg_ttl=0")]
+            return (isCluster ? [.first] : Database.selectable).filter { keys[$0].keys > 0 }.map { database in
+                let count = keys[database]
+                let average = count.averageMillisecondsToLive(now: shared.settings.now())
+                return ("db\(database.number)", "keys=\(count.keys),expires=\(count.expiring),avg_ttl=\(average)")
+            }
         }
     }
 
@@ -122,6 +145,13 @@ struct InfoWriter: Sendable {
         }
         return lines
     }
+}
+
+/// A size as Redis shows it to people, such as `512B` or `1.50M`.
+private func human(bytes: UInt64) -> String {
+    let power = (63 - (bytes | 1).leadingZeroBitCount) / 10
+    guard power > 0 else { return "\(bytes)B" }
+    return twoDecimals(Double(bytes) / Double(UInt64(1) << (10 * power))) + ["K", "M", "G", "T", "P", "E"][power - 1]
 }
 
 /// Microseconds as seconds with six places.

@@ -1,0 +1,140 @@
+import KVAccess
+import KVService
+import NIOCore
+
+extension CommandGroup {
+    /// Commands that publish messages and subscribe to them, over all nodes.
+    static let pubSub = CommandGroup(
+        "pubsub",
+        category: .pubsub,
+        reasonAgainstScripts: "a script cannot wait for messages",
+        commands: entries
+    )
+}
+
+extension Command.Flags {
+    /// Waits for the connection's earlier writes, so that a subscriber can read what a message announces.
+    static let publishes: Self = [.mayOnlyRead, .waitsForWrites]
+}
+
+private let entries: [Command] = [
+    subscribing("subscribe", .channel, "Listens for messages on channels."),
+    subscribing("psubscribe", .pattern, "Listens for messages on the channels that match patterns."),
+    subscribing("ssubscribe", .shardChannel, "Listens for messages on shard channels."),
+    unsubscribing("unsubscribe", .channel, "Stops listening to these channels, or to all."),
+    unsubscribing("punsubscribe", .pattern, "Stops listening to these patterns, or to all."),
+    unsubscribing("sunsubscribe", .shardChannel, "Stops listening to these shard channels, or to all."),
+    publishing("publish", .channel, "Sends a message to a channel's subscribers on all nodes."),
+    publishing("spublish", .shardChannel, "Sends a message to a shard channel's subscribers on all nodes."),
+    Command(
+        "pubsub",
+        -2,
+        [.loading, .allowedInScripts],
+        subcommands: subcommands,
+        "Describes the subscriptions on all nodes."
+    ) { (client, arguments) throws(RESPError) in
+        try client.describeSubscriptions(arguments)
+    },
+]
+
+private let subcommands: [Subcommand] = [
+    Subcommand("channels", -2, "CHANNELS [glob]", "Lists the channels that have subscribers."),
+    Subcommand("numpat", 2, "NUMPAT", "Counts the different patterns."),
+    Subcommand("numsub", -2, "NUMSUB [channel …]", "Counts the subscribers of each channel, without patterns."),
+    Subcommand("shardchannels", -2, "SHARDCHANNELS [glob]", "Lists the shard channels that have subscribers."),
+    Subcommand("shardnumsub", -2, "SHARDNUMSUB [channel …]", "Counts the subscribers of each shard channel."),
+    .help,
+]
+
+private func subscribing(_ name: String, _ kind: Subscription.Kind, _ summary: String) -> Command {
+    Command(name, -2, [.loading], summary) { (client, arguments) throws(RESPError) in
+        try client.subscribe(kind, arguments)
+    }
+}
+
+private func unsubscribing(_ name: String, _ kind: Subscription.Kind, _ summary: String) -> Command {
+    Command(name, -1, [.loading], summary) { client, arguments in client.unsubscribe(kind, arguments) }
+}
+
+private func publishing(_ name: String, _ kind: Subscription.Kind, _ summary: String) -> Command {
+    Command(name, 3, [.fast, .loading, .allowedInScripts, .publishes], summary) {
+        (client, arguments) throws(RESPError) in
+        try client.publish(kind, arguments)
+    }
+}
+
+// MARK: Handlers
+
+extension RESPConnection {
+    fileprivate func publish(_ kind: Subscription.Kind, _ arguments: Arguments) throws(RESPError) {
+        try checkLength(ofChannel: arguments[1])
+        guard service.mayWrite(arguments[1]) else { throw .channelDenied }
+        let limit = shared.limits.valueBytesMax
+        guard arguments[2].count <= limit else {
+            throw .line("ERR the message has \(arguments[2].count) bytes, but the limit is \(limit); send less")
+        }
+        let hub = shared.messages.hub
+        guard capture == nil else {
+            let (channel, payload) = (Array(arguments[1]), Array(arguments[2]))
+            afterCommit {
+                channel.withUnsafeBytes { name in payload.withUnsafeBytes { _ = hub.publish($0, on: name, kind) } }
+            }
+            return reply { output, _ in output.writeNumber(Int64(hub.receiverCount(on: arguments[1], kind))) }
+        }
+        let (count, isCongested) = hub.publish(arguments[2], on: arguments[1], kind)
+        guard isCongested else { return reply { output, _ in output.writeNumber(Int64(count)) } }
+        replyWhenSettled(holdingCommands: true) { output, _ in output.writeNumber(Int64(count)) }
+    }
+
+    /// PUBSUB; a user sees only the channels that it may subscribe to.
+    fileprivate func describeSubscriptions(_ arguments: Arguments) throws(RESPError) {
+        if isHelp(arguments) { return }
+        let hub = shared.messages.hub
+        if arguments.matches(1, "NUMPAT") {
+            return reply { output, _ in output.writeNumber(Int64(hub.nameCount(of: .pattern))) }
+        }
+        let isSharded = arguments.matches(1, "SHARDNUMSUB") || arguments.matches(1, "SHARDCHANNELS")
+        let kind: Subscription.Kind = isSharded ? .shardChannel : .channel
+        guard arguments.matches(1, "NUMSUB") || arguments.matches(1, "SHARDNUMSUB") else {
+            return try listChannels(kind, arguments)
+        }
+        reply { output, _ in
+            output.writeArrayHead(2 * (arguments.count - 2))
+            for index in 2..<arguments.count {
+                let name = arguments[index]
+                output.writeBulk(name)
+                output.writeNumber(maySee(channel: name) ? Int64(hub.subscriberCount(of: .init(kind, Array(name)))) : 0)
+            }
+        }
+    }
+
+    private func listChannels(_ kind: Subscription.Kind, _ arguments: Arguments) throws(RESPError) {
+        guard arguments.count <= 3 else {
+            throw .line(
+                "ERR unknown subcommand or wrong number of arguments for '\(arguments.text(1))'. Try PUBSUB HELP."
+            )
+        }
+        let pattern = arguments.count == 3 ? try GlobPattern(argument: Array(arguments[2])) : nil
+        let names = shared.messages.hub.names(of: kind).filter { name in
+            pattern?.matches(name) != false && name.withUnsafeBytes { maySee(channel: $0) }
+        }
+        reply { output, _ in output.writeBulks(names.sorted { $0.lexicographicallyPrecedes($1) }) }
+    }
+
+    /// PING in subscriber mode, where every reply is an array.
+    func pingAsSubscriber(_ arguments: Arguments) {
+        reply { output, _ in
+            output.writeArrayHead(2)
+            output.writeBulk("pong")
+            if arguments.count == 2 { output.writeBulk(arguments[1]) } else { output.writeBulk("") }
+        }
+    }
+}
+
+extension ByteBuffer {
+    /// An array of bulk strings.
+    mutating func writeBulks(_ names: [[UInt8]]) {
+        writeArrayHead(names.count)
+        for name in names { name.withUnsafeBytes { writeBulk($0) } }
+    }
+}

@@ -1,0 +1,51 @@
+import KVService
+import NIOCore
+
+/// The subscriptions of one connection.
+struct Subscriptions {
+    private(set) var all: Set<Subscription> = []
+    private var counts: [Subscription.Kind: Int] = [:]
+
+    var isEmpty: Bool { all.isEmpty }
+
+    func count(of kind: Subscription.Kind) -> Int { counts[kind, default: 0] }
+
+    /// The number in a confirmation: shard channels are counted apart from channels and patterns.
+    func confirmedCount(for kind: Subscription.Kind) -> Int {
+        kind == .shardChannel ? count(of: kind) : all.count - count(of: .shardChannel)
+    }
+
+    /// Adds or removes a subscription.
+    mutating func set(_ subscription: Subscription, isOn: Bool) {
+        let isChanged = isOn ? all.insert(subscription).inserted : all.remove(subscription) != nil
+        if isChanged { counts[subscription.kind, default: 0] += isOn ? 1 : -1 }
+    }
+}
+
+/// The state of a connection that subscribes, tracks keys or gets pushes; other connections have none.
+///
+/// Owned by its connection, touched on the connection's event loop only.
+final class Listening {
+    var subscriptions = Subscriptions()
+    /// The subscriptions as they will be if the transaction that is being put together takes effect.
+    var planned: Subscriptions?
+    var tracker: Tracker?
+    /// Whether further commands wait until the other nodes have caught up.
+    var holdsCommands = false
+    /// Pushes that wait for the replies in front of a blocked command.
+    var heldPushes = ByteBuffer()
+}
+
+/// The fields of CLIENT LIST about subscriptions and tracking.
+struct ListeningSummary: Sendable {
+    var channels = 0
+    var patterns = 0
+    var shardChannels = 0
+    var trackingFlags = ""
+    /// The client that gets the invalidations; 0 for this one, and -1 without tracking.
+    var redirect: Int64 = -1
+
+    var isSubscriber: Bool { channels + patterns + shardChannels > 0 }
+    var flags: String { (isSubscriber ? "P" : "") + trackingFlags }
+    var counts: String { "sub=\(channels) psub=\(patterns) ssub=\(shardChannels)" }
+}

@@ -1,0 +1,63 @@
+import KVService
+import KVTelemetry
+import NIOCore
+import Synchronization
+
+/// The parts of pub/sub and CLIENT TRACKING that all connections of a listener share.
+final class MessageCenter: Sendable {
+    let hub: MessageHub
+    let tracking: TrackingTotals
+    let delivered: Counter
+    let invalidations: Counter
+    let slowSubscribers: Counter
+    /// The connections that have a subscription.
+    let subscriberCount = Atomic(0)
+    private let allStations = Mutex<[MessageStation]>([])
+
+    init(_ hub: MessageHub, _ settings: RESPSettings, _ registry: MetricRegistry) {
+        self.hub = hub
+        tracking = TrackingTotals(settings, registry.gauge(.trackedKeys))
+        delivered = registry.counter(.messagesDeliveredTotal)
+        invalidations = registry.counter(.invalidationsTotal)
+        slowSubscribers = registry.counter(.rejectedTotal, "resp", "slow_subscriber")
+        registry.collect { registry in
+            let statistics = hub.statistics
+            for (kind, label) in [
+                (Subscription.Kind.channel, "channel"), (.pattern, "pattern"), (.shardChannel, "shard_channel"),
+            ] {
+                registry.gauge(.subscriptions, label).set(Double(statistics.subscriptions[kind, default: 0]))
+            }
+            registry.counter(.messagesPublishedTotal).set(statistics.published)
+            registry.counter(.messageQueueDropsTotal).set(statistics.restarts)
+            registry.gauge(.messageQueueBytes).set(Double(statistics.queuedBytes))
+        }
+    }
+
+    var stations: [MessageStation] { allStations.withLock { $0 } }
+
+    func add(_ station: MessageStation) { allStations.withLock { $0.append(station) } }
+
+    /// Has every event loop give up tracked keys until the totals are within their limits.
+    func trimTrackedKeys() {
+        let all = stations
+        for station in all { station.eventLoop.execute { station.tracked.trim(sharedBy: all.count) } }
+    }
+
+    /// The lines of INFO's section `clients`.
+    var clientLines: [(String, String)] {
+        [
+            ("pubsub_clients", String(subscriberCount.load(ordering: .relaxed))),
+            ("tracking_clients", String(tracking.current.clients)),
+        ]
+    }
+
+    /// The lines of INFO's section `stats`; channels and patterns are those of the whole cluster.
+    var statisticLines: [(String, String)] {
+        let totals = tracking.current
+        return [
+            ("pubsub_channels", hub.nameCount(of: .channel)), ("pubsub_patterns", hub.nameCount(of: .pattern)),
+            ("pubsubshard_channels", hub.nameCount(of: .shardChannel)), ("tracking_total_keys", totals.keys),
+            ("tracking_total_items", totals.items), ("tracking_total_prefixes", totals.prefixes),
+        ].map { ($0, String($1)) }
+    }
+}

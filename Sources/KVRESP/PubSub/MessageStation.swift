@@ -1,0 +1,158 @@
+import KVAccess
+import KVService
+import KVTelemetry
+import NIOCore
+
+/// The subscribers and tracking clients of one event loop.
+///
+/// The hub queues each message once for a station, however many subscribers it has. The station takes all waiting messages in one
+/// hop, and encodes each of them once. Successive messages on one channel form a *run*, which a subscriber gets in one copy.
+///
+/// SENDABLE: touched on its event loop only, but for the constants.
+final class MessageStation: @unchecked Sendable {
+    /// Wakes a station that does not exist yet when its outlet is made.
+    ///
+    /// SENDABLE: touched on the station's event loop only.
+    private final class Bell: @unchecked Sendable {
+        weak var station: MessageStation?
+    }
+
+    /// The subscribers that get a channel's messages in the same form.
+    private struct Audience {
+        let pattern: [UInt8]?
+        let shares: [SubscriptionIndex<RESPConnection>.Share]
+    }
+
+    private static let runBytesMax = 16 << 10
+    /// A drain ends after this many batches, so that the loop also serves its sockets.
+    private static let batchesPerDrainMax = 4
+
+    let eventLoop: any EventLoop
+    let tracked: TrackedKeys
+    private let center: MessageCenter
+    private let outlet: MessageOutlet
+    private var index = SubscriptionIndex<RESPConnection>()
+    private var run: (channel: Subscription, audience: Audience)?
+    private var encoded = Pushes()
+    private var isDraining = false
+
+    init(_ eventLoop: any EventLoop, _ center: MessageCenter) {
+        let bell = Bell()
+        let outlet = center.hub.attach(isPeer: false) { eventLoop.execute { bell.station?.drain() } }
+        self.eventLoop = eventLoop
+        self.center = center
+        self.outlet = outlet
+        tracked = TrackedKeys(center, outlet)
+        bell.station = self
+        center.add(self)
+    }
+
+    /// Adds subscriptions that the connection does not have yet.
+    func subscribe(_ connection: RESPConnection, to subscriptions: [Subscription]) throws(ServiceError) {
+        try center.hub.subscribe(subscriptions, at: outlet)
+        for subscription in subscriptions { index.set(1, of: connection, for: subscription) }
+    }
+
+    /// Removes subscriptions that the connection has.
+    func unsubscribe(_ connection: RESPConnection, from subscriptions: [Subscription]) {
+        center.hub.unsubscribe(subscriptions, at: outlet)
+        // The publishers of the queued messages have counted this subscriber.
+        if !connection.isClosed { drain(batchesMax: .max) }
+        for subscription in subscriptions { index.set(0, of: connection, for: subscription) }
+    }
+
+    /// Delivers the records that the hub has queued.
+    func drain(batchesMax: Int = batchesPerDrainMax) {
+        guard !isDraining else { return }
+        isDraining = true
+        defer { isDraining = false }
+        // Publishers on other threads may refill the queue, so even a complete drain needs an end.
+        for _ in 0..<min(batchesMax, center.hub.limits.queueBytesMax / center.hub.limits.batchBytes + 1) {
+            guard let batch = center.hub.take(from: outlet) else { return }
+            // The hub wrote these bytes.
+            try? batch.bytes.withUnsafeBytes { try MessageRecord.read($0, handle) }
+            endRun()
+            tracked.sendInvalidations()
+            center.hub.settle(outlet, through: batch.end)
+        }
+        eventLoop.execute { self.drain() }
+    }
+
+    private func handle(_ record: MessageRecord) {
+        switch record {
+        case .message(let kind, let channel, let payload): deliver(payload, on: channel, kind)
+        case .changed(let key): tracked.keyChanged(key)
+        case .allChanged: tracked.allChanged()
+        case .interest, .setting, .restart: break
+        }
+    }
+
+    private func deliver(
+        _ payload: UnsafeRawBufferPointer,
+        on name: UnsafeRawBufferPointer,
+        _ kind: Subscription.Kind
+    ) {
+        if encoded.byteCount < Self.runBytesMax, run?.channel.equals(kind, name) == true {
+            let pattern = run?.audience.pattern
+            return encoded.append { $0.writeMessage(payload, on: name, kind, matching: pattern) }
+        }
+        endRun()
+        let channel = Subscription(kind, Array(name))
+        var audiences: [Audience] = []
+        index.visit(channel) { audiences.append(Audience(pattern: $0, shares: $1)) }
+        for audience in audiences {
+            encoded.append { $0.writeMessage(payload, on: name, kind, matching: audience.pattern) }
+            // A run would reorder the messages of a client in two audiences, and its permission is checked only once.
+            if audiences.count == 1, KeyspaceChannel.subject(of: name, message: nil) != nil {
+                run = (channel, audience)
+            } else {
+                send(to: audience, about: KeyspaceChannel.subject(of: name, message: payload) ?? name)
+            }
+        }
+    }
+
+    private func endRun() {
+        guard let (channel, audience) = exchange(&run, with: nil) else { return }
+        channel.name.withUnsafeBytes { send(to: audience, about: KeyspaceChannel.subject(of: $0, message: nil) ?? $0) }
+    }
+
+    /// Sends the encoded messages to the subscribers that may read their subject.
+    private func send(to audience: Audience, about subject: UnsafeRawBufferPointer) {
+        var count = 0
+        for share in audience.shares where share.member.mayHear(subject) {
+            share.member.push(encoded)
+            count += encoded.count
+        }
+        center.delivered.add(UInt64(count))
+        encoded.removeAll()
+    }
+}
+
+extension RESPConnection {
+    /// The station of this connection's event loop; scripts' connections must not use it.
+    var station: MessageStation {
+        if let station = loop.station { return station }
+        let station = MessageStation(loop.eventLoop, shared.messages)
+        loop.station = station
+        return station
+    }
+}
+
+extension ByteBuffer {
+    /// Writes a message as an array.
+    fileprivate mutating func writeMessage(
+        _ payload: UnsafeRawBufferPointer,
+        on channel: UnsafeRawBufferPointer,
+        _ kind: Subscription.Kind,
+        matching pattern: [UInt8]?
+    ) {
+        if let pattern {
+            writeStaticString("*4\r\n$8\r\npmessage\r\n")
+            pattern.withUnsafeBytes { writeBulk($0) }
+        } else {
+            writeStaticString(kind == .channel ? "*3\r\n$7\r\nmessage\r\n" : "*3\r\n$8\r\nsmessage\r\n")
+        }
+        writeBulk(channel)
+        writeBulk(payload)
+    }
+}

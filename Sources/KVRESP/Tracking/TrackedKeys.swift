@@ -1,0 +1,160 @@
+import KVService
+
+/// The keys that the clients of one event loop may have cached.
+///
+/// As in Redis, a key is known by its name alone, so a change in any database invalidates it.
+/// Owned by a `MessageStation`, touched on its event loop only.
+final class TrackedKeys {
+    private static let keyOverheadBytes = 128
+    private static let itemBytes = 16
+
+    private let center: MessageCenter
+    private let outlet: MessageOutlet
+    private var trackers: [ObjectIdentifier: Tracker] = [:]
+    private var broadcasters: [Tracker] = []
+    /// The trackers that expect events of their own writes.
+    private var writers: [ObjectIdentifier: Tracker] = [:]
+    private var readers: [[UInt8]: [Tracker]] = [:]
+    private var own = (items: 0, bytes: 0)
+    /// The trackers that have invalidations to send.
+    private var due: [Tracker] = []
+    private var isTrimAsked = false
+    /// The next keys to give up.
+    private var candidates: [[UInt8]] = []
+
+    init(_ center: MessageCenter, _ outlet: MessageOutlet) {
+        self.center = center
+        self.outlet = outlet
+    }
+
+    func add(_ tracker: Tracker) throws(ServiceError) {
+        if trackers.isEmpty { try center.hub.subscribe([.changes], at: outlet) }
+        trackers[ObjectIdentifier(tracker)] = tracker
+        if tracker.options.isBroadcast { broadcasters.append(tracker) }
+        center.tracking.change { $0.clients += 1 }
+    }
+
+    func remove(_ tracker: Tracker) {
+        tracker.connection = nil
+        trackers[ObjectIdentifier(tracker)] = nil
+        writers[ObjectIdentifier(tracker)] = nil
+        if tracker.options.isBroadcast { broadcasters.removeAll { $0 === tracker } }
+        center.tracking.change { $0.clients -= 1 }
+        guard trackers.isEmpty else { return }
+        center.hub.unsubscribe([.changes], at: outlet)
+        forgetAll()
+    }
+
+    /// Notes that a client is about to read a key.
+    func remember(_ key: [UInt8], for tracker: Tracker) {
+        tracker.mayHaveCached = true
+        let before = readers[key]?.count ?? 0
+        guard readers[key]?.contains(where: { $0 === tracker }) != true else { return }
+        readers[key, default: []].removeAll { $0.connection == nil }
+        readers[key, default: []].append(tracker)
+        guard count(key, from: before, to: readers[key]?.count ?? 0).isOverLimit, !isTrimAsked else { return }
+        isTrimAsked = true
+        center.trimTrackedKeys()
+    }
+
+    /// Updates the totals for a key whose number of readers has changed.
+    @discardableResult
+    private func count(_ key: [UInt8], from before: Int, to after: Int) -> TrackingTotals.Numbers {
+        let keys = after.signum() - before.signum()
+        let bytes = keys * (key.count + Self.keyOverheadBytes) + (after - before) * Self.itemBytes
+        return count(keys: keys, items: after - before, bytes: bytes)
+    }
+
+    private func count(keys: Int, items: Int, bytes: Int) -> TrackingTotals.Numbers {
+        own = (own.items + items, own.bytes + bytes)
+        return center.tracking.change {
+            ($0.keys, $0.items, $0.bytes) = ($0.keys + keys, $0.items + items, $0.bytes + bytes)
+        }
+    }
+
+    private func forgetAll() {
+        _ = count(keys: -readers.count, items: -own.items, bytes: -own.bytes)
+        (readers, candidates) = ([:], [])
+    }
+
+    /// Invalidates keys while the totals exceed a limit and this event loop has more than its share.
+    func trim(sharedBy loopCount: Int) {
+        isTrimAsked = false
+        while hasTooMuch(sharedBy: loopCount) {
+            // Finding the first key takes longer the more were removed, so candidates are gathered in bulk.
+            if candidates.isEmpty { candidates = Array(readers.keys.prefix(readers.count / 64 + 1)) }
+            guard let key = candidates.popLast() else { break }
+            invalidate(key, sparing: [])
+        }
+        sendInvalidations()
+    }
+
+    private func hasTooMuch(sharedBy loopCount: Int) -> Bool {
+        let totals = center.tracking.current
+        return (totals.hasTooManyKeys && readers.count > totals.keysMax / loopCount)
+            || (totals.bytes > totals.bytesMax && own.bytes > totals.bytesMax / loopCount)
+    }
+
+    /// Notes that a client's own write will cause events that it does not want to hear of.
+    func expect(_ count: Int, for key: [UInt8], from tracker: Tracker) {
+        tracker.ownWrites.expect(count, for: key)
+        writers[ObjectIdentifier(tracker)] = tracker
+    }
+
+    func keyChanged(_ name: UnsafeRawBufferPointer) {
+        let key = Array(name)
+        var spared: [Tracker] = []
+        for (id, tracker) in writers {
+            let mayFail = tracker.connection?.pending.isEmpty == false
+            if tracker.ownWrites.skips(key, mayFail: mayFail) { spared.append(tracker) }
+            if !tracker.ownWrites.expectsEvents { writers[id] = nil }
+        }
+        invalidate(key, sparing: spared)
+        for tracker in broadcasters where !spared.contains(where: { $0 === tracker }) {
+            guard let position = tracker.options.prefixes.firstIndex(where: key.starts(with:)),
+                tracker.connection?.mayHear(name) == true
+            else { continue }
+            markDue(tracker)
+            tracker.changedKeys[position, default: []].insert(key)
+        }
+    }
+
+    /// Tells a key's readers and forgets them; a spared reader stays, because it may cache the value that it wrote.
+    private func invalidate(_ key: [UInt8], sparing spared: [Tracker]) {
+        guard let all = readers.removeValue(forKey: key) else { return }
+        var kept: [Tracker] = []
+        for tracker in all {
+            if spared.contains(where: { $0 === tracker }) {
+                kept.append(tracker)
+            } else {
+                markDue(tracker)
+                tracker.due.append(.keys([key]))
+            }
+        }
+        if !kept.isEmpty { readers[key] = kept }
+        count(key, from: all.count, to: kept.count)
+    }
+
+    func allChanged() {
+        forgetAll()
+        writers = [:]
+        for tracker in trackers.values {
+            if center.hub.hasOlderPeer { tracker.connection?.abandonListener() }
+            tracker.ownWrites = OwnWrites()
+            guard tracker.mayHaveCached || tracker.options.isBroadcast else { continue }
+            markDue(tracker)
+            (tracker.due, tracker.changedKeys, tracker.mayHaveCached) = ([.all], [:], false)
+        }
+    }
+
+    private func markDue(_ tracker: Tracker) {
+        if tracker.due.isEmpty, tracker.changedKeys.isEmpty { due.append(tracker) }
+    }
+
+    func sendInvalidations() {
+        for tracker in exchange(&due, with: []) {
+            let invalidations = tracker.takeDue()
+            tracker.connection?.send(invalidations, of: tracker)
+        }
+    }
+}

@@ -1,0 +1,62 @@
+/// Tells a client to remove keys from its cache.
+enum Invalidation: Sendable, Equatable {
+    case keys([[UInt8]])
+    case all
+
+    /// The channel on which a RESP2 client gets invalidations.
+    static let channel = "__redis__:invalidate"
+}
+
+/// One connection's tracking, from CLIENT TRACKING ON to OFF.
+///
+/// Owned by its connection, touched on the connection's event loop only.
+final class Tracker {
+    /// Nil once tracking is off; the table of keys drops such trackers when it meets them.
+    var connection: RESPConnection?
+    var options: TrackingOptions
+    /// Whether CLIENT CACHING has reversed the default for the next command or transaction.
+    var hasException = false
+    var isRedirectBroken = false
+    /// Whether the client may have cached something since it was last told to forget everything.
+    var mayHaveCached = false
+    var ownWrites = OwnWrites()
+    /// The invalidations that the station's present batch has caused.
+    var due: [Invalidation] = []
+    /// For BCAST: the keys of the present batch, by the position of their prefix.
+    var changedKeys: [Int: Set<[UInt8]>] = [:]
+    /// Invalidations for another connection; each waits for this connection's replies before `sequence`.
+    var redirected: [(sequence: UInt64, invalidation: Invalidation)] = []
+
+    init(_ connection: RESPConnection, _ options: TrackingOptions) {
+        self.connection = connection
+        self.options = options
+    }
+
+    var remembersReads: Bool {
+        !options.isBroadcast && (options.isOptIn ? hasException : !(options.isOptOut && hasException))
+    }
+
+    /// The client that gets the invalidations, or 0 for this one.
+    var redirect: Int64 { Int64(clamping: options.redirect ?? 0) }
+
+    /// The flags in CLIENT LIST.
+    var letters: String { "t" + (isRedirectBroken ? "R" : "") + (options.isBroadcast ? "B" : "") }
+
+    /// The flags in CLIENT TRACKINGINFO.
+    var words: [String] {
+        [
+            ("on", true), ("bcast", options.isBroadcast), ("optin", options.isOptIn),
+            ("caching-yes", options.isOptIn && hasException), ("optout", options.isOptOut),
+            ("caching-no", options.isOptOut && hasException), ("noloop", options.skipsOwnWrites),
+            ("broken_redirect", isRedirectBroken),
+        ].filter(\.1).map(\.0)
+    }
+
+    /// Removes and returns the invalidations of the present batch.
+    func takeDue() -> [Invalidation] {
+        let broadcast = exchange(&changedKeys, with: [:]).sorted { $0.key < $1.key }.map { _, keys in
+            Invalidation.keys(keys.sorted { $0.lexicographicallyPrecedes($1) })
+        }
+        return exchange(&due, with: []) + broadcast
+    }
+}

@@ -1,0 +1,46 @@
+import KVBase
+
+/// The channels of keyspace notifications.
+package enum KeyspaceChannel {
+    /// The bytes with which all of them begin.
+    package static let stem = Array("__key".utf8)
+    private static let keyspace = Array("__keyspace@".utf8)
+    private static let keyevent = Array("__keyevent@".utf8)
+    private static let separator = Array("__:".utf8)
+
+    /// The name and class of each event that Redis has.
+    private static let events: [KeyEvent: (name: [UInt8], flag: KeyspaceFlags)] = KeyEvent.allCases.reduce(into: [:]) {
+        events,
+        event in
+        guard let flag = event.eventClass.flatMap({ KeyspaceFlags(letters: String($0)) }) else { return }
+        events[event] = (Array(event.name.utf8), flag)
+    }
+
+    /// Visits the notifications that the flags ask for about one event.
+    static func notifications(
+        of event: KeyEvent,
+        _ key: UnsafeRawBufferPointer,
+        _ flags: KeyspaceFlags,
+        _ body: (_ channel: [UInt8], _ message: [UInt8]) -> Void
+    ) {
+        guard let (eventName, flag) = events[event], flags.contains(flag) else { return }
+        let middle = Array(String(Database(of: key).number).utf8) + separator
+        let name = Array(Database.name(of: key))
+        if flags.contains(.keyspace) { body(keyspace + middle + name, eventName) }
+        if flags.contains(.keyevent) { body(keyevent + middle + eventName, name) }
+    }
+
+    /// The name that a user must be allowed to read to get a message: the key of a notification, otherwise the channel.
+    ///
+    /// The result is nil if it depends on the message and there is none.
+    package static func subject(
+        of channel: UnsafeRawBufferPointer,
+        message: UnsafeRawBufferPointer?
+    ) -> UnsafeRawBufferPointer? {
+        let isKeyspace = channel.starts(with: keyspace)
+        guard isKeyspace || channel.starts(with: keyevent) else { return channel }
+        let rest = channel.dropFirst(keyspace.count).drop { $0 >= UInt8(ascii: "0") && $0 <= UInt8(ascii: "9") }
+        guard rest.starts(with: separator) else { return channel }
+        return isKeyspace ? UnsafeRawBufferPointer(rebasing: rest.dropFirst(separator.count)) : message
+    }
+}

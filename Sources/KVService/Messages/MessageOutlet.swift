@@ -1,0 +1,59 @@
+/// A place where subscribers are, with the records that wait for it: a peer, or an event loop of this node.
+///
+/// A *position* counts the bytes that were ever queued.
+///
+/// SENDABLE: the lock of its hub guards all variables.
+package final class MessageOutlet: @unchecked Sendable {
+    /// Whole records, and the position behind them.
+    package struct Batch: Sendable {
+        package fileprivate(set) var bytes: [UInt8]
+        package fileprivate(set) var end: UInt64
+    }
+
+    let isPeer: Bool
+    /// Tells the owner to take batches; called without the lock.
+    let wake: @Sendable () -> Void
+    /// The number of subscribers there.
+    var interest: [Subscription: Int] = [:]
+    /// The position from which a peer knows again that keys are tracked here.
+    var trackingKnownAt: UInt64?
+    private(set) var written: UInt64 = 0
+    /// The position up to which records were handled or given up.
+    private(set) var settled: UInt64 = 0
+    private var batches: [Batch] = []
+    /// Whether the owner was woken and has not found the queue empty since.
+    private var isAwake = false
+
+    init(isPeer: Bool, wake: @escaping @Sendable () -> Void) {
+        self.isPeer = isPeer
+        self.wake = wake
+    }
+
+    var unsettledBytes: Int { Int(written - settled) }
+
+    /// Queues a record, and returns whether the owner must be woken.
+    func append(_ record: MessageRecord, batchBytes: Int) -> Bool {
+        if batches.isEmpty || batches[batches.count - 1].bytes.count >= batchBytes {
+            batches.append(Batch(bytes: [], end: written))
+        }
+        let last = batches.count - 1
+        let before = batches[last].bytes.count
+        record.append(to: &batches[last].bytes)
+        written += UInt64(batches[last].bytes.count - before)
+        batches[last].end = written
+        defer { isAwake = true }
+        return !isAwake
+    }
+
+    func take() -> Batch? {
+        isAwake = !batches.isEmpty
+        return isAwake ? batches.removeFirst() : nil
+    }
+
+    func settle(through position: UInt64) { settled = max(settled, position) }
+
+    func dropQueue() {
+        batches = []
+        settled = written
+    }
+}

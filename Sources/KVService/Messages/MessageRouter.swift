@@ -1,0 +1,226 @@
+import KVBase
+
+/// Decides which outlets get which records; `MessageHub` holds it under a lock.
+struct MessageRouter {
+    private struct Waiter {
+        var positions: [(outlet: MessageOutlet, position: UInt64)]
+        let completion: @Sendable () -> Void
+    }
+
+    /// The outlets that have subscribers for a channel.
+    private struct Route {
+        let channel: Subscription
+        var outlets: [MessageOutlet] = []
+        var subscriberCount = 0
+    }
+
+    let limits: MessageLimits
+    private(set) var index = SubscriptionIndex<MessageOutlet>()
+    private(set) var outlets: [MessageOutlet] = []
+    private(set) var setting: KeyspaceSetting
+    var statistics = MessageStatistics()
+    /// The calls to make once the lock is released.
+    var effects: [@Sendable () -> Void] = []
+    private var waiters: [Waiter] = []
+    private var subscriptionBytes = 0
+    private var localPatternCount = 0
+    /// The pairs of an outlet and a subscription that can hear a keyspace notification, and those that track keys.
+    private var listeners = (notifications: 0, changes: 0)
+    /// Saves the search when messages come in runs on one channel; any change of interest clears it.
+    private var lastRoute: Route?
+
+    init(_ limits: MessageLimits, _ flags: KeyspaceFlags) {
+        self.limits = limits
+        setting = KeyspaceSetting(flags: flags, stamp: 0)
+    }
+
+    private var notifies: Bool { listeners.notifications > 0 && setting.flags.publishes }
+    var wantedEvents: KeyspaceFlags { (notifies ? setting.flags : []).union(listeners.changes > 0 ? .usual : []) }
+    var isCongested: Bool { outlets.contains { $0.unsettledBytes > limits.congestedBytes } }
+
+    // MARK: Outlets
+
+    mutating func attach(_ outlet: MessageOutlet) {
+        outlets.append(outlet)
+        if outlet.isPeer { sendState(to: outlet) }
+    }
+
+    mutating func detach(_ outlet: MessageOutlet) {
+        outlets.removeAll { $0 === outlet }
+        forgetInterest(of: outlet)
+        outlet.dropQueue()
+        releaseWaiters()
+        invalidateAll()
+    }
+
+    /// Drops an outlet's queue, and tells it so.
+    mutating func restart(_ outlet: MessageOutlet) {
+        statistics.restarts += 1
+        outlet.dropQueue()
+        releaseWaiters()
+        guard outlet.isPeer else { return append(.allChanged, to: outlet) }
+        append(.restart, to: outlet)
+        sendState(to: outlet)
+        invalidateAll()
+    }
+
+    private mutating func sendState(to peer: MessageOutlet) {
+        if setting.stamp > 0 { append(.setting(setting), to: peer) }
+        for subscription in index.subscriptions {
+            let count = localCount(of: subscription)
+            if count > 0 { append(.interest(subscription, count: count), to: peer) }
+        }
+        peer.trackingKnownAt = localCount(of: .changes) > 0 ? peer.written : nil
+    }
+
+    mutating func settle(_ outlet: MessageOutlet, through position: UInt64) {
+        outlet.settle(through: position)
+        if let known = outlet.trackingKnownAt, outlet.settled >= known {
+            // Until now, the peer may have changed keys without saying so.
+            outlet.trackingKnownAt = nil
+            invalidateAll()
+        }
+        releaseWaiters()
+    }
+
+    mutating func whenSettled(_ completion: @escaping @Sendable () -> Void) {
+        let positions = outlets.filter { $0.unsettledBytes > 0 }.map { (outlet: $0, position: $0.written) }
+        guard !positions.isEmpty else { return effects.append(completion) }
+        waiters.append(Waiter(positions: positions, completion: completion))
+    }
+
+    private mutating func releaseWaiters() {
+        // Positions only grow, so waiters become ready in their order.
+        let ready = waiters.prefix { $0.positions.allSatisfy { $0.outlet.settled >= $0.position } }.map(\.completion)
+        effects += ready
+        waiters.removeFirst(ready.count)
+    }
+
+    private mutating func send(_ record: MessageRecord, to outlet: MessageOutlet) {
+        if outlet.unsettledBytes > limits.queueBytesMax { restart(outlet) }
+        append(record, to: outlet)
+    }
+
+    private mutating func append(_ record: MessageRecord, to outlet: MessageOutlet) {
+        if outlet.append(record, batchBytes: limits.batchBytes) { effects.append(outlet.wake) }
+    }
+
+    private mutating func tellPeers(_ record: MessageRecord) {
+        for outlet in outlets where outlet.isPeer { send(record, to: outlet) }
+    }
+
+    // MARK: Interest
+
+    private func localCount(of subscription: Subscription) -> Int {
+        index[subscription].reduce(0) { $0 + ($1.member.isPeer ? 0 : $1.count) }
+    }
+
+    func checkRoom(for added: [Subscription]) throws(ServiceError) {
+        try limits.check(
+            bytes: added.reduce(subscriptionBytes) { $0 + $1.byteCount },
+            patterns: localPatternCount + added.count { $0.kind == .pattern && localCount(of: $0) == 0 }
+        )
+    }
+
+    /// Counts one subscriber more or less at an event loop of this node.
+    mutating func count(_ subscription: Subscription, _ change: Int, at outlet: MessageOutlet) {
+        let before = localCount(of: subscription)
+        set(outlet.interest[subscription, default: 0] + change, of: outlet, for: subscription)
+        subscriptionBytes += change * subscription.byteCount
+        statistics.subscriptions[subscription.kind, default: 0] += change
+        if subscription.kind == .pattern, before == 0 || before + change == 0 { localPatternCount += change }
+        tellPeers(.interest(subscription, count: before + change))
+    }
+
+    private mutating func set(_ count: Int, of outlet: MessageOutlet, for subscription: Subscription) {
+        let change = (count > 0 ? 1 : 0) - (outlet.interest[subscription] == nil ? 0 : 1)
+        outlet.interest[subscription] = count > 0 ? count : nil
+        index.set(count, of: outlet, for: subscription)
+        lastRoute = nil
+        if subscription == .changes { listeners.changes += change }
+        if change != 0, subscription.mayHearNotifications { listeners.notifications += change }
+    }
+
+    private mutating func forgetInterest(of outlet: MessageOutlet) {
+        for subscription in Array(outlet.interest.keys) { set(0, of: outlet, for: subscription) }
+    }
+
+    // MARK: Messages and events
+
+    /// Queues a message once for each outlet that has subscribers, and returns their number on all nodes.
+    @discardableResult
+    mutating func publish(
+        _ payload: UnsafeRawBufferPointer,
+        on channel: UnsafeRawBufferPointer,
+        _ kind: Subscription.Kind,
+        toPeers: Bool = true
+    ) -> Int {
+        let route = route(for: channel, kind)
+        for outlet in route.outlets where toPeers || !outlet.isPeer {
+            send(.message(kind, channel: channel, payload: payload), to: outlet)
+        }
+        return route.subscriberCount
+    }
+
+    mutating func receiverCount(on channel: UnsafeRawBufferPointer, _ kind: Subscription.Kind) -> Int {
+        route(for: channel, kind).subscriberCount
+    }
+
+    private mutating func route(for channel: UnsafeRawBufferPointer, _ kind: Subscription.Kind) -> Route {
+        if let lastRoute, lastRoute.channel.equals(kind, channel) { return lastRoute }
+        var route = Route(channel: Subscription(kind, Array(channel)))
+        index.visit(route.channel) { _, shares in
+            for share in shares {
+                route.subscriberCount += share.count
+                if !route.outlets.contains(where: { $0 === share.member }) { route.outlets.append(share.member) }
+            }
+        }
+        lastRoute = route
+        return route
+    }
+
+    mutating func report(_ events: KeyEvents) {
+        let trackers = index[.changes].map(\.member)
+        events.visit { event, key in
+            if event == .flush {
+                for outlet in trackers { send(.allChanged, to: outlet) }
+                return
+            }
+            guard Database(of: key) != .system else { return }
+            // Another event always comes with "new".
+            if event != .new {
+                let name = UnsafeRawBufferPointer(rebasing: Database.name(of: key))
+                for outlet in trackers { send(.changed(name), to: outlet) }
+            }
+            guard notifies else { return }
+            KeyspaceChannel.notifications(of: event, key, setting.flags) { channel, message in
+                channel.withUnsafeBytes { name in message.withUnsafeBytes { _ = publish($0, on: name, .channel) } }
+            }
+        }
+    }
+
+    mutating func invalidateAll() { tellLocalTrackers(.allChanged) }
+
+    private mutating func tellLocalTrackers(_ record: MessageRecord) {
+        for share in index[.changes] where !share.member.isPeer { send(record, to: share.member) }
+    }
+
+    mutating func adopt(_ new: KeyspaceSetting) {
+        guard new.isNewer(than: setting) else { return }
+        setting = new
+        tellPeers(.setting(new))
+    }
+
+    mutating func receive(_ record: MessageRecord, from peer: MessageOutlet) {
+        switch record {
+        case .message(let kind, let channel, let payload):
+            publish(payload, on: channel, kind, toPeers: false)
+        case .interest(let subscription, let count): set(count, of: peer, for: subscription)
+        case .changed, .allChanged: tellLocalTrackers(record)
+        case .setting(let new): adopt(new)
+        case .restart:
+            forgetInterest(of: peer)
+            invalidateAll()
+        }
+    }
+}

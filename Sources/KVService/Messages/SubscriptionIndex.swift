@@ -1,0 +1,60 @@
+/// Finds the members that a message is for.
+package struct SubscriptionIndex<Member: AnyObject> {
+    /// A member, and how many subscribers it stands for.
+    package struct Share {
+        package let member: Member
+        package var count: Int
+    }
+
+    private var exact: [Subscription: [Share]] = [:]
+    private var exactCounts: [Subscription.Kind: Int] = [:]
+    private var patterns: [[UInt8]: (glob: GlobPattern, shares: [Share])] = [:]
+
+    package init() {}
+
+    /// Every subscription that has a member.
+    package var subscriptions: [Subscription] { exact.keys + patterns.keys.map { Subscription(.pattern, $0) } }
+
+    /// The number of subscriptions of a kind that have a member.
+    package func count(of kind: Subscription.Kind) -> Int {
+        kind == .pattern ? patterns.count : exactCounts[kind, default: 0]
+    }
+
+    package subscript(_ subscription: Subscription) -> [Share] {
+        (subscription.kind == .pattern ? patterns[subscription.name]?.shares : exact[subscription]) ?? []
+    }
+
+    /// Sets a member's count; zero removes the member, and a pattern that is too long is ignored.
+    package mutating func set(_ count: Int, of member: Member, for subscription: Subscription) {
+        guard subscription.kind == .pattern else {
+            let before = exact.count
+            var shares = exact.removeValue(forKey: subscription) ?? []
+            Self.set(count, of: member, in: &shares)
+            if !shares.isEmpty { exact[subscription] = shares }
+            exactCounts[subscription.kind, default: 0] += exact.count - before
+            return
+        }
+        let name = subscription.name
+        guard var entry = patterns.removeValue(forKey: name) ?? (try? (glob: GlobPattern(name), shares: [])) else {
+            return
+        }
+        Self.set(count, of: member, in: &entry.shares)
+        if !entry.shares.isEmpty { patterns[name] = entry }
+    }
+
+    private static func set(_ count: Int, of member: Member, in shares: inout [Share]) {
+        if let index = shares.lastIndex(where: { $0.member === member }) {
+            shares.swapAt(index, shares.count - 1)
+            shares.removeLast()
+        }
+        if count > 0 { shares.append(Share(member: member, count: count)) }
+    }
+
+    /// Visits the members of a channel, and then those of each pattern that matches it.
+    /// - Complexity: O(patterns).
+    package func visit(_ channel: Subscription, _ body: (_ pattern: [UInt8]?, [Share]) -> Void) {
+        if let shares = exact[channel] { body(nil, shares) }
+        guard channel.kind == .channel, !patterns.isEmpty else { return }
+        for (name, entry) in patterns where entry.glob.matches(channel.name) { body(name, entry.shares) }
+    }
+}

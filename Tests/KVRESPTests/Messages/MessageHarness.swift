@@ -1,0 +1,78 @@
+import KVAccess
+import KVBase
+import KVFakeService
+import KVService
+import NIOCore
+import NIOEmbedded
+import Testing
+
+@testable import KVRESP
+
+/// A client of a `RESPHarness` whose input is shown as one line of words, without the lengths of bulk strings.
+struct WordClient {
+    let harness: RESPHarness
+    let channel: EmbeddedChannel
+
+    /// Connects, and sends the commands.
+    init(_ harness: RESPHarness, _ commands: String...) throws {
+        self.harness = harness
+        channel = try harness.connect()
+        for command in commands { try #require(!(try ask(command)).hasPrefix("-"), "\(command)") }
+    }
+
+    /// Sends commands that are separated by semicolons, as one pipeline.
+    @discardableResult
+    func ask(_ commands: String) throws -> String {
+        Self.words(try harness.send(commands.split(separator: ";").flatMap { encode(line: String($0)) }, on: channel))
+    }
+
+    func heard() throws -> String { Self.words(try harness.received(on: channel)) }
+
+    var connection: RESPConnection {
+        get throws { try channel.pipeline.syncOperations.handler(type: RESPConnection.self) }
+    }
+
+    private static func words(_ text: String) -> String {
+        text.split(separator: "\r\n").filter { !$0.hasPrefix("$") || $0 == "$-1" }.joined(separator: " ")
+    }
+}
+
+extension RESPHarness {
+    var hub: MessageHub { service.hub }
+
+    /// Reports events as a group's leader would.
+    func report(_ event: KeyEvent, _ names: String..., in database: Database = .first) {
+        var events = KeyEvents()
+        for name in names { database.stored(name.utf8).withUnsafeBytes { events.append(event, $0) } }
+        hub.report(events)
+    }
+}
+
+/// A server whose users are `root`, and `app`, which may write `app…` and read `news…`; each password is the name twice.
+struct GuardedHarness {
+    private struct PlainHasher: PasswordHashing {
+        func hash(_ password: [UInt8]) -> String? { String(decoding: password, as: UTF8.self) }
+        func verify(_ password: [UInt8], against hash: String) -> Bool { self.hash(password) == hash }
+    }
+
+    let harness: RESPHarness
+    private let control = AccessControl(isDemanded: true)
+
+    init() throws {
+        var state = AccessState()
+        _ = state.apply(.bootstrap("root", hash: "rootroot", isRecovery: false))
+        let grants = [AccessGrant(.all, prefix: Array("app".utf8)), AccessGrant(.read, prefix: Array("news".utf8))]
+        _ = state.apply(.addUser("app", isAdministrator: false, passwordHash: "appapp", grants: grants))
+        control.update(state)
+        let authenticator = Authenticator(control, hasher: PlainHasher(), key: [1], now: { 0 }, pool: { $0() })
+        harness = try RESPHarness(authenticator: authenticator)
+    }
+
+    func client(_ user: String) throws -> WordClient { try WordClient(harness, "AUTH \(user) \(user)\(user)") }
+
+    func removeApp() {
+        var state = control.current
+        _ = state.apply(.removeUser("app"))
+        control.update(state)
+    }
+}
