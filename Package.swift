@@ -106,6 +106,7 @@ let modules: [Module] = [
     Module("CCRC32C", .c),
     Module("CMemory", .c),
     Module("CEpoll", .c),
+    Module("CLua", .c),
 
     // MARK: The core, which the simulator runs
 
@@ -145,7 +146,7 @@ let modules: [Module] = [
         ["KVBase", "KVListening", "KVRaft", "KVReplication", "Logging", "NIOCore", "NIOPosix", "SwiftProtobuf"]
     ),
     Module("KVAccess", .library, ["CLibCrypt", "KVBase", "KVService", "Crypto"]),
-    Module("KVScript", .library),
+    Module("KVScript", .library, ["CLua"]),
     Module("KVRedisFormat", .library, ["KVBase"]),
     Module(
         "KVRESP",
@@ -339,7 +340,7 @@ let modules: [Module] = [
         ]
     ),
     Module("KVRaftTests", .test, ["KVBase", "KVRaft"]),
-    Module("KVRedisFormatTests", .test, ["KVRedisFormat"]),
+    Module("KVRedisFormatTests", .test, ["KVBase", "KVRedisFormat"]),
     Module(
         "KVReplicationTests",
         .test,
@@ -454,7 +455,13 @@ let targets: [Target] = (modules + extras).filter { needed.contains($0.name) }.m
     return switch module.kind {
     case .system(let pkgConfig, let apt):
         .systemLibrary(name: name, path: path, pkgConfig: pkgConfig, providers: [.apt([apt])])
-    case .c: .target(name: name, path: path)
+    case .c:
+        // The sandbox of scripts parses strangers' input, so the fuzzer must see its branches.
+        .target(
+            name: name,
+            path: path,
+            cSettings: fuzzes && name == "CLua" ? [.unsafeFlags(["-fsanitize=fuzzer-no-link"])] : nil
+        )
     case .library: .target(name: name, dependencies: imports, path: path, swiftSettings: settings)
     case .executable: .executableTarget(name: name, dependencies: imports, path: path, swiftSettings: settings)
     case .test: .testTarget(name: name, dependencies: imports, path: path, swiftSettings: settings)

@@ -1,10 +1,15 @@
+import KVRedisFormat
 import KVScript
 
-/// Scripts of strangers: they are read and run, within bounds.
+/// Scripts of strangers, which are compiled and run within bounds, and the data that scripts decode.
 enum ScriptTargets {
-    static let all = [FuzzTarget(name: "script", seeds: { seeds }, run: run)]
+    static let all = [
+        FuzzTarget(name: "script", seeds: { scripts }, run: runScript),
+        FuzzTarget(name: "script-data", seeds: { data }, run: decode),
+        FuzzTarget(name: "function-payload", seeds: { payloads }, run: restore),
+    ]
 
-    private static var seeds: [[UInt8]] {
+    private static var scripts: [[UInt8]] {
         [
             "local t = {1, 2, x = 'a'} for k, v in pairs(t) do t[k] = v .. k end return #t, t.x, -2 ^ 2, not t[9]",
             "local function f(n, ...) if n < 2 then return ... end return f(n - 1, n, ...) end return f(5, 'end')",
@@ -12,18 +17,53 @@ enum ScriptTargets {
             "local s = 0 for i = 10, 1, -3 do s = s + i end repeat s = s - 1 until s % 7 == 0 while s > 0 do break end return s",
             "local t = {3, 1, 2} table.sort(t, function(a, b) return a > b end) return table.concat(t, ','), unpack(t)",
             "return pcall(error, {err = 'no'}), tonumber('0x10', 16), tostring(nil), select('#', 1, nil), [==[ ]] ]==]",
+            "local f = coroutine.wrap(function(a) coroutine.yield(setmetatable({}, {__index = a})) end) return {map = f(_G)}",
+            "return cjson.encode({1, {a = cmsgpack.pack(2 ^ 40, {})}, struct.pack('>I2c0', 7, bit.tohex(9, -3))})",
         ].map { Array($0.utf8) }
     }
 
-    private static func run(_ bytes: UnsafeRawBufferPointer) {
-        guard let script = try? Script(Array(bytes)) else { return }
-        var limits = ScriptRun.Limits()
-        limits.steps = 2_000
-        limits.bytes = 1 << 20
-        do throws(ScriptError) {
-            consume(try ScriptRun(script, limits: limits).run())
-        } catch {
-            consume(error.value)
+    private static var data: [[UInt8]] {
+        [#"{"a":[1.5e3,true,null,"\ud83d\ude00\n"]}"#, "^(%a+)[^%d-]-()%b()%f[%w]%1$", ">!4i3xBc0sd"].map {
+            Array($0.utf8)
         }
+            + [[0x82, 0xa1, 0x61, 0xdc, 0, 2, 0xcb, 0x3f, 0xf8, 0, 0, 0, 0, 0, 0, 0xd1, 0xff, 0, 1, 0xc3]]
+    }
+
+    /// Without their checksums, which the target adds.
+    private static var payloads: [[UInt8]] {
+        [Array(FunctionPayload([Array("#!lua name=a\nreturn".utf8), [1]]).encoded().dropLast(8))]
+    }
+
+    private static let engine = ScriptEngine(redisVersion: "7.4.0")
+
+    private static let decoder = Script(
+        Array(
+            """
+            local input, text = ARGV[1], 'ab (c) 12 ab'
+            pcall(function() cjson.encode(cjson.decode(input)) end)
+            pcall(function() cmsgpack.pack(cmsgpack.unpack(input)) end)
+            pcall(function() struct.pack(input, struct.unpack(input, input .. text)) end)
+            pcall(string.gsub, text, input, input)
+            """.utf8
+        ),
+        digest: "decoder"
+    )
+
+    private static func run(_ script: Script, _ arguments: [[UInt8]] = []) {
+        var job = ScriptJob(script, .evaluate)
+        job.arguments = arguments
+        job.limits.stepsMax = 20_000
+        job.limits.bytesMax = 1 << 20
+        consume(engine.run(job))
+    }
+
+    private static func runScript(_ bytes: UnsafeRawBufferPointer) {
+        run(Script(Array(bytes), digest: "\(Array(bytes).hashValue)"))
+    }
+
+    private static func decode(_ bytes: UnsafeRawBufferPointer) { run(decoder, [Array(bytes)]) }
+
+    private static func restore(_ bytes: UnsafeRawBufferPointer) {
+        consume(try? FunctionPayload(decoding: DumpPayload.withChecksum(Array(bytes)), bytesMax: 1 << 20))
     }
 }

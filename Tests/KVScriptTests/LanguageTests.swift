@@ -1,29 +1,4 @@
-import KVScript
 import Testing
-
-/// What a script gives back, written as the values with `|` between them.
-func result(_ source: String, limits: ScriptRun.Limits = .init()) -> String {
-    do {
-        let run = ScriptRun(try Script(Array(source.utf8)), limits: limits)
-        return try run.run().map(shown).joined(separator: "|")
-    } catch let error as ScriptSyntaxError {
-        return "syntax: \(error.message)"
-    } catch let error as ScriptError {
-        return (error.isFinal ? "end: " : "error: ") + shown(error.value)
-    } catch {
-        return "\(error)"
-    }
-}
-
-private func shown(_ value: ScriptValue) -> String {
-    switch value {
-    case .null: "nil"
-    case .boolean(let value): "\(value)"
-    case .table(let table): "{" + table.list.map(shown).joined(separator: ",") + "}"
-    case .function: "function"
-    default: String(decoding: value.bytes ?? [], as: UTF8.self)
-    }
-}
 
 /// The expected values are those of the Lua in redis-server 7.0.15.
 @Suite struct `the language of scripts` {
@@ -78,7 +53,7 @@ private func shown(_ value: ScriptValue) -> String {
         ("retrun 1", "'=' expected near '1'"), ("return 1 +", "unexpected symbol near '<eof>'"),
         ("if x then", "'end' expected near '<eof>'"), ("return 'abc", "unfinished string near '<eof>'"),
         ("local 1", "'<name>' expected near '1'"), ("return 1 2", "'<eof>' expected near '2'"),
-        ("break", "no loop to break near 'break'"), ("f(1", "')' expected near '<eof>'"),
+        ("break", "no loop to break near '<eof>'"), ("f(1", "')' expected near '<eof>'"),
         ("return $", "unexpected symbol near '$'"),
         ("return 1x", "malformed number near '1x'"),
     ]) func `says where a text is no script`(_ source: String, _ expected: String) {
@@ -126,76 +101,5 @@ private func shown(_ value: ScriptValue) -> String {
         ("return pcall(assert, nil)", "false|assertion failed!"),
     ]) func `errors can be caught`(_ source: String, _ expected: String) {
         #expect(result(source) == expected)
-    }
-}
-
-@Suite struct `limits of scripts` {
-    private static let small = {
-        var limits = ScriptRun.Limits()
-        limits.steps = 10_000
-        limits.bytes = 100_000
-        return limits
-    }()
-
-    @Test(arguments: [
-        "while true do end", "repeat until false", "for i = 1, 1e9 do end",
-        "pcall(function() while true do end end) return 1",
-        "return string.rep('x', 2000000000)", "local s = 'x' while true do s = s .. s end",
-        "local t = {} while true do t = {t} end",
-        "local t = {} for i = 1, 1e9 do t[i] = i end", "return ('a'):rep(20000):find(('a*'):rep(30) .. 'b')",
-        "local t = {} for i = 1, 5000 do t[i] = -i end table.sort(t, function(a, b) return a < b end)",
-        "return ('x'):rep(1000):gsub('', ('y'):rep(1000))",
-    ]) func `nothing goes on for ever`(_ source: String) {
-        #expect(result(source, limits: Self.small).hasPrefix("end: the script "))
-    }
-
-    @Test(arguments: [
-        "local b = ('x'):rep(16000) for i = 1, 100 do local c = a == b end return 1",
-        "local t = {x = 1} for i = 1, 100 do local c = t[a] end return 1",
-        "local b = ('x'):rep(16000) for i = 1, 100 do local c = rawequal(a, b) end return 1",
-        "local t = {} for i = 1, 300 do t[-i] = i end for i = 1, 200 do table.maxn(t) end return 1",
-        "local t = {} for i = 1, 300 do t[i] = i end for i = 1, 100 do local c = unpack(t) end return 1",
-        "local t = {} for i = 1, 300 do t['k' .. i] = i end for i = 1, 299 do t['k' .. i] = nil end for i = 1, 150 do next(t) end return 1",
-    ]) func `what goes through much counts for much`(_ source: String) {
-        // Each is far below 10,000 statements and expressions.
-        #expect(result("local a = ('x'):rep(16000) " + source, limits: Self.small).hasPrefix("end: the script "))
-    }
-
-    @Test func `what is long is thrown away without taking stack`() {
-        let chain =
-            "local t = {} for i = 1, 100000 do t = {t} end local f for i = 1, 50000 do local g = f f = function() return g end end return 1"
-        var limits = ScriptRun.Limits()
-        limits.steps = 1_000_000
-        #expect(result(chain, limits: limits) == "1")
-        let sum = "return " + Array(repeating: "1", count: 20_000).joined(separator: "+")
-        #expect(result(sum) == "error: user_script:1: stack overflow")
-    }
-
-    @Test func `what nests too deeply is no script`() {
-        for (open, close) in [("(", ")"), ("{", "}"), ("- ", ""), ("function() return ", " end"), ("f(", ")")] {
-            let source =
-                "return " + String(repeating: open, count: 5_000) + "1" + String(repeating: close, count: 5_000)
-            #expect(result(source) == "syntax: user_script:1: chunk has too many syntax levels")
-        }
-        let blocks = String(repeating: "do ", count: 5_000) + String(repeating: "end ", count: 5_000)
-        #expect(result(blocks) == "syntax: user_script:1: chunk has too many syntax levels")
-    }
-
-    @Test func `tables that know each other go with the run`() {
-        weak var table: ScriptTable?
-        weak var given: ScriptTable?
-        do {
-            let run = ScriptRun(try Script(Array("local a = {} a.a = a a[1] = function() return a end return a".utf8)))
-            if case .table(let found)? = try run.run().first { table = found }
-            #expect(table != nil)
-        } catch {
-            Issue.record("\(error)")
-        }
-        do {
-            let own = ScriptTable()
-            given = own
-            _ = try? ScriptRun(Script(Array("T.t = T string.s = string".utf8)), globals: ["T": .table(own)]).run()
-        }
-        #expect(table == nil && given == nil)
     }
 }

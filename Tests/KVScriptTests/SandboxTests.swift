@@ -8,8 +8,8 @@ import Testing
     @Test(arguments: [
         (
             "local t = {} for name in pairs(_G) do t[#t + 1] = name end table.sort(t) return table.concat(t, ' ')",
-            "_G _VERSION assert collectgarbage error gcinfo ipairs load loadstring math next pairs pcall rawequal rawget rawset select string"
-                + " table tonumber tostring type unpack xpcall"
+            "ARGV KEYS _G _VERSION assert bit cjson cmsgpack collectgarbage coroutine error gcinfo getmetatable ipairs load loadstring"
+                + " math next os pairs pcall rawequal rawget rawset redis select setmetatable string struct table tonumber tostring type unpack xpcall"
         ),
         ("return _G.math == math, _G._G == _G, rawget(_G, 'nope'), _G['tostring'](5)", "true|true|nil|5"),
         (
@@ -18,11 +18,13 @@ import Testing
         ),
         ("_G.nope = 1", "error: user_script:1: Attempt to modify a readonly table"),
         ("string.x = 1", "error: user_script:1: Attempt to modify a readonly table"),
-        ("rawset(math, 'x', 1)", "error: Attempt to modify a readonly table"),
-        (
-            "return cjson",
-            "error: user_script:1: Script attempted to access nonexistent global variable 'cjson', which this server does not have"
-        ),
+        ("rawset(math, 'x', 1)", "error: user_script:1: Attempt to modify a readonly table"),
+        ("setmetatable(_G, nil)", "error: user_script:1: Attempt to modify a readonly table"),
+        ("table.insert(redis, 1)", "error: user_script:1: Attempt to modify a readonly table"),
+        ("getmetatable('').__index.len = 1", "error: user_script:1: Attempt to modify a readonly table"),
+        ("getmetatable(_G).__index = {}", "error: user_script:1: Attempt to modify a readonly table"),
+        ("local _, t = pairs(string) t.len = 1", "error: user_script:1: Attempt to modify a readonly table"),
+        ("return loadstring(string.dump(function() end))", "nil|bytecode cannot be loaded; pass the source text"),
     ]) func `are what scripts find, and stay as they are`(_ source: String, _ expected: String) {
         #expect(result(source) == expected)
     }
@@ -57,16 +59,32 @@ import Testing
         #expect(result(source) == expected)
     }
 
-    @Test func `what is loaded counts for the limits`() {
-        var limits = ScriptRun.Limits()
-        limits.steps = 10_000
-        for source in [
-            "loadstring('while true do end')()", "while true do loadstring('return 1') end",
-            "local f f = loadstring('local f = ... for i = 1, 1e9 do f() end') f(function() end)",
-        ] {
-            #expect(result(source, limits: limits).hasPrefix("end: the script exceeded the limit of"), "\(source)")
+    @Test(arguments: [
+        ("local f = coroutine.wrap(function(a) return 2 * coroutine.yield(a + 1) end) return f(1), f(5)", "2|10"),
+        ("local c = coroutine.create(function() end) return coroutine.resume(c), coroutine.status(c)", "true|dead"),
+        ("return coroutine.resume(coroutine.create(function() error('x') end))", "false|user_script:1: x"),
+        ("return pcall(coroutine.wrap(function() error({err = 'MY x'}) end))", "false|MY x"),
+        ("return setmetatable({}, {__index = function(_, k) return k .. '!' end}).a", "a!"),
+        (
+            "local t = setmetatable({}, {__add = function() return 7 end}) return t + 1, type(getmetatable(t))",
+            "7|table"
+        ),
+    ]) func `coroutines and metatables work`(_ source: String, _ expected: String) {
+        #expect(result(source) == expected)
+    }
+
+    @Test func `a script leaves nothing to the next one`() {
+        let engine = ScriptEngine(redisVersion: "7.4.0")
+        func run(_ source: String, keys: [[UInt8]] = []) -> ScriptResult {
+            var job = ScriptJob(Script(Array(source.utf8), digest: source), .evaluate)
+            job.keys = keys
+            return engine.run(job)
         }
-        #expect(result("local s = 'return loadstring(...)(...)' return loadstring(s)(s)").contains("stack overflow"))
+        let look = "return {#KEYS, cjson.encode(1 / 3), math.random(1e9), false}"
+        let before = run(look)
+        let change = "cjson.encode_number_precision(2) math.randomseed(1) redis.setresp(3) KEYS[2] = 'b' error('x')"
+        #expect(run(change, keys: [[1]]) == .failed("ERR user_script:1: x", line: 1))
+        #expect(run(look) == before)
     }
 
     @Test(arguments: [
@@ -80,7 +98,7 @@ import Testing
             "1|2"
         ),
         (
-            "local function f(n) if n == 0 then return 0 end return (f(n - 1)) end return f(20000)",
+            "local function f(n) if n == 0 then return 0 end return (f(n - 1)) end return f(30000)",
             "error: user_script:1: stack overflow"
         ),
         // What a call took the place of has no line.
@@ -91,8 +109,8 @@ import Testing
         #expect(result(source) == expected)
     }
 
-    @Test func `every run draws other numbers, unless the script chooses them`() {
-        let tokens = Set((0..<20).map { _ in result("return math.random(2 ^ 50) .. '-' .. math.random(2 ^ 50)") })
+    @Test func `each seed gives other numbers, unless the script chooses its own`() {
+        let tokens = Set((0..<20).map { result("return math.random(2 ^ 50)", seed: $0) })
         #expect(tokens.count == 20)
         let chosen = "math.randomseed(42) return math.random(), math.random(), math.random(10), math.random(5, 9)"
         for _ in 0..<2 { #expect(result(chosen) == "0.74452500033403|0.34270147855519|2|7") }

@@ -1,0 +1,130 @@
+import CLua
+
+/// One Lua state.
+///
+/// SAFETY: the handle owns `state`. Every pointer in a job outlives `kv_lua_run`, which keeps none of them. The callback never
+/// calls Lua, so no `longjmp` crosses a Swift frame.
+/// SENDABLE: `ScriptEngine` lends it to one thread at a time.
+final class LuaHandle: @unchecked Sendable {
+    private let state: OpaquePointer
+    /// The words of the running job.
+    private var bytes: [UInt8] = []
+    private var sizes: [Int] = []
+
+    /// Returns nil if memory is short.
+    init?(redisVersion: String) {
+        let number = redisVersion.split(separator: ".").reduce(0) { $0 << 8 | (Int32($1) ?? 0) }
+        guard let state = kv_lua_open(redisVersion, number) else { return nil }
+        self.state = state
+    }
+
+    deinit { kv_lua_close(state) }
+
+    var byteCount: Int { kv_lua_bytes(state) + bytes.capacity + sizes.capacity * MemoryLayout<Int>.size }
+
+    func run(_ job: ScriptJob, _ delegate: (any ScriptDelegate)?) -> ScriptResult {
+        var raw = kv_lua_job()
+        bytes.removeAll(keepingCapacity: true)
+        sizes.removeAll(keepingCapacity: true)
+        switch job.task {
+        case .compile: raw.task = .compile
+        case .evaluate: raw.task = .evaluate
+        case .register: raw.task = .register
+        case .call(let name):
+            raw.task = .call
+            bytes += name.utf8
+        }
+        sizes.append(bytes.count)
+        for word in [job.keys, job.arguments].joined() {
+            bytes += word
+            sizes.append(word.count)
+        }
+        raw.key_count = job.keys.count
+        raw.is_resp3 = job.isRESP3
+        raw.seed = job.seed
+        raw.steps_max = Int64(job.limits.stepsMax)
+        raw.nanoseconds_max = Int64(job.limits.millisecondsMax) * 1_000_000
+        raw.bytes_max = job.limits.bytesMax
+        raw.reply_bytes_max = job.limits.replyBytesMax
+        let callback = Callback(delegate)
+        raw.context = Unmanaged.passUnretained(callback).toOpaque()
+        raw.host = { context, kind, words, isRESP3 in
+            guard let context else { preconditionFailure("every job has a context") }
+            return Unmanaged<Callback>.fromOpaque(context).takeUnretainedValue().answer(kind, words, isRESP3)
+        }
+        return withExtendedLifetime(callback) { ScriptResult(run(&raw, job.script)) }
+    }
+
+    private func run(_ job: inout kv_lua_job, _ script: Script) -> kv_lua_result {
+        ("@" + script.name).withCString { name in
+            script.source.withUnsafeBytes { source in
+                script.digest.withUnsafeBytes { digest in
+                    bytes.withUnsafeBytes { bytes in
+                        sizes.withUnsafeBufferPointer { sizes in
+                            (job.chunk_name, job.source, job.digest) = (name, .init(source), .init(digest))
+                            job.words = .init(
+                                bytes: kv_lua_text(bytes).start,
+                                sizes: sizes.baseAddress,
+                                count: sizes.count
+                            )
+                            return kv_lua_run(state, &job)
+                        }
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Passes the requests of one run on to its delegate.
+private final class Callback {
+    private let delegate: (any ScriptDelegate)?
+    private let reply = ScriptReplyArena()
+
+    init(_ delegate: (any ScriptDelegate)?) { self.delegate = delegate }
+
+    func answer(_ ask: kv_lua_ask, _ words: kv_lua_words, _ isRESP3: Bool) -> kv_lua_answer {
+        let kind: ScriptRequest.Kind =
+            switch ask {
+            case .command: .command
+            case .permission: .permission
+            case .digest: .digest
+            case .log: .log
+            case .register: .register
+            }
+        let sizes = UnsafeBufferPointer(start: words.sizes, count: words.count)
+        let bytes = UnsafeRawBufferPointer(start: words.bytes, count: sizes.reduce(0, +))
+        let request = ScriptRequest(kind: kind, bytes: bytes, sizes: sizes, isRESP3: isRESP3)
+        guard let steps = delegate?.answer(request, reply) else { return kv_lua_answer() }
+        return kv_lua_answer(reply: kv_lua_text(reply.bytes), steps: Int64(steps))
+    }
+}
+
+extension kv_lua_text {
+    fileprivate init(_ bytes: UnsafeRawBufferPointer) {
+        self.init(start: bytes.baseAddress?.assumingMemoryBound(to: CChar.self), count: bytes.count)
+    }
+}
+
+extension ScriptResult {
+    /// Errors are cut to this length, because a script can raise any string.
+    private static let messageBytesMax = 1 << 20
+
+    fileprivate init(_ result: kv_lua_result) {
+        let (text, line) = (
+            UnsafeRawBufferPointer(start: result.text.start, count: result.text.count), Int(result.line)
+        )
+        var message: String { String(decoding: text.prefix(Self.messageBytesMax), as: UTF8.self) }
+        self =
+            switch result.end {
+            case .returned: .returned(Array(text))
+            case .malformed: .malformed(message)
+            case .failed: .failed(message, line: line)
+            case .interrupted: .interrupted
+            case .long_reply: .exceeded(.reply, line: line)
+            case .steps: .exceeded(.steps, line: line)
+            case .time: .exceeded(.time, line: line)
+            case .memory: .exceeded(.memory, line: line)
+            }
+    }
+}

@@ -1,0 +1,62 @@
+/// Serves the functions of the table `redis` that need the server.
+package protocol ScriptDelegate: AnyObject {
+    /// Puts one RESP value into `reply`.
+    ///
+    /// - Returns: the steps that the request costs, or nil to interrupt the script.
+    func answer(_ request: ScriptRequest, _ reply: ScriptReplyArena) -> Int?
+}
+
+/// A script's request to its delegate.
+///
+/// SAFETY: the pointers are valid only until the delegate returns.
+package struct ScriptRequest {
+    package enum Kind {
+        /// Runs the command in the words.
+        case command
+        /// Answers 1 if the user may run the command in the words, and 0 otherwise.
+        case permission
+        /// Answers the SHA-1 digest of one word.
+        case digest
+        case log
+        /// Registers a function: its name, its description, and then its flags.
+        case register
+    }
+
+    package let kind: Kind
+    /// The words, one after the other.
+    package let bytes: UnsafeRawBufferPointer
+    /// The size of each word; there is at least one.
+    package let sizes: UnsafeBufferPointer<Int>
+    /// Whether the script has asked for replies in RESP3.
+    package let isRESP3: Bool
+
+    /// Copies of the words.
+    package var words: [[UInt8]] {
+        var end = 0
+        return sizes.map { size in
+            end += size
+            return Array(bytes[(end - size)..<end])
+        }
+    }
+}
+
+/// Keeps the delegate's latest reply at a fixed address, where Lua reads it after the delegate has returned.
+///
+/// SAFETY: `storage` is owned by the arena, and only `set` replaces it.
+package final class ScriptReplyArena {
+    private var storage = UnsafeMutableRawBufferPointer.allocate(byteCount: 256, alignment: 1)
+    private var count = 0
+
+    deinit { storage.deallocate() }
+
+    var bytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: storage.baseAddress, count: count) }
+
+    package func set(_ reply: UnsafeRawBufferPointer) {
+        if reply.count > storage.count {
+            storage.deallocate()
+            storage = .allocate(byteCount: reply.count, alignment: 1)
+        }
+        storage.copyMemory(from: reply)
+        count = reply.count
+    }
+}
