@@ -12,8 +12,8 @@ import Testing
     @Test(arguments: [
         // One string many times over, one table many times over within itself, and the same as a map and a set of RESP3.
         "local s = string.rep('x', 1000000) local t = {} for i = 1, 5000 do t[i] = s end return t",
-        "local t = {1, 2, 3, 4} for i = 1, 30 do t = {t, t, t, t} end return t",
-        "local t = {1, 2, 3, 4} for i = 1, 30 do t = {map = {a = t, b = t, c = t}} end return t",
+        "local t = {('x'):rep(1000)} for i = 1, 30 do t = {t, t, t, t} end return t",
+        "local t = {('x'):rep(1000)} for i = 1, 30 do t = {map = {a = t, b = t, c = t}} end return t",
         "local t = {} for i = 1, 40 do t[i] = KEYS[1] end return redis.call('MGET', unpack(t))",
     ])
     func `a script's reply`(script: String) throws {
@@ -32,7 +32,7 @@ import Testing
     @Test func `the keys of a script`() throws {
         let keys = (0..<100_000).map { "{k}\($0)" }
         let answer = try RESPHarness().send(encode(["EVAL", "return 1", "\(keys.count)"] + keys))
-        #expect(answer == "-ERR a script may use at most 1024 keys\r\n")
+        #expect(answer == "-ERR a script may name at most 65536 keys; divide them among several calls\r\n")
     }
 
     @Test func `a pattern`() throws {

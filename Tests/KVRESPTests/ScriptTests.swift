@@ -2,18 +2,24 @@ import KVBase
 import KVService
 import NIOCore
 import NIOEmbedded
+import Synchronization
 import Testing
 
 @testable import KVRESP
 
 /// Runs a script with keys and arguments and returns the answer.
-private func eval(
+func eval(
     _ harness: RESPHarness,
     _ script: String,
     _ keys: [String] = [],
     _ arguments: String...
 ) throws -> String {
     try harness.send(encode(["EVAL", script, "\(keys.count)"] + keys + arguments))
+}
+
+private func needsLeader(_ harness: RESPHarness, _ script: String) throws -> Bool {
+    let connection = try harness.channel.pipeline.syncOperations.handler(type: RESPConnection.self)
+    return try connection.shared.scripts.compile(Array(script.utf8)).needsLeader.load(ordering: .relaxed)
 }
 
 /// Takes replies that nobody asks for.
@@ -104,7 +110,7 @@ private final class Nobody: ReplySink {
         ),
         (
             "return redis.call('flushall')",
-            "ERR This Redis command is not allowed from script: it works on all keys, but a script is limited to one slot"
+            "ERR This Redis command is not allowed from script: it works on all keys, but a script is limited to one group"
         ),
         (
             "return redis.call('eval', 'return 1', 0)",
@@ -113,10 +119,6 @@ private final class Nobody: ReplySink {
         (
             "return redis.call('config', 'get', '*')",
             "ERR This Redis command is not allowed from script: it works on the connection or the node"
-        ),
-        (
-            "return redis.call('BLPOP', 'a', 0)",
-            "ERR 'blpop' is not supported: this server has no blocking commands; see COMMAND LIST"
         ),
         ("redis.setresp(4)", "ERR RESP version must be 2 or 3."),
         ("redis.acl_check_cmd('nope')", "ERR Invalid command passed to redis.acl_check_cmd()"),
@@ -163,7 +165,8 @@ private final class Nobody: ReplySink {
         ("redis.setresp(3) return type(redis.call('get', KEYS[1]))", "$3\r\nnil\r\n"),
         ("redis.setresp(3) redis.setresp(2) return type(redis.call('get', KEYS[1]))", "$7\r\nboolean\r\n"),
         ("return {redis.acl_check_cmd('set', 'x', 'y'), redis.acl_check_cmd('get')}", "*2\r\n:1\r\n:1\r\n"),
-        ("return redis.acl_check_cmd('blpop', 'a', 'b')", "$-1\r\n"),
+        ("return redis.acl_check_cmd('migrate', 'a', 'b')", "$-1\r\n"),
+        ("return redis.call('WAIT', 1, 0)", ":0\r\n"),
         ("return redis.error_reply(1)", "-ERR wrong number or type of arguments\r\n"),
     ]) func `redis has what scripts ask of it`(_ script: String, _ answer: String) throws {
         #expect(try eval(RESPHarness(), script, ["none"]) == answer)
@@ -179,26 +182,27 @@ private final class Nobody: ReplySink {
         #expect(harness.service.counts.requests <= 3 + 20 * 6)
     }
 
-    /// They run on the event loop: it must come back to its heartbeats in time.
-    @Test func `commands count as what they cost`() throws {
+    /// The event loop must get back to its heartbeats in time.
+    @Test func `a long script moves to the leader`() throws {
         let harness = try RESPHarness()
-        let script = "for i = 1, ARGV[1] do redis.call('SET', KEYS[1], i) end return redis.call('GET', KEYS[1])"
-        #expect(try eval(harness, script, ["a"], "1500") == "$4\r\n1500\r\n")
-        #expect(
-            try eval(harness, script, ["a"], "2500").hasPrefix("-ERR the script exceeded the limit of 500000 steps")
-        )
+        let script =
+            "for i = 1, ARGV[1] do redis.call('SET', KEYS[1], i) for j = 1, 1000 do end end return redis.call('GET', KEYS[1])"
+        #expect(try eval(harness, script, ["a"], "100") == "$3\r\n100\r\n")
+        #expect(try !needsLeader(harness, script))
+        #expect(try eval(harness, script, ["a"], "2000") == "$4\r\n2000\r\n")
+        #expect(try needsLeader(harness, script))
     }
 
     @Test func `however many scripts wait for one, they end one after the other`() throws {
         let harness = try RESPHarness { $0.connectionsMax = 50_000 }
         harness.service.hold()
         #expect(try eval(harness, "return redis.call('SET', KEYS[1], 'v')", ["a"]) == "")
-        // All fail when their turn comes, which brings the next one's.
-        let others = try (0..<20_000).map { _ in
+        // Each one's end brings the next one's turn.
+        let others = try (0..<5_000).map { _ in
             let channel = EmbeddedChannel(loop: harness.channel.embeddedEventLoop)
             try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
             try harness.server.adopt(channel)
-            try channel.writeInbound(ByteBuffer(bytes: encode(["EVAL", "return 1", "2", "a", "b"])))
+            try channel.writeInbound(ByteBuffer(bytes: encode(["EVAL", "return 1", "1", "a"])))
             return channel
         }
         harness.channel.embeddedEventLoop.run()
@@ -206,7 +210,7 @@ private final class Nobody: ReplySink {
         #expect(try harness.received() == "+OK\r\n")
         for channel in others {
             let answer = try channel.readOutbound(as: ByteBuffer.self).map { String(buffer: $0) }
-            #expect(answer?.hasPrefix("-CROSSSLOT ") == true)
+            #expect(answer == ":1\r\n")
         }
     }
 
@@ -240,20 +244,6 @@ private final class Nobody: ReplySink {
         #expect(harness.service.counts.requests == 3)
         _ = try eval(harness, "return redis.call('GET', KEYS[1])", ["{k}a"])
         #expect(harness.service.counts.requests == 4)
-    }
-
-    @Test func `keys are of one slot, named or not`() throws {
-        let harness = try RESPHarness()
-        _ = try harness.call("SET", "{k}b", "there")
-        #expect(try eval(harness, "return redis.call('GET', '{k}' .. ARGV[1])", ["{k}a"], "b") == "$5\r\nthere\r\n")
-        let cross = "-CROSSSLOT Keys in request don't hash to the same slot\r\n"
-        #expect(try eval(harness, "return 1", ["a", "b"]) == cross)
-        #expect(try eval(harness, "return redis.call('GET', 'b')", ["a"]) == cross)
-        #expect(
-            try eval(harness, "return redis.call('GET', 'b')").hasPrefix("-ERR a script that uses keys must declare")
-        )
-        // The next one gets its turn.
-        #expect(try eval(harness, "return redis.call('GET', KEYS[1])", ["a"]) == "$-1\r\n")
     }
 
     @Test func `a script that writes nothing may not write`() throws {
@@ -331,13 +321,9 @@ private final class Nobody: ReplySink {
 
     @Test func `a script without end ends, and the connection goes on`() throws {
         let harness = try RESPHarness()
-        #expect(
-            try eval(harness, "while true do end").hasPrefix(
-                "-ERR the script exceeded the limit of 500000 steps script: "
-            )
-        )
-        let hoard = "for i = 1, 1e9 do redis.call('APPEND', KEYS[1], ARGV[1]) end"
-        #expect(try eval(harness, hoard, ["a"], String(repeating: "x", count: 100_000)).hasPrefix("-ERR the script "))
+        #expect(try eval(harness, "while true do end").hasPrefix("-ERR the script exceeded the limit of "))
+        let hoard = "local s = ('x'):rep(2 ^ 23) while true do redis.call('SET', KEYS[1], s) end"
+        #expect(try eval(harness, hoard, ["a"]).hasPrefix("-ERR the script exceeded the limit of "))
         #expect(try harness.call("GET", "a") == "$-1\r\n")
     }
 

@@ -1,10 +1,9 @@
 import KVAccess
-import KVScript
 import KVService
 import NIOCore
 
 extension CommandGroup {
-    /// Commands that run and cache Lua scripts.
+    /// Commands that run and keep Lua scripts and functions.
     static let scripting = CommandGroup(
         "scripting",
         category: .scripting,
@@ -15,7 +14,7 @@ extension CommandGroup {
 }
 
 private let entries: [Command] = [
-    Command("eval", -3, writingScript, "Runs a script atomically on keys of one slot.") {
+    Command("eval", -3, writingScript, "Runs a script atomically.") {
         (client, arguments) throws(RESPError) in
         try client.evaluate(arguments, isReadOnly: false)
     },
@@ -35,9 +34,18 @@ private let entries: [Command] = [
         (client, arguments) throws(RESPError) in
         try client.script(arguments)
     },
-    Command("function", -2, [], subcommands: functionSubcommands, "Manages functions, of which there are none.") {
+    Command("fcall", -3, writingScript, "Calls a function of a library atomically.") {
         (client, arguments) throws(RESPError) in
-        if !client.isHelp(arguments) { client.replyOK() }
+        try client.callFunction(arguments, isReadOnly: false)
+    },
+    Command("fcall_ro", -3, readingScript, "Calls a function that has the flag no-writes.") {
+        (client, arguments) throws(RESPError) in
+        try client.callFunction(arguments, isReadOnly: true)
+    },
+    Command("function", -2, [.alone], subcommands: functionSubcommands, "Manages the cluster's libraries of functions.")
+    {
+        (client, arguments) throws(RESPError) in
+        try client.manageFunctions(arguments)
     },
 ]
 
@@ -68,71 +76,56 @@ private let scriptSubcommands: [Subcommand] = [
 ]
 
 private let functionSubcommands: [Subcommand] = [
-    Subcommand("flush", -2, routing: .allShards(.allSucceeded), "FLUSH [ASYNC|SYNC]", "Has no effect."),
+    Subcommand("delete", 3, routing: .allShards(.allSucceeded), "DELETE library", "Removes a library."),
+    Subcommand("dump", 2, "DUMP", "Returns all libraries as a payload for RESTORE."),
+    Subcommand("flush", -2, routing: .allShards(.allSucceeded), "FLUSH [ASYNC|SYNC]", "Removes all libraries."),
+    Subcommand(
+        "kill",
+        2,
+        routing: .allShards(.oneSucceeded),
+        "KILL",
+        "Has no effect: long functions stop automatically."
+    ),
+    Subcommand("list", -2, "LIST [LIBRARYNAME pattern] [WITHCODE]", "Lists the libraries and their functions."),
+    Subcommand(
+        "load",
+        -3,
+        routing: .allShards(.allSucceeded),
+        "LOAD [REPLACE] source",
+        "Stores a library and returns its name."
+    ),
+    Subcommand(
+        "restore",
+        -3,
+        routing: .allShards(.allSucceeded),
+        "RESTORE payload [FLUSH|APPEND|REPLACE]",
+        "Stores the libraries of a payload from DUMP."
+    ),
+    Subcommand("stats", 2, "STATS", "Counts the libraries and their functions."),
     .help,
 ]
 
-private let noFunctions = "functions are not supported: send the script with EVAL"
+private let refusals = [RefusedCommands(of: "script", "debug", "there is no debugger")]
 
-private let refusals: [RefusedCommands] = [
-    RefusedCommands("fcall fcall_ro", noFunctions),
-    RefusedCommands(of: "function", "delete dump kill list load restore stats", noFunctions),
-    RefusedCommands(of: "script", "debug", "there is no debugger"),
-]
-
-private let writingScript: Command.Flags = [.write, .mayOnlyRead, .waitsForWrites, .alone, .script]
-private let readingScript: Command.Flags = [.readOnly, .waitsForWrites, .alone, .script]
+private let writingScript: Command.Flags = [.write, .mayOnlyRead, .waitsForWrites, .script]
+private let readingScript: Command.Flags = [.readOnly, .waitsForWrites, .script]
 
 // MARK: Handlers
 
 extension RESPConnection {
     /// EVAL: script, count, keys, arguments.
     fileprivate func evaluate(_ arguments: Arguments, isReadOnly: Bool) throws(RESPError) {
-        let keyCount = try scriptKeyCount(arguments)
-        try start(try shared.scripts.compile([UInt8](arguments[1])), arguments, keyCount, isReadOnly)
+        let input = try scriptInput(arguments, isReadOnly: isReadOnly)
+        try start(try order(try shared.scripts.compile([UInt8](arguments[1])), input))
     }
 
     /// EVALSHA: digest, count, keys, arguments.
     fileprivate func evaluateKnown(_ arguments: Arguments, isReadOnly: Bool) throws(RESPError) {
-        let keyCount = try scriptKeyCount(arguments)
-        let digest = arguments.text(1).lowercased()
-        guard let script = shared.scripts.find(digest) else {
+        let input = try scriptInput(arguments, isReadOnly: isReadOnly)
+        guard let script = shared.scripts.find(arguments.text(1).lowercased()) else {
             throw .line("NOSCRIPT No matching script. Please use EVAL.")
         }
-        try start(script, arguments, keyCount, isReadOnly)
-    }
-
-    /// The number of keys that follow the second argument.
-    func scriptKeyCount(_ arguments: Arguments) throws(RESPError) -> Int {
-        let count = try arguments.integer(2)
-        guard count <= arguments.count - 3 else {
-            throw .line("ERR Number of keys can't be greater than number of args")
-        }
-        guard count >= 0 else { throw .line("ERR Number of keys can't be negative") }
-        return Int(count)
-    }
-
-    private func start(
-        _ script: CachedScript,
-        _ arguments: Arguments,
-        _ keyCount: Int,
-        _ isReadOnly: Bool
-    ) throws(RESPError) {
-        guard !script.code.refusesCluster || !shared.settings.isRedirecting else {
-            throw .line("ERR Can not run script on cluster, 'no-cluster' flag is set.")
-        }
-        var keys: [[UInt8]] = []
-        for index in 3..<(3 + keyCount) { keys.append([UInt8](try key(arguments, index))) }
-        let order = ScriptOrder(
-            script: script,
-            keys: keys,
-            arguments: (3 + keyCount..<arguments.count).map { [UInt8](arguments[$0]) },
-            isReadOnly: isReadOnly || script.code.isReadOnly
-        )
-        let call = ScriptCall(order, self, expectCustom(.write))
-        isScripting = true
-        // Deferred, because this command must first be consumed from the input.
-        loop.eventLoop.execute { call.begin() }
+        try start(try order(script, input))
     }
 
     /// SCRIPT LOAD | EXISTS | FLUSH | KILL.

@@ -3,22 +3,26 @@ import KVService
 
 /// Why a script cannot go on with the keys that it has.
 enum ScriptInterruption: Error {
-    /// The key has not been read, and cannot be taken for absent.
-    case unknownKey([UInt8])
-    /// The command works on collections, which only the leader has.
-    case collection
+    /// The request for this stored key needs the leader: it uses a collection, another slot, or too many keys.
+    case needsLeader([UInt8])
+    /// A client of Redis Cluster has used a second slot.
+    case crossSlot
 }
 
 /// The keys on which a script's commands take effect while it runs.
 protocol ScriptKeys {
     /// The moment at which all of the script runs.
     var time: UInt64 { get }
-    /// How many bytes were looked at and made, for the script's bounds.
+    /// How many bytes were read and written, for the script's bounds.
     var handledBytes: Int { get }
     /// Does an encoded request, and appends its reply to `replies` in the form of `ReplyFormat`.
     ///
     /// - Throws: a `ScriptInterruption`, or a `DecodingError` if the bytes are not a request.
     mutating func serve(_ request: UnsafeRawBufferPointer, tag: UInt64, _ replies: inout [UInt8]) throws
+    /// Visits the stored keys in a range that the script's user may read.
+    ///
+    /// - Throws: a `ScriptInterruption` or a `RESPError`.
+    mutating func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType) -> Void) throws
 }
 
 /// Keys as a script sees them: as they were read, with what it has made of them since.
@@ -95,10 +99,14 @@ struct KeyView: ScriptKeys {
 
     // MARK: Requests
 
+    func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType) -> Void) throws {
+        throw ScriptInterruption.needsLeader(range.start)
+    }
+
     mutating func serve(_ bytes: UnsafeRawBufferPointer, tag: UInt64, _ replies: inout [UInt8]) throws {
         let request = try Request(bytes, from: .logged)
         switch request.body {
-        case .collection: throw ScriptInterruption.collection
+        case .collection, .across: throw ScriptInterruption.needsLeader(Array(request.key))
         case .get, .head: append(try read(request), tag, &replies, withValue: request.operation == .get)
         case .rename(let destination, let options):
             let outcome = try rename(Array(request.key), Array(destination), options)
@@ -113,7 +121,7 @@ struct KeyView: ScriptKeys {
 
     private mutating func entry(_ key: [UInt8]) throws(ScriptInterruption) -> Entry {
         if let entry = entries[key] { return entry }
-        guard entries.count < countMax, let slot, Slot(key: key) == slot else { throw .unknownKey(key) }
+        guard entries.count < countMax, let slot, Slot(key: key) == slot else { throw .needsLeader(key) }
         hasGuessed = true
         let absent = Entry(version: 0)
         entries[key] = absent

@@ -3,27 +3,28 @@ import KVBase
 import KVScript
 import Synchronization
 
-/// A script that has been compiled.
+/// A script or a library, with its digest and its flags.
 final class CachedScript: Sendable {
+    /// The longest source.
+    static let bytesMax = 256 << 10
+
     let source: [UInt8]
     let digest: String
     let code: Script
-    /// Whether a run has met a collection, so that later runs go straight to the leader.
-    let usesCollections = Atomic(false)
+    let flags: ScriptFlags
+    /// Whether a run had to go to the leader, so that later runs go straight there.
+    let needsLeader = Atomic(false)
 
-    init(_ source: [UInt8], _ digest: String) throws(RESPError) {
-        let header = try ScriptHeader(source)
-        var code: Script
-        do throws(ScriptSyntaxError) {
-            code = try Script(header.text)
-        } catch {
-            throw .line("ERR Error compiling script (new function): \(error.message)")
+    /// Reads the first line, but does not compile the rest.
+    init(_ source: [UInt8], isLibrary: Bool = false) throws(RESPError) {
+        guard source.count <= Self.bytesMax else {
+            throw .line("ERR the script is over the limit of \(Self.bytesMax) bytes; divide it into several")
         }
-        code.isReadOnly = header.writesNothing
-        code.refusesCluster = header.refusesCluster
+        let header = try ScriptHeader(source)
+        flags = try (isLibrary ? nil : header)?.flags() ?? []
         self.source = source
-        self.digest = digest
-        self.code = code
+        digest = ScriptCache.digest(source)
+        code = Script(header?.text ?? source, digest: digest, isLibrary: isLibrary)
     }
 }
 
@@ -38,8 +39,7 @@ final class ScriptCache: Sendable {
         var byteCount = 0
     }
 
-    /// The longest script.
-    static let scriptBytesMax = 64 * 1024
+    let engine = ScriptEngine(redisVersion: redisVersion)
     private let scriptsMax: Int
     private let bytesMax: Int
     private let state = Mutex(State())
@@ -63,28 +63,40 @@ final class ScriptCache: Sendable {
     /// The script of a digest.
     func find(_ digest: String) -> CachedScript? { state.withLock { $0.scripts[digest] } }
 
-    /// Reads a script, unless it is known, and keeps it.
+    var count: Int { state.withLock { $0.scripts.count } }
+
+    /// Checks the syntax of a script and keeps it, unless it is known.
     func compile(_ source: [UInt8]) throws(RESPError) -> CachedScript {
-        guard source.count <= Self.scriptBytesMax else {
-            throw .line("ERR the script is over the limit of \(Self.scriptBytesMax) bytes")
+        if source.count <= CachedScript.bytesMax, let known = find(Self.digest(source)) { return known }
+        let script = try CachedScript(source)
+        let job = ScriptJob(script.code, .compile)
+        switch engine.run(job) {
+        case .malformed(let reason): throw .line("ERR Error compiling script (new function): \(reason)")
+        case .exceeded(let resource, _):
+            throw .line("ERR compiling the script exceeded the limit of \(resource.limit(in: job.limits)); simplify it")
+        default: keep(script)
         }
-        let digest = Self.digest(source)
-        if let known = find(digest) { return known }
-        let script = try CachedScript(source, digest)
+        return script
+    }
+
+    func keep(_ script: CachedScript) {
+        let digest = script.digest
         state.withLock { state in
             guard state.scripts[digest] == nil else { return }
             state.scripts[digest] = script
             state.order.append(digest)
-            state.byteCount += source.count
+            state.byteCount += script.source.count
             while state.order.count > scriptsMax || state.byteCount > bytesMax {
                 let oldest = state.scripts.removeValue(forKey: state.order.removeFirst())
                 state.byteCount -= oldest?.source.count ?? 0
             }
         }
-        return script
     }
 
-    func removeAll() { state.withLock { $0 = State() } }
+    func removeAll() {
+        state.withLock { $0 = State() }
+        engine.removeAll()
+    }
 }
 
 /// Lets one script of a listener at a time work on a slot: they would only make each other start again.

@@ -6,60 +6,65 @@ import KVTelemetry
 import NIOCore
 import Synchronization
 
-/// One EVAL that is under way.
+/// One EVAL or FCALL that is under way.
 ///
-/// 1. The keys that it names are read. Others that it turns out to use are taken for absent.
+/// 1. The keys that it names are read. Others of their slot that it turns out to use are taken for absent.
 /// 2. The script runs to its end on what was read: `redis.call` changes a `KeyView`, and nothing is sent.
-/// 3. What it changed becomes one transaction, which takes effect only where every key is still as it was read. Otherwise it begins
-///    again at 1: nobody saw anything of the try before.
+/// 3. Its changes become one transaction, which takes effect only if every key is still as it was read. Otherwise it begins
+///    again at 1, and nobody has seen anything of the earlier try.
 ///
-/// A collection cannot be fetched whole, so a script that meets one is sent to the leader instead (`ScriptRunner`).
+/// That works for short scripts on the strings of one slot. Any other script is sent to the leader instead (`ScriptRunner`).
 ///
-/// A script is therefore atomic, even if it fails. See docs/design.md, "Requests and transactions".
+/// A script is therefore atomic, even if it fails. See docs/design.md, "Scripts".
 ///
 /// SENDABLE: touched on its connection's event loop only, after `begin`.
 final class ScriptCall: @unchecked Sendable {
     /// How often it begins again before it gives up.
     private static let triesMax = 1_000
-    /// How many keys it may use.
+    /// How many keys it may use outside the leader.
     private static let keysMax = 1_024
 
-    let order: ScriptOrder
-    let connection: RESPConnection
-    /// What `math.random` draws by: a script that begins again draws the same, and so uses the same keys.
-    let seed = UInt64.random(in: .min ... .max)
+    private let order: ScriptOrder
+    private let connection: RESPConnection
+    /// A script that begins again draws the same random numbers, and so uses the same keys.
+    private let seed = UInt64.random(in: .min ... .max)
     private let sequence: UInt64
+    /// The stored keys of KEYS.
+    private let keys: [[UInt8]]
     private let slot: Slot?
-    private var view: KeyView
     private var tries = 0
     private var isInGate = false
 
     init(_ order: ScriptOrder, _ connection: RESPConnection, _ sequence: UInt64) {
-        self.order = order
-        self.connection = connection
-        self.sequence = sequence
-        slot = order.keys.first.map { Slot(key: $0) }
-        view = Self.view(connection, slot)
+        (self.order, self.connection, self.sequence) = (order, connection, sequence)
+        keys = order.storedKeys
+        slot = keys.first.map { Slot(key: $0) }
     }
 
-    private static func view(_ connection: RESPConnection, _ slot: Slot?) -> KeyView {
-        KeyView(time: connection.shared.settings.now(), slot: slot, countMax: keysMax)
-    }
+    /// Whether the leader is known to accept scripts; until then, every run must get its chance at this node.
+    private var isUpgraded: Bool { connection.shared.service.featureLevel >= FeatureLevel.applications }
 
     /// Starts; the connection's next commands wait until it has ended.
     func begin() {
-        guard let slot else { return runInTurn() }
-        guard !order.script.usesCollections.load(ordering: .relaxed) else { return sendToLeader() }
+        guard let slot else { return run(emptyView()) }
+        if isUpgraded, order.script.needsLeader.load(ordering: .relaxed) { return sendToLeader(of: keys[0]) }
+        guard keys.count <= Self.keysMax, keys.allSatisfy({ Slot(key: $0) == slot }) else {
+            return sendToLeader(of: keys[0])
+        }
         isInGate = true
         // Never inside `enter`, which the script before calls at its end: many that fail at once would nest.
         connection.shared.scriptGate.enter(slot) { [self] in
-            connection.loop.eventLoop.execute { [self] in read(order.keys) }
+            connection.loop.eventLoop.execute { [self] in read(Array(Set(keys))) }
         }
     }
 
-    private func end(_ outcome: OperationOutcome, _ write: @escaping @Sendable (inout ByteBuffer, Bool) -> Void) {
-        connection.isScripting = false
-        connection.finish(sequence, outcome, write)
+    private func end(_ answer: [UInt8]) {
+        connection.endScript(sequence, answer.first == UInt8(ascii: "-") ? .failed : .ok) { $0.writeBytes(answer) }
+        leaveGate()
+    }
+
+    private func fail(_ line: String) {
+        connection.endScript(sequence, .failed) { $0.writeError(line) }
         leaveGate()
     }
 
@@ -67,114 +72,100 @@ final class ScriptCall: @unchecked Sendable {
         if let slot, exchange(&isInGate, with: false) { connection.shared.scriptGate.leave(slot) }
     }
 
-    private func fail(_ line: String) { end(.failed) { output, _ in output.writeError(line) } }
-
-    private func fail(_ error: ServiceError) { fail((connection.moved(error) ?? error).respLine) }
-
     /// Sends a batch and goes on with the replies; the first failure ends the script.
-    private func submit(_ batch: RequestBatch, _ next: @escaping @Sendable ([OwnedReply]) -> Void) {
-        let sink = GatheringSink(count: batch.items.count) { [self] results in
-            // Never inside `submit`: a service that answers at once would nest a call for each try.
-            connection.loop.eventLoop.execute { [self] in
-                var replies: [OwnedReply] = []
-                for result in results {
-                    switch result {
-                    case .success(let reply): replies.append(reply)
-                    case .failure(let error): return error.code == .wrongType ? sendToLeader() : fail(error)
-                    }
-                }
-                next(replies)
+    private func submit(
+        _ batch: consuming RequestBatch,
+        isRouted: Bool = true,
+        _ next: @escaping @Sendable ([OwnedReply]) -> Void
+    ) {
+        batch.redirects = isRouted && connection.shared.settings.isRedirecting
+        connection.gather(batch, from: connection.service) { [self] result in
+            switch result {
+            case .success(let replies): next(replies)
+            case .failure(let error) where error.code == .wrongType && isInGate: moveToLeader(of: keys[0])
+            case .failure(let error): fail((connection.moved(error) ?? error).respLine)
             }
         }
-        connection.service.submit(batch, to: sink)
     }
 
-    // MARK: Steps
+    // MARK: At this node
 
+    private func emptyView() -> KeyView {
+        KeyView(time: connection.shared.settings.now(), slot: slot, countMax: Self.keysMax)
+    }
+
+    /// Runs the script on the present values of these keys.
     private func read(_ keys: [[UInt8]]) {
-        var seen: Set<[UInt8]> = []
-        let unique = keys.filter { seen.insert($0).inserted }
-        guard view.keys.count + unique.count <= Self.keysMax else {
-            return fail("ERR a script may use at most \(Self.keysMax) keys")
-        }
-        guard unique.allSatisfy({ Slot(key: $0) == slot }) else { return fail(RESPError.crossSlot.text) }
         var batch = RequestBatch()
-        batch.redirects = connection.shared.settings.isRedirecting
-        for (index, key) in unique.enumerated() { key.withUnsafeBytes { batch.get($0, tag: UInt64(index)) } }
-        submit(batch) { [self, unique] replies in
-            for (key, reply) in zip(unique, replies) { view.learn(key, reply) }
-            runInTurn()
+        for (index, key) in keys.enumerated() { key.withUnsafeBytes { batch.get($0, tag: UInt64(index)) } }
+        submit(batch) { [self, empty = emptyView()] replies in
+            var view = empty
+            for (key, reply) in zip(keys, replies) { view.learn(key, reply) }
+            run(view)
         }
     }
 
-    private func runInTurn() { connection.loop.scripts.run { [self] in run() } }
-
-    private func run() {
-        let host = ScriptHost(order, connection, view, seed: seed)
-        let outcome = host.run()
-        guard let after = host.keys as? KeyView else { preconditionFailure("the host was given a view") }
-        switch outcome {
-        case .answer(let answer):
-            view = after
-            commit(answer)
-        // What it stumbled over may be a key that is there after all.
-        case .failure where after.hasGuessed: again(with: after.keys)
-        case .failure(let line): fail(line)
-        case .interrupted where slot == nil: fail("ERR a script that uses keys must declare at least one in KEYS")
-        // The script starts again, now with that key.
-        case .interrupted(.unknownKey(let key)): read([key])
-        case .interrupted(.collection): sendToLeader()
+    private func run(_ view: KeyView) {
+        connection.loop.scripts.run { [self] in
+            let host = ScriptHost(order, connection, view, .brief)
+            switch host.run(connection.shared.scripts.engine, seed: seed) {
+            case .answer(let answer, let actions): commit(host.keys, answer, actions)
+            case .interrupted(.needsLeader(let key)): moveToLeader(of: keys.first ?? key)
+            case .interrupted(.crossSlot): fail(RESPError.crossSlot.text)
+            case .exhausted where (keys.first ?? []).withUnsafeBytes(connection.service.mayUse):
+                moveToLeader(of: keys.first ?? [])
+            // The cause may be a key that is there after all.
+            case .failure where host.keys.hasGuessed, .exhausted where host.keys.hasGuessed: read(host.keys.keys)
+            case .failure(let line): fail(line)
+            case .exhausted(let line):
+                connection.shared.scriptOverruns.add()
+                fail(line)
+            }
         }
     }
 
-    private func sendToLeader() {
-        order.script.usesCollections.store(true, ordering: .relaxed)
-        leaveGate()
-        guard order.keys.allSatisfy({ Slot(key: $0) == slot }) else { return fail(RESPError.crossSlot.text) }
-        let program = ScriptProgram(order, isRESP3: connection.isRESP3, user: connection.service.principal).encoded
-        guard program.count <= Limits.valueBytesMax else {
-            return fail(
-                "ERR a script that uses collections may have at most \(Limits.valueBytesMax) bytes of arguments"
-            )
-        }
-        guard order.keys.allSatisfy({ $0.withUnsafeBytes(connection.service.mayUse) }) else {
-            return fail(ClientSession.deniedError)
+    private func commit(_ view: KeyView, _ answer: [UInt8], _ actions: [@Sendable () -> Void]) {
+        let succeed: @Sendable () -> Void = { [self] in
+            for action in actions { action() }
+            end(answer)
         }
         var batch = RequestBatch()
-        batch.redirects = connection.shared.settings.isRedirecting
-        order.keys[0].withUnsafeBytes { batch.program(program, key: $0, tag: 0) }
-        submit(batch) { [self] replies in
-            let answer = replies[0].value ?? []
-            end(answer.first == UInt8(ascii: "-") ? .failed : .ok) { output, _ in output.writeBytes(answer) }
-        }
-    }
-
-    private func commit(_ answer: ByteBuffer) {
-        var batch = RequestBatch()
-        batch.redirects = connection.shared.settings.isRedirecting
-        guard let count = view.commit(to: &batch) else {
-            return end(.ok) { output, _ in output.writeImmutableBuffer(answer) }
-        }
+        guard let count = view.commit(to: &batch) else { return succeed() }
         guard count <= Limits.valueBytesMax else {
             return fail("ERR a script may write at most \(Limits.valueBytesMax) bytes of keys and values")
         }
         // All slots are equal, so they can be joined.
         _ = batch.joinAsTransaction(from: 0, flags: .allOrNothing, tag: 0)
         submit(batch) { [self] replies in
-            guard replies.first?.outcome == .conditionFailed else {
-                return end(.ok) { output, _ in output.writeImmutableBuffer(answer) }
-            }
+            guard replies.first?.outcome == .conditionFailed else { return succeed() }
             tries += 1
             guard tries < Self.triesMax else {
                 return fail("TRYAGAIN the script's keys changed \(tries) times while it ran; nothing was done")
             }
-            again(with: view.keys)
+            read(view.keys)
         }
     }
 
-    /// Begins anew with what these keys hold now.
-    private func again(with keys: [[UInt8]]) {
-        view = Self.view(connection, slot)
-        read(keys)
+    // MARK: At the leader
+
+    private func moveToLeader(of key: [UInt8]) {
+        order.script.needsLeader.store(true, ordering: .relaxed)
+        leaveGate()
+        sendToLeader(of: key)
+    }
+
+    /// Sends the script to the leader of a key's group, at first without its source.
+    private func sendToLeader(of key: [UInt8], withSource hasSource: Bool = false) {
+        var batch = RequestBatch()
+        do throws(RESPError) {
+            let program = try connection.program(order, using: keys.isEmpty ? [key] : keys, withSource: hasSource)
+            key.withUnsafeBytes { batch.program(program, key: $0, tag: 0) }
+        } catch {
+            return fail(error.text)
+        }
+        submit(batch, isRouted: !keys.isEmpty || !key.isEmpty) { [self] replies in
+            let answer = replies[0].value ?? []
+            if answer.isEmpty, !hasSource { sendToLeader(of: key, withSource: true) } else { end(answer) }
+        }
     }
 }

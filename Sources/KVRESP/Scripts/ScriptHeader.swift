@@ -1,39 +1,77 @@
-/// What a script says of itself in a first line like `#!lua flags=no-writes,allow-stale`.
-struct ScriptHeader: Equatable {
-    /// The flags of Redis 7.
-    ///
-    /// Those that allow something have no effect: nothing of that is forbidden here, or it cannot be allowed.
-    private static let flags: Set = ["no-writes", "no-cluster", "allow-oom", "allow-stale", "allow-cross-slot-keys"]
+/// The flags of a script or a function, as in Redis 7; the numbers are stored with libraries.
+///
+/// Those that allow something have no effect: it is allowed here anyway, or cannot be allowed.
+struct ScriptFlags: OptionSet, Sendable {
+    /// In the order of the bits.
+    private static let names = ["no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"]
 
-    private(set) var writesNothing = false
-    private(set) var refusesCluster = false
-    /// The script without that line, of which its end is left: the lines count on.
+    static let noWrites = ScriptFlags(rawValue: 1 << 0)
+    static let noCluster = ScriptFlags(rawValue: 1 << 3)
+
+    let rawValue: UInt8
+
+    init(rawValue: UInt8) { self.rawValue = rawValue }
+
+    init?(name: some StringProtocol) {
+        guard let bit = Self.names.firstIndex(where: { $0 == name }) else { return nil }
+        rawValue = 1 << bit
+    }
+
+    var names: [String] { Self.names.indices.filter { rawValue >> $0 & 1 == 1 }.map { Self.names[$0] } }
+}
+
+/// A first line like `#!lua flags=no-writes` or `#!lua name=locks`.
+struct ScriptHeader {
+    let engine: Substring
+    let options: ArraySlice<Substring>
+    /// The source from the end of that line on, so that line numbers stay right.
     let text: [UInt8]
 
-    init(_ source: [UInt8]) throws(RESPError) {
-        guard source.starts(with: "#!".utf8) else {
-            text = source
-            return
-        }
+    /// Returns nil if the source has no such line.
+    init?(_ source: [UInt8]) throws(RESPError) {
+        guard source.starts(with: "#!".utf8) else { return nil }
         guard let end = source.firstIndex(of: 0x0a) else { throw .line("ERR Invalid script shebang") }
         text = Array(source[end...])
-        // What is not a name is shown in an error, which may be long.
+        // Errors quote the line, so its length is bounded.
         let line = String(decoding: source[2..<end].prefix(1_024), as: UTF8.self)
-        let engine = line.prefix { !$0.isWhitespace }
-        let words = line.split(whereSeparator: \.isWhitespace)
-        guard !engine.isEmpty else { throw .line("ERR Unexpected engine in script shebang: #!") }
-        guard engine == "lua" else { throw .line("ERR Unexpected engine in script shebang: \(engine)") }
-        for word in words.dropFirst() {
-            guard word.hasPrefix("flags=") else { throw .line("ERR Unknown lua shebang option: \(word)") }
-            let named = word.dropFirst("flags=".count)
-            if named.isEmpty { continue }
-            for flag in named.split(separator: ",", omittingEmptySubsequences: false) {
-                guard Self.flags.contains(String(flag)) else {
-                    throw .line("ERR Unexpected flag in script shebang: \(flag)")
+        engine = line.prefix { !$0.isWhitespace }
+        options = line.dropFirst(engine.count).split(whereSeparator: \.isWhitespace)[...]
+    }
+
+    /// Reads the line as that of a script.
+    func flags() throws(RESPError) -> ScriptFlags {
+        guard engine == "lua" else {
+            throw .line("ERR Unexpected engine in script shebang: \(engine.isEmpty ? "#!" : engine)")
+        }
+        var flags = ScriptFlags()
+        for option in options {
+            guard option.hasPrefix("flags=") else { throw .line("ERR Unknown lua shebang option: \(option)") }
+            let names = option.dropFirst("flags=".count)
+            if names.isEmpty { continue }
+            for name in names.split(separator: ",", omittingEmptySubsequences: false) {
+                guard let flag = ScriptFlags(name: name) else {
+                    throw .line("ERR Unexpected flag in script shebang: \(name)")
                 }
-                if flag == "no-writes" { writesNothing = true }
-                if flag == "no-cluster" { refusesCluster = true }
+                flags.insert(flag)
             }
         }
+        return flags
+    }
+
+    /// Reads the line as that of a library.
+    func libraryName() throws(RESPError) -> String {
+        var name: String?
+        for option in options {
+            guard option.lowercased().hasPrefix("name=") else {
+                throw .line("ERR Invalid metadata value given: \(option)")
+            }
+            guard name == nil else { throw .line("ERR Invalid metadata value, name argument was given multiple times") }
+            let value = option.dropFirst("name=".count)
+            let isQuoted = value.count > 1 && value.first == value.last && (value.first == "\"" || value.first == "'")
+            name = String(isQuoted ? value.dropFirst().dropLast() : value)
+        }
+        guard let name else { throw .line("ERR Library name was not given") }
+        guard engine.lowercased() == "lua" else { throw .line("ERR Engine '\(engine)' not found") }
+        return name
     }
 }

@@ -1,69 +1,112 @@
 import KVBase
+import KVScript
 import KVService
 
-/// A client's EVAL request.
+/// A client's EVAL or FCALL.
 struct ScriptOrder: Sendable {
     let script: CachedScript
+    /// The function to call, if the script is a library.
+    var function: String?
+    /// Names, without the prefix of the database.
     let keys: [[UInt8]]
     let arguments: [[UInt8]]
-    /// EVAL_RO.
     let isReadOnly: Bool
+    let database: Database
+    let isRESP3: Bool
+    /// Whether all keys must be in one slot, as for clients of Redis Cluster.
+    let isOfOneSlot: Bool
+
+    var storedKeys: [[UInt8]] { database == .first ? keys : keys.map(database.stored) }
 }
 
 // A script on its way to the leader; it is never stored. docs/formats/collections.md
 //
-//   u8 flags · digest · source · user · varint credential version · varint key count · repeated: key or argument
-//   flags   1 read-only · 2 RESP3
+//   u8 flags · u8 database · digest · source · function · user · varint credential version · varint key count ·
+//   repeated: key or argument
+//   flags   1 read-only · 2 RESP3 · 4 one slot · 8 brief limits · 16 has source
 //
 // Each text has a varint length before it.
 
 /// A script with everything that the leader needs to run it as its client would.
 struct ScriptProgram {
-    private static let readOnly: UInt8 = 1
-    private static let resp3: UInt8 = 2
-
-    let order: ScriptOrder
-    let isRESP3: Bool
-    /// Nil if nobody is asked who they are.
-    let user: Principal?
-
-    init(_ order: ScriptOrder, isRESP3: Bool, user: Principal?) {
-        self.order = order
-        self.isRESP3 = isRESP3
-        self.user = user
+    private struct Flags: OptionSet {
+        let rawValue: UInt8
+        static let readOnly = Flags(rawValue: 1)
+        static let resp3 = Flags(rawValue: 2)
+        static let oneSlot = Flags(rawValue: 4)
+        static let brief = Flags(rawValue: 8)
+        static let hasSource = Flags(rawValue: 16)
     }
 
-    /// Decodes a program, and compiles its script unless the cache has it.
+    let order: ScriptOrder
+    /// Nil if nobody is asked who they are.
+    let user: Principal?
+    /// Whether it gets only the limits of an event loop, because its user has shown no right to a key of the group.
+    let isBrief: Bool
+
+    init(_ order: ScriptOrder, user: Principal?, isBrief: Bool) {
+        (self.order, self.user, self.isBrief) = (order, user, isBrief)
+    }
+
+    /// Decodes a program, and keeps its script in the cache; returns nil if neither has the source.
     ///
-    /// - Throws: a `DecodingError`, or the `RESPError` of a script that does not compile.
-    init(_ bytes: UnsafeRawBufferPointer, _ cache: ScriptCache) throws {
+    /// - Throws: a `DecodingError`, or the `RESPError` of a script with a bad first line.
+    init?(_ bytes: UnsafeRawBufferPointer, _ cache: ScriptCache) throws {
         var reader = ByteReader(bytes)
-        let flags = try reader.readByte()
+        let flags = Flags(rawValue: try reader.readByte())
+        // Before feature level 5, this byte was the digest's length.
+        guard let database = Database(try reader.readByte()) else {
+            throw RESPError.line("ERR the script came through a node of an earlier version; finish the upgrade")
+        }
         let digest = String(decoding: try reader.readLengthPrefixed(), as: UTF8.self)
         let source = try reader.readLengthPrefixed()
+        let function = String(decoding: try reader.readLengthPrefixed(), as: UTF8.self)
         let name = String(decoding: try reader.readLengthPrefixed(), as: UTF8.self)
         let credentialVersion = try reader.readVarint()
         let keyCount = Int(clamping: try reader.readVarint())
-        var words: [[UInt8]] = []
-        while !reader.isAtEnd { words.append(Array(try reader.readLengthPrefixed())) }
+        var (keys, arguments): ([[UInt8]], [[UInt8]]) = ([], [])
+        while !reader.isAtEnd {
+            let word = Array(try reader.readLengthPrefixed())
+            if keys.count < keyCount { keys.append(word) } else { arguments.append(word) }
+        }
+        let script: CachedScript
+        if let known = cache.find(digest) {
+            script = known
+        } else {
+            guard flags.contains(.hasSource) else { return nil }
+            script = try CachedScript(Array(source), isLibrary: !function.isEmpty)
+            cache.keep(script)
+        }
         order = ScriptOrder(
-            script: try cache.find(digest) ?? cache.compile(Array(source)),
-            keys: Array(words.prefix(keyCount)),
-            arguments: Array(words.dropFirst(keyCount)),
-            isReadOnly: flags & Self.readOnly != 0
+            script: script,
+            function: function.isEmpty ? nil : function,
+            keys: keys,
+            arguments: arguments,
+            isReadOnly: flags.contains(.readOnly),
+            database: database,
+            isRESP3: flags.contains(.resp3),
+            isOfOneSlot: flags.contains(.oneSlot)
         )
-        isRESP3 = flags & Self.resp3 != 0
         user = name.isEmpty ? nil : Principal(name, credentialVersion: credentialVersion)
+        isBrief = flags.contains(.brief)
     }
 
-    var encoded: [UInt8] {
-        var bytes = [(order.isReadOnly ? Self.readOnly : 0) | (isRESP3 ? Self.resp3 : 0)]
-        bytes.append(lengthPrefixed: Array(order.script.digest.utf8))
-        bytes.append(lengthPrefixed: order.script.source)
+    func encoded(withSource hasSource: Bool) -> [UInt8] {
+        var flags: Flags = hasSource ? .hasSource : []
+        if order.isReadOnly { flags.insert(.readOnly) }
+        if order.isRESP3 { flags.insert(.resp3) }
+        if order.isOfOneSlot { flags.insert(.oneSlot) }
+        if isBrief { flags.insert(.brief) }
+        var bytes: [UInt8] = []
+        bytes.reserveCapacity(512)
+        bytes += [flags.rawValue, UInt8(order.database.number)]
+        bytes.append(lengthPrefixed: order.script.code.digest)
+        bytes.append(lengthPrefixed: hasSource ? order.script.source : [])
+        bytes.append(lengthPrefixed: Array((order.function ?? "").utf8))
         bytes.append(lengthPrefixed: Array((user?.name ?? "").utf8))
         bytes.append(varint: user?.credentialVersion ?? 0)
         bytes.append(varint: UInt64(order.keys.count))
-        for word in order.keys + order.arguments { bytes.append(lengthPrefixed: word) }
+        for word in [order.keys, order.arguments].joined() { bytes.append(lengthPrefixed: word) }
         return bytes
     }
 }

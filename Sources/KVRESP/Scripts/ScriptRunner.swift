@@ -1,11 +1,12 @@
 import KVAccess
 import KVBase
+import KVScript
 import KVService
 import NIOCore
 
-/// Runs scripts at the leader, where collections are at hand and nothing changes meanwhile.
+/// Runs scripts at the leader, where all keys of the group are at hand and nothing changes meanwhile.
 ///
-/// A script runs once there, and its answer is RESP that the client's node passes on as it is.
+/// The answer is RESP that the client's node passes on as it is. An empty answer asks for the script's source.
 final class ScriptRunner: ProgramRunner {
     private let shared: RESPShared
     private let loop: LoopContext
@@ -17,49 +18,84 @@ final class ScriptRunner: ProgramRunner {
         loop = LoopContext(eventLoop, shared)
     }
 
-    func run(_ bytes: [UInt8], on keys: any ProgramKeys) -> (answer: [UInt8], isCommitted: Bool) {
+    func run(_ bytes: [UInt8], on keys: any ProgramKeys) -> ProgramOutcome {
         var output = ByteBuffer()
         do {
-            switch run(try bytes.withUnsafeBytes { try ScriptProgram($0, scripts) }, on: keys) {
-            case .answer(let answer): return (Array(answer.readableBytesView), true)
+            guard let program = try bytes.withUnsafeBytes({ try ScriptProgram($0, scripts) }) else {
+                return ProgramOutcome(answer: [], isCommitted: false)
+            }
+            switch run(program, on: keys) {
+            case .answer(let answer, let actions):
+                return ProgramOutcome(answer: answer, isCommitted: true, afterCommit: actions)
             case .failure(let line): output.writeError(line)
+            case .exhausted(let line):
+                shared.scriptOverruns.add()
+                output.writeError(line)
             case .interrupted: output.writeError(RESPError.crossSlot.text)
             }
         } catch {
             output.writeError((error as? RESPError)?.text ?? "ERR internal: the script cannot be decoded: \(error)")
         }
-        return (Array(output.readableBytesView), false)
+        return ProgramOutcome(answer: Array(output.readableBytesView), isCommitted: false)
     }
 
-    private func run(_ program: ScriptProgram, on keys: any ProgramKeys) -> ScriptHost.Outcome {
+    private func run(_ program: ScriptProgram, on keys: any ProgramKeys) -> ScriptOutcome {
         // This connection has no channel. It only translates the script's commands, as the client's own would.
         let info = ClientInfo(id: 0, remoteAddress: "", localAddress: "", connectedAt: 0, commandCount: 0)
         let connection = RESPConnection(shared, loop, info)
-        connection.isRESP3 = program.isRESP3
         connection.service.begin(as: program.user)
-        let slot = Slot(key: program.order.keys.first ?? [])
-        let keys = LeaderKeys(keys: keys, session: connection.service, slot: slot)
-        return ScriptHost(program.order, connection, keys, seed: .random(in: .min ... .max)).run()
+        let keys = LeaderKeys(keys, connection.service, program.order)
+        let host = ScriptHost(program.order, connection, keys, program.isBrief ? .brief : .full)
+        return host.run(scripts.engine, seed: .random(in: .min ... .max))
     }
 }
 
 /// The leader's keys, as far as the script's user may use them.
 private struct LeaderKeys: ScriptKeys {
-    let keys: any ProgramKeys
-    let session: ClientSession
-    let slot: Slot
+    private let keys: any ProgramKeys
+    /// Nil if the user may do everything.
+    private let session: ClientSession?
+    private let isOfOneSlot: Bool
+    private var slot: Slot?
     private(set) var handledBytes = 0
+
+    init(_ keys: any ProgramKeys, _ session: ClientSession, _ order: ScriptOrder) {
+        self.keys = keys
+        self.session = session.isAdministrator ? nil : session
+        isOfOneSlot = order.isOfOneSlot
+        slot = isOfOneSlot ? order.keys.first.map { Slot(key: $0) } : nil
+    }
 
     var time: UInt64 { keys.time }
 
+    mutating func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType) -> Void) throws {
+        guard !isOfOneSlot else { throw ScriptInterruption.crossSlot }
+        var (batch, byteCount) = (RequestBatch(), 0)
+        defer { handledBytes += byteCount }
+        do {
+            try keys.visitKeys(in: range) { [session] key, type in
+                batch.removeAll()
+                key.withUnsafeBytes { batch.head($0, tag: 0) }
+                guard session?.mayDo(batch) != false else { return }
+                byteCount += key.count
+                body(key, type)
+            }
+        } catch {
+            throw RESPError.line(error.respLine)
+        }
+    }
+
     mutating func serve(_ bytes: UnsafeRawBufferPointer, tag: UInt64, _ replies: inout [UInt8]) throws {
-        let request = try Request(bytes, from: .logged)
-        guard request.slot == slot else { throw ScriptInterruption.unknownKey(Array(request.key)) }
-        guard session.mayDo(request) else {
-            return ReplyFormat.append(.failed(ClientSession.deniedError), tag: tag, to: &replies)
+        if session != nil || isOfOneSlot {
+            let request = try Request(bytes, from: .logged)
+            slot = slot ?? request.slot
+            if isOfOneSlot, request.slot != slot || request.operation == .across { throw ScriptInterruption.crossSlot }
+            if session?.mayDo(request) == false {
+                return ReplyFormat.append(.failed(ClientSession.deniedError), tag: tag, to: &replies)
+            }
         }
         let start = replies.count
         keys.serve(bytes) { ReplyFormat.append($0, tag: tag, to: &replies) }
-        handledBytes += bytes.count + replies.count - start
+        handledBytes += replies.count - start
     }
 }

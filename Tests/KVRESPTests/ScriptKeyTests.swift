@@ -1,0 +1,65 @@
+import KVFakeService
+import Testing
+
+@Suite struct `the keys of scripts` {
+    private static let move =
+        "redis.call('SET', ARGV[2], redis.call('GETDEL', ARGV[1])) return redis.call('GET', ARGV[2])"
+
+    @Test(arguments: [[], ["a"], ["a", "b"]])
+    func `keys may be of any slots, named or not`(_ keys: [String]) throws {
+        let harness = try RESPHarness()
+        _ = try harness.call("SET", "a", "v")
+        #expect(try eval(harness, Self.move, keys, "a", "b") == "$1\r\nv\r\n")
+        #expect(harness.service.value("a") == nil)
+        #expect(harness.service.value("b") == Array("v".utf8))
+    }
+
+    @Test(arguments: [[], ["a"], ["a", "b"]])
+    func `clients of Redis Cluster stay in one slot`(_ keys: [String]) throws {
+        let harness = try RESPHarness { $0.isRedirecting = true }
+        _ = try harness.call("SET", "a", "v")
+        #expect(try eval(harness, Self.move, keys, "a", "b").hasPrefix("-CROSSSLOT "))
+        #expect(try eval(harness, Self.move, Array(keys.prefix(1)), "a", "{a}b") == "$1\r\nv\r\n")
+    }
+
+    @Test func `a script that fails at the leader changes nothing`() throws {
+        let harness = try RESPHarness()
+        let answer = try eval(
+            harness,
+            "redis.call('SET', 'a', 1)\nredis.call('LPUSH', 'b', 1)\nredis.call('INCR', 'b')"
+        )
+        #expect(answer.hasPrefix("-WRONGTYPE ") && answer.hasSuffix("on @user_script:3.\r\n"))
+        #expect(try harness.call("EXISTS", "a", "b") == ":0\r\n")
+    }
+
+    @Test func `the leader gets the source only once`() throws {
+        let harness = try RESPHarness()
+        for requests in [2, 3, 4] {
+            #expect(try eval(harness, "return 1", ["a", "b"]) == ":1\r\n")
+            #expect(harness.service.counts.requests == requests)
+        }
+    }
+
+    @Test(arguments: [["a"], ["a", "b"]])
+    func `a script works in its client's database, and its SELECT ends with it`(_ keys: [String]) throws {
+        let harness = try RESPHarness()
+        _ = try harness.call("SELECT", "3")
+        let script =
+            "redis.call('SET', KEYS[1], 3) redis.call('SELECT', 4) redis.call('SET', KEYS[1], 4) return KEYS[1]"
+        #expect(try eval(harness, script, keys) == "$1\r\na\r\n")
+        #expect(try harness.call("GET", "a") == "$1\r\n3\r\n")
+        _ = try harness.call("SELECT", "4")
+        #expect(try harness.call("GET", "a") == "$1\r\n4\r\n")
+        #expect(harness.service.value("a") == nil)
+    }
+
+    @Test func `scripts in a transaction see the commands around them`() throws {
+        let harness = try RESPHarness()
+        let commands = [
+            ["MULTI"], ["SET", "a", "v"], ["EVAL", Self.move, "0", "a", "b"],
+            ["EVAL", "redis.call('DEL', 'b') return redis.error_reply('MY result')", "0"], ["EXISTS", "b"], ["EXEC"],
+        ]
+        let answer = try harness.send(commands.flatMap { encode($0) })
+        #expect(answer.hasSuffix("+QUEUED\r\n*4\r\n+OK\r\n$1\r\nv\r\n-MY result\r\n:0\r\n"))
+    }
+}
