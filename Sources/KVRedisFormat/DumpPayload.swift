@@ -6,7 +6,7 @@ package struct DumpPayload: Equatable, Sendable {
     package enum Failure: Error, Equatable {
         case wrongVersionOrChecksum
         case badData
-        /// A stream or the value of a module.
+        /// The value of a module.
         case unsupportedType
         case tooLarge
     }
@@ -25,14 +25,18 @@ package struct DumpPayload: Equatable, Sendable {
         self.elements = elements
     }
 
-    package init(decoding payload: [UInt8]) throws(Failure) {
+    /// Checks the version and the checksum at the end of a payload, and returns the bytes before them.
+    static func body(of payload: [UInt8]) throws(Failure) -> [UInt8] {
         guard payload.count >= RDBFormat.payloadFooterBytes else { throw .wrongVersionOrChecksum }
         let footer = payload.suffix(RDBFormat.payloadFooterBytes)
         guard Self.littleEndian(footer.prefix(2)) <= RDBFormat.versionMax,
             Self.littleEndian(footer.suffix(8)) == CRC64.of(payload.dropLast(8))
         else { throw .wrongVersionOrChecksum }
+        return Array(payload.dropLast(footer.count))
+    }
 
-        var pieces = [Array(payload.dropLast(footer.count))]
+    package init(decoding payload: [UInt8]) throws(Failure) {
+        var pieces = [try Self.body(of: payload)]
         var reader = RDBReader(payloadOf: RedisKey([])) { pieces.popLast() ?? [] }
         var bytes = 0
         self.init(.string, [])
@@ -59,12 +63,14 @@ package struct DumpPayload: Equatable, Sendable {
 
     /// The payload in the oldest version that can express the value, so that as many servers as possible accept it.
     package func encoded() -> [UInt8] {
+        guard type != .stream else { return encodedStream() }
         let expiries = elements.lazy.map { min($0.expiresAt, RDBFormat.fieldExpiryMax) }
         let firstExpiry = type == .hash ? expiries.filter { $0 != 0 }.min() : nil
         let stored: RDBValueType =
             switch type {
             case .string: .string
             case .list: .list
+            case .stream: .stream2
             case .set: .set
             case .sortedSet: .sortedSetWithTextScores
             case .hash: firstExpiry == nil ? .hash : .expiringHash
@@ -83,6 +89,14 @@ package struct DumpPayload: Equatable, Sendable {
         return Self.withChecksum(bytes)
     }
 
+    private func encodedStream() -> [UInt8] {
+        let writer = StreamWriter(elements)
+        var bytes = [writer.encoding.type.rawValue]
+        writer.append(to: &bytes)
+        bytes.append(littleEndian: writer.encoding.version)
+        return Self.withChecksum(bytes)
+    }
+
     /// Completes a payload that ends with its version.
     package static func withChecksum(_ bytes: consuming [UInt8]) -> [UInt8] {
         let checksum = CRC64.of(bytes[...])
@@ -92,7 +106,7 @@ package struct DumpPayload: Equatable, Sendable {
 }
 
 extension [UInt8] {
-    fileprivate mutating func append(length: UInt64) {
+    mutating func append(length: UInt64) {
         switch length {
         case 0..<0x40: append(UInt8(length))
         case 0x40..<0x4000: append(littleEndian: UInt16(length | 0x4000).byteSwapped)
@@ -105,7 +119,7 @@ extension [UInt8] {
         }
     }
 
-    fileprivate mutating func append(string: [UInt8]) {
+    mutating func append(string: [UInt8]) {
         append(length: UInt64(string.count))
         append(contentsOf: string)
     }

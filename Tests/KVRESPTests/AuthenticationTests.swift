@@ -43,6 +43,19 @@ private final class HeldHasher: PasswordHashing {
         harness = try RESPHarness(authenticator: authenticator)
     }
 
+    @Test func `everybody calls functions with their own permissions, and only administrators change them`() throws {
+        let library = "#!lua name=a\nredis.register_function('f', function(_, a) return redis.call('INCR', a[1]) end)"
+        _ = try send("AUTH root rootroot")
+        #expect(try harness.call("FUNCTION", "LOAD", library) == "$1\r\na\r\n")
+        _ = try send("AUTH app appappapp")
+        #expect(try harness.call("FCALL", "f", "0", "app:n") == ":1\r\n")
+        #expect(try harness.call("FCALL", "f", "1", "app:n", "other").hasPrefix("-NOPERM "))
+        #expect(try harness.call("FUNCTION", "LOAD", "REPLACE", library).hasPrefix("-NOPERM "))
+        #expect(try harness.call("FUNCTION", "FLUSH").hasPrefix("-NOPERM "))
+        // A script without keys gives this user no reason to delay a group for long.
+        #expect(try harness.call("EVAL", "while true do end", "0").contains("limit of 2000000 steps"))
+    }
+
     @Test func `a script finds out what its client may do`() throws {
         #expect(try send("AUTH app appappapp") == "+OK\r\n")
         let script =
@@ -71,6 +84,34 @@ private final class HeldHasher: PasswordHashing {
         let first = try harness.send(encode(line: line))
         hasher.release()
         return first + (try harness.received())
+    }
+
+    @Test func `a grant applies to the name in every database`() throws {
+        _ = try send("AUTH root rootroot")
+        _ = try harness.pipeline("SELECT 3", "SET other 1", "SET app1 1")
+        _ = try send("AUTH app appappapp")
+        #expect(try harness.pipeline("SET app2 1", "KEYS *", "MOVE app2 0") == "+OK *2 $4 app1 $4 app2 :1")
+        for line in ["GET other", "MOVE other 0", "FLUSHDB", "MONITOR", "CLIENT PAUSE 1", "ACL LIST", "ACL LOG"] {
+            #expect(try send(line).hasPrefix("-NOPERM "), "\(line)")
+        }
+    }
+
+    @Test func `ACL shows users, their permissions and what they were denied`() throws {
+        for line in ["AUTH app wrong", "AUTH app appappapp", "GET secret", "FLUSHALL"] { _ = try send(line) }
+        #expect(try send("ACL WHOAMI") == "$3\r\napp\r\n")
+        _ = try send("AUTH root rootroot")
+        let (list, user) = (try send("ACL LIST"), try send("ACL GETUSER app"))
+        #expect(list.contains("user app on ~app* %R~{app}r* ") && list.contains("user root on ~* &* +@all"))
+        #expect(user.contains("+@all -@admin") && !(list + user).contains("appappapp"))
+        let log = try harness.pipeline("ACL LOG")
+        #expect(log.hasPrefix("*3 ") && !log.contains("secret"))
+        for word in [" auth ", " key ", " flushall "] { #expect(log.contains(word)) }
+        #expect(
+            try harness.pipeline("ACL DRYRUN app SET app1 x", "ACL DRYRUN app GET {app}r", "DBSIZE") == "+OK +OK :0"
+        )
+        for line in ["SET {app}r x", "DEL app1 other", "CLIENT LIST", "FLUSHALL"] {
+            #expect(try send("ACL DRYRUN app \(line)").contains("User app has no permissions"), "\(line)")
+        }
     }
 
     @Test func `nothing but saying who one is is served before that`() throws {

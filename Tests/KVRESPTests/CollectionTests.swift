@@ -88,8 +88,9 @@ import Testing
     }
 
     @Test(arguments: ["SINTER a b", "LMOVE a b LEFT LEFT", "ZUNIONSTORE a 1 b", "LMPOP 2 a b LEFT", "BITOP NOT a b"])
-    func `keys of several slots are refused`(line: String) throws {
-        #expect(try call(line).hasPrefix("-CROSSSLOT "))
+    func `keys of several slots are refused only on the cluster listener`(line: String) throws {
+        #expect(try !call(line).hasPrefix("-"))
+        #expect(try RESPHarness { $0.isRedirecting = true }.send(encode(line: line)).hasPrefix("-CROSSSLOT "))
     }
 
     @Test func `COMMAND GETKEYS finds keys that follow a count or an option`() throws {
@@ -106,12 +107,9 @@ import Testing
         #expect(try call("OBJECT ENCODING l") == "$9\r\nquicklist\r\n")
     }
 
-    @Test func `a script on collections takes effect whole or not at all, and keeps to its slot`() throws {
+    @Test func `a script on collections takes effect whole or not at all`() throws {
         let push = "redis.call('SET', KEYS[1] .. 'flag', 1) redis.call('RPUSH', KEYS[1], 'a') "
         #expect(try harness.call("EVAL", push + "error('no')", "1", "{k}").hasPrefix("-ERR "))
-        #expect(
-            try harness.call("EVAL", push + "return redis.call('LLEN', 'other')", "1", "{k}").hasPrefix("-CROSSSLOT ")
-        )
         #expect(try call("EXISTS {k} {k}flag") == ":0\r\n")
         #expect(try harness.call("EVAL", push + "return redis.call('LLEN', KEYS[1])", "1", "{k}") == ":1\r\n")
         #expect(try harness.call("EVAL", "return redis.call('TYPE', KEYS[1])", "1", "{k}") == "+list\r\n")

@@ -98,7 +98,7 @@ private let entries: [Command] = [
         3,
         [.write],
         keys: .firstTwo(.readAndDelete, .overwrite),
-        "Renames a key within its slot."
+        "Renames a key."
     ) { (client, arguments) throws(RESPError) in
         try client.rename(arguments, [], .renamed)
     },
@@ -107,13 +107,17 @@ private let entries: [Command] = [
         3,
         [.write, .fast],
         keys: .firstTwo(.readAndDelete, .create),
-        "Renames a key within its slot if the new key is absent."
+        "Renames a key if the new key is absent."
     ) { (client, arguments) throws(RESPError) in
         try client.rename(arguments, .onlyIfAbsent, .renamedIfAbsent)
     },
-    Command("copy", -3, [.write], keys: .firstTwo(.read, .overwrite), "Copies a value to another key of the same slot.")
-    { (client, arguments) throws(RESPError) in
+    Command("copy", -3, [.write], keys: .firstTwo(.read, .overwrite), "Copies a value to another key.") {
+        (client, arguments) throws(RESPError) in
         try client.copy(arguments)
+    },
+    Command("move", 3, [.write, .fast], keys: .first(.readAndDelete), "Moves a key to another database.") {
+        (client, arguments) throws(RESPError) in
+        try client.move(arguments)
     },
     Command(
         "object",
@@ -148,7 +152,7 @@ private let entries: [Command] = [
     Command(
         "wait",
         3,
-        [.readOnly, .waitsForWrites, .alone],
+        [.readOnly, .waitsForWrites, .alone, .allowedInScripts],
         categories: [.connection],
         routing: .allShards(.min),
         "Waits for earlier writes; a majority has them."
@@ -179,7 +183,6 @@ private let objectSubcommands: [Subcommand] = [
 
 private let refusals: [RefusedCommands] = [
     RefusedCommands("migrate", "use kvctl export and kvctl import to copy keys to another cluster"),
-    RefusedCommands("move", "only database 0 exists"),
     RefusedCommands(
         "waitaof",
         "every acknowledged write is already on a majority's disks"
@@ -277,7 +280,7 @@ extension RESPConnection {
             throw .line("ERR NX and XX, GT or LT options at the same time are not compatible")
         }
         if isGT && isLT { throw .line("ERR GT and LT options at the same time are not compatible") }
-        if isXX && isLT { throw .line("ERR XX together with LT is not supported") }
+        if isXX && isLT { return .ifSomeAndEarlier }
         if isNX { return .ifNone }
         // No expiry counts as the latest expiry, so GT implies XX.
         if isGT { return .ifLater }
@@ -287,30 +290,38 @@ extension RESPConnection {
 
     /// RENAME, RENAMENX and COPY.
     fileprivate func rename(_ arguments: Arguments, _ options: RenameOptions, _ shape: ReplyShape) throws(RESPError) {
-        let (source, destination) = (try key(arguments, 1), try key(arguments, 2))
-        guard Slot(key: source) == Slot(key: destination) else { throw .crossSlot }
-        batch.rename(source, to: destination, options: options, tag: expect(shape, .write))
+        try rename(try key(arguments, 1), to: try key(arguments, 2), options, shape)
     }
 
-    /// COPY source destination [DB 0] [REPLACE].
+    func rename(
+        _ source: UnsafeRawBufferPointer,
+        to destination: UnsafeRawBufferPointer,
+        _ options: RenameOptions,
+        _ shape: ReplyShape
+    ) throws(RESPError) {
+        let spans = Slot(key: source) != Slot(key: destination)
+        if spans { try requireSpanning() }
+        batch.rename(source, to: destination, options: options, tag: expect(shape, .write))
+        if spans { spanSlots() }
+    }
+
+    /// COPY source destination [DB index] [REPLACE].
     fileprivate func copy(_ arguments: Arguments) throws(RESPError) {
         var options: RenameOptions = [.keepsSource, .onlyIfAbsent]
+        var target = database
         var index = 3
         while index < arguments.count {
             if arguments.matches(index, "REPLACE") {
                 options.remove(.onlyIfAbsent)
             } else if arguments.matches(index, "DB"), index + 1 < arguments.count {
-                guard try arguments.databaseIndex(index + 1) == 0 else { throw .line("ERR DB index is out of range") }
+                target = try namedDatabase(arguments, index + 1, refusal: "Copying to another database")
                 index += 1
             } else {
                 throw .syntax
             }
             index += 1
         }
-        guard !arguments[1].elementsEqual(arguments[2]) else {
-            throw .line("ERR source and destination objects are the same")
-        }
-        try rename(arguments, options, .flag)
+        try transfer(try key(arguments, 1), as: arguments[2], to: target, options)
     }
 
     /// OBJECT ENCODING | REFCOUNT | IDLETIME | FREQ key.
@@ -334,7 +345,7 @@ extension RESPConnection {
         guard let cursor = scanCursor(arguments[1]) else { throw .line("ERR invalid cursor") }
         let options = try ScanOptions(arguments)
         let sequence = expectCustom(.read)
-        let scan = { @Sendable [self, consistency] (position: ScanPosition) in
+        let scan = { @Sendable [self, consistency, database] (position: ScanPosition) in
             let request = ScanRequest(
                 start: position.key,
                 prefix: options.pattern?.prefix ?? [],
@@ -343,7 +354,7 @@ extension RESPConnection {
                 consistency: consistency,
                 slots: position.slots
             )
-            scanPage(request, options, sequence, after: cursor)
+            scanPage(request, in: database, options, sequence, after: cursor)
         }
         guard cursor != 0 else { return shared.findScope { scan(ScanPosition([], $0)) } }
         service.scanPosition(cursor) { [self] found in
@@ -355,8 +366,14 @@ extension RESPConnection {
     }
 
     /// Reads a page and answers with it and the cursor of the next.
-    private func scanPage(_ request: ScanRequest, _ options: ScanOptions, _ sequence: UInt64, after cursor: UInt64) {
-        service.scan(request) { [self] result in
+    private func scanPage(
+        _ request: ScanRequest,
+        in database: Database,
+        _ options: ScanOptions,
+        _ sequence: UInt64,
+        after cursor: UInt64
+    ) {
+        service.scan(request, in: database) { [self] result in
             switch result {
             case .failure(let error): fail(sequence, error)
             case .success(let page):
@@ -378,7 +395,7 @@ extension RESPConnection {
     fileprivate func keys(_ arguments: Arguments) throws(RESPError) {
         let pattern = try GlobPattern(argument: Array(arguments[1]))
         let sequence = expectCustom(.read)
-        shared.findScope { [self, consistency] slots in
+        shared.findScope { [self, consistency, database] slots in
             let request = ScanRequest(
                 prefix: pattern.prefix,
                 limit: 10_000,
@@ -386,15 +403,17 @@ extension RESPConnection {
                 consistency: consistency,
                 slots: slots
             )
-            KeysCollector(connection: self, sequence: sequence, pattern: pattern, request: request).readPage(from: [])
+            KeysCollector(connection: self, sequence: sequence, pattern: pattern, request: request, database: database)
+                .readPage(from: [])
         }
     }
 
     fileprivate func randomKey(_ arguments: Arguments) throws(RESPError) {
         let sequence = expectCustom(.read)
-        shared.findScope { [self, consistency] slots in
+        shared.findScope { [self, consistency, database] slots in
             findRandomKey(
                 ScanRequest(limit: 100, keysOnly: true, consistency: consistency, slots: slots),
+                in: database,
                 sequence
             )
         }
@@ -403,10 +422,9 @@ extension RESPConnection {
     /// WAIT replicas timeout: every acknowledged write is on a majority of its group, the leader's storage not counted.
     fileprivate func wait(_ arguments: Arguments) throws(RESPError) {
         _ = try arguments.integer(1)
-        guard let timeout = decimal(arguments[2]) else {
-            throw .line("ERR timeout is not an integer or out of range")
-        }
-        guard timeout >= 0 else { throw .line("ERR timeout is negative") }
+        _ = try arguments.timeout(2)
+        // No replica has the writes of a script that is still running.
+        if capture != nil { return reply { output, _ in output.writeNumber(0) } }
         let sequence = expectCustom()
         shared.service.status { [self] status in
             // The client may have written to any group, so the smallest one decides.

@@ -11,8 +11,9 @@ struct LeftOut {
     /// Further reasons share one entry.
     static let reasonsMax = 100
 
-    static let functions = "functions are not supported"
-    static let streams = "streams are not supported"
+    static let functions = "functions are not imported; copy them with FUNCTION DUMP and FUNCTION RESTORE"
+
+    static let reservedName = "its name starts with the bytes that mark a database here"
 
     static func reason(_ database: UInt64) -> String { "database \(database) does not exist here" }
 
