@@ -8,6 +8,11 @@ enum CollectionTargets {
     static let all = [
         FuzzTarget(name: "collection-commands", seeds: { [commandSeed] }, run: runCommands),
         FuzzTarget(name: "collection-rows", seeds: { [[0, 0, 0, 1], [3, 9, 0, 200], [7, 2, 0, 255]] }, run: damage),
+        FuzzTarget(
+            name: "hyperloglog",
+            seeds: { [[0x7f, 0xff], [0x60, 0xf3, 0x80, 0x5f, 0x0a]] },
+            run: useHyperLogLog
+        ),
     ]
 
     /// Most arguments come from here, because random bytes would rarely get past the syntax.
@@ -15,7 +20,9 @@ enum CollectionTargets {
         {k}a {k}b {k}c 0 1 2 3 -1 -2 7 100 1.5 inf -inf (1 [m (m - + m n 9223372036854775807 -9223372036854775808 \
         NX XX GT LT CH INCR FIELDS LEFT RIGHT BEFORE AFTER MIN MAX COUNT RANK MAXLEN WITHSCORES WITHVALUES WITHSCORE \
         LIMIT REV BYSCORE BYLEX WEIGHTS AGGREGATE SUM MATCH * NOVALUES ALPHA DESC BY GET STORE {k}* {k}*->m # SET \
-        INCRBY OVERFLOW SAT FAIL i8 u63 i64 #1 BIT BYTE AND NOT LEN IDX hash list set zset string replace extend none in
+        FROMMEMBER FROMLONLAT BYRADIUS BYBOX km ANY STOREDIST WITHCOORD WITHDIST WITHHASH 180 85.05112878 \
+        INCRBY OVERFLOW SAT FAIL i8 u63 i64 #1 BIT BYTE AND NOT LEN IDX hash list set zset string replace extend none in \
+        stream STREAMS GROUP MKSTREAM ENTRIESREAD MINID NOACK IDLE FORCE JUSTID FULL ~ $ > 1-* state 1:1,1:0,1:5, 1:f,1:v,
         """.split(separator: " ").map { Array($0.utf8) }
 
     private static let commandSeed: [UInt8] = CollectionCommand.allCases.indices.flatMap { index in
@@ -62,6 +69,9 @@ enum CollectionTargets {
             consume(try? keyspace.run(.rpush, words: ["l\(key)"] + some))
             consume(try? keyspace.run(.sadd, words: ["s\(key)"] + some))
             consume(try? keyspace.run(.zadd, words: ["z\(key)"] + some.flatMap { ["1", $0] }))
+            for id in 1...count { consume(try? keyspace.run(.xadd, words: ["x\(key)", "\(id)", "f", "v"])) }
+            consume(try? keyspace.run(.xgroupCreate, words: ["x\(key)", "g", "0"]))
+            consume(try? keyspace.run(.xclaim, words: ["x\(key)", "g", "c", "0", "1", "2", "9", "FORCE"]))
         }
         keyspace.advance(milliseconds: 10)
         let (keys, pages) = (
@@ -86,12 +96,26 @@ enum CollectionTargets {
         }
     }
 
+    /// The bytes are the runs of a sparse HyperLogLog; if it can be counted, adding to it and merging it must work too.
+    private static func useHyperLogLog(_ bytes: UnsafeRawBufferPointer) {
+        let keyspace = MemoryKeyspace()
+        let header = Array("HYLL".utf8) + [1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0x80]
+        keyspace.keys[Array("{k}a".utf8)] = KeyRow(kind: .string, expiresAt: 0, bytes: header + bytes)
+        let isValid = (try? keyspace.run(.pfcount, words: ["{k}a"])) != nil
+        let added = try? keyspace.run(.pfadd, words: ["{k}a", "a", "b", "c"])
+        let merged = try? keyspace.run(.pfmerge, words: ["{k}b", "{k}a"])
+        require(isValid == (added != nil && merged != nil), "the commands disagree on whether the value is damaged")
+    }
+
     private static let accesses: [(CollectionCommand, [String])] = [
         (.page, ["0", "0"]), (.size, []), (.hgetall, []), (.hrandfield, ["2"]), (.hset, ["m1", "v"]), (.purge, []),
         (.hdel, ["m2", "m3"]), (.lrange, ["0", "-1"]), (.lpush, ["e"]), (.lrem, ["0", "m7"]), (.ltrim, ["3", "9"]),
         (.rpop, ["3"]), (.srandmember, ["3"]), (.spop, ["9"]), (.sadd, ["n"]), (.zrevrank, ["m9"]),
         (.zrandmember, ["2"]), (.zrevrangebyscore, ["inf", "0"]), (.zadd, ["2", "m4"]),
-        (.zremrangebylex, ["[m1", "(m5"]), (.zpopmax, ["20"]),
+        (.zremrangebylex, ["[m1", "(m5"]), (.zpopmax, ["20"]), (.xinfoStream, ["FULL"]), (.xpending, ["g"]),
+        (.xadd, ["MAXLEN", "~", "20", "*", "f", "v"]), (.xautoclaim, ["g", "d", "0", "0"]), (.xack, ["g", "2"]),
+        (.xrevrange, ["+", "2"]), (.xgroupDelConsumer, ["g", "d"]), (.xgroupDestroy, ["g"]),
+        (.georadiusbymemberRO, ["m1", "100", "km", "WITHHASH", "WITHCOORD"]),
     ]
 
     private static func makeKeyspace() -> MemoryKeyspace {

@@ -1,3 +1,4 @@
+import KVBase
 import KVService
 
 extension Call {
@@ -87,8 +88,40 @@ extension Call {
         case .bitfield, .bitfieldRO: try useBitFields()
         case .lcs: try longestCommonSubsequence()
 
+        case .pfadd: try addToHyperLogLog()
+        case .pfcount: try countHyperLogLogs()
+        case .pfmerge: try mergeHyperLogLogs()
+
+        case .geoadd: try addPlaces()
+        case .geodist: try measureDistance()
+        case .geohash, .geopos: try getPlaces()
+        case .geosearch, .geosearchstore, .georadius, .georadiusRO, .georadiusbymember, .georadiusbymemberRO:
+            try searchArea()
+
+        case .xadd: try addEntry()
+        case .xtrim: try trimStream()
+        case .xdel: try deleteEntries()
+        case .xsetid: try setLastID()
+        case .xlen: reply(try stream(arguments[0])?.entries().count ?? 0)
+        case .xrange, .xrevrange: try listEntries(isReversed: command == .xrevrange)
+        case .xread, .xreadgroup: try readStreams()
+        case .xready: try countReadyEntries()
+        case .xlast: try reply(id: stream(arguments[0])?.state.lastID ?? .zero)
+        case .xack: try acknowledgeEntries()
+        case .xpending: try listPending()
+        case .xclaim: try claimEntries()
+        case .xautoclaim: try claimIdleEntries()
+        case .xgroupCreate: try createGroup()
+        case .xgroupSetID: try moveGroup()
+        case .xgroupDestroy: try destroyGroup()
+        case .xgroupCreateConsumer: try createConsumer()
+        case .xgroupDelConsumer: try destroyConsumer()
+        case .xinfoStream: try describeStream()
+        case .xinfoGroups: try describeGroups()
+        case .xinfoConsumers: try describeConsumers()
+
         case .sort, .sortRO: try sort()
-        case .load: try load()
+        case .load, .xload: try load()
         case .page: try page()
         case .encoding: try describeEncoding()
         case .size: try estimateSize()

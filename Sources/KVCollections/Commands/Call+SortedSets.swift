@@ -1,7 +1,7 @@
 import KVService
 
 extension Call {
-    private struct AddOptions {
+    struct AddOptions {
         var onlyNew = false
         var onlyPresent = false
         var onlyGreater = false
@@ -18,6 +18,10 @@ extension Call {
         let pairs = try stride(from: options.first, to: arguments.count, by: 2).map {
             (score: try score($0), member: arguments[$0 + 1])
         }
+        try addScores(pairs, options)
+    }
+
+    func addScores(_ pairs: [(score: Double, member: Bytes)], _ options: AddOptions) throws {
         let set = try editOrCreate(arguments[0], .sortedSet)
         var (count, last): (Int, Double?) = (0, nil)
         for (given, member) in pairs {
@@ -104,7 +108,7 @@ extension Call {
             return reply(.nullArray)
         }
         reply(.array(2))
-        try reply(set.key)
+        try reply(key: set.key)
         reply(.array(ranks.count))
         try take(ranks, of: set, isReversed: isReversed, replyAsArray)
     }

@@ -15,6 +15,8 @@ final class Call {
     var draws = Draws(seed: 0, 0)
     var result: [UInt8] = []
     var rest: Listing?
+    /// The events that the command has named itself.
+    var notices: [(event: KeyEvent, key: Bytes)] = []
     private var edited: [StoredCollection] = []
 
     init(_ command: CollectionCommand, _ arguments: [Bytes], _ workspace: Workspace) {
@@ -42,9 +44,11 @@ final class Call {
         } catch let refusal as ServiceError {
             return CommandOutcome(result: .failure(refusal), workBytes: workspace.workBytes)
         }
+        var changes = workspace.changes
+        if workspace.context.recordsEvents { changes.events = try events(of: changes) }
         return CommandOutcome(
             result: .success(result),
-            changes: workspace.changes,
+            changes: changes,
             rest: rest,
             workBytes: workspace.workBytes
         )
@@ -136,10 +140,18 @@ final class Call {
     /// Replies with bytes, or with null.
     func reply(_ bytes: Bytes?) throws {
         guard let bytes else { return reply(.null) }
-        guard result.count + bytes.count <= CollectionLimits.replyBytesMax else { throw ServiceError.repliesTooMuch }
-        try workspace.spend(bytes.count + 16)
+        try makeRoom(forReplyOf: bytes.count)
         bytes.withUnsafeBytes { reply(.bytes($0)) }
     }
+
+    /// Counts bytes that are about to be added to the reply towards the command's limits.
+    func makeRoom(forReplyOf byteCount: Int) throws {
+        guard result.count + byteCount <= CollectionLimits.replyBytesMax else { throw ServiceError.repliesTooMuch }
+        try workspace.spend(byteCount + 16)
+    }
+
+    /// Replies with a key as the clients of its database know it.
+    func reply(key: Bytes) throws { try reply(Database.name(of: key)) }
 
     /// Replies with values whose number is known only afterwards; `body` writes them and returns their header.
     func replyWithHeader(_ body: () throws -> [ResultToken]) rethrows {

@@ -13,6 +13,11 @@ extension ServiceError {
     static var overflow: ServiceError { ServiceError(.outOfRange, "increment or decrement would overflow") }
     static let mustBePositive = "value is out of range, must be positive"
 
+    static var notAHyperLogLog: ServiceError {
+        ServiceError(.wrongType, "Key is not a valid HyperLogLog string value.")
+    }
+    static var damagedHyperLogLog: ServiceError { refused("INVALIDOBJ Corrupted HLL object detected") }
+
     static func wrongArity(_ command: CollectionCommand) -> ServiceError {
         refused("wrong number of arguments for '\(command.name)' command")
     }

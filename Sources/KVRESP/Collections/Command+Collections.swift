@@ -8,9 +8,10 @@ extension Command {
     init(_ command: CollectionCommand, named name: String? = nil, shape: ReplyShape = .result, _ summary: String) {
         var flags: Flags = command.isWrite ? .write : .readOnly
         if command.isQuick { flags.insert(.fast) } else if !command.isWrite { flags.insert(.mayBeLong) }
+        if command.keyLayout == .radius { flags.formUnion([.mayOnlyRead, .mayBeLong]) }
         self.init(name ?? command.name, command.arity, flags, keys: CommandKeys(of: command), summary) {
             (client, arguments) throws(RESPError) in
-            try client.send(command, arguments, shape)
+            try client.send(command.readOnlyForm(count: arguments.count - 1) { arguments[$0 + 1] }, arguments, shape)
         }
     }
 }
@@ -18,22 +19,30 @@ extension Command {
 extension CommandKeys {
     fileprivate init(of command: CollectionCommand) {
         let use: Use = command.isWrite ? .readAndUpdate : .read
-        let uses: [Use] = command.storesInFirstKey ? [.overwrite, .read] : [use]
+        let uses: [Use] = command.storesInFirstKey ? [.overwrite, .read] : command == .pfmerge ? [use, .read] : [use]
         switch command.keyLayout {
         case .first: self = .first(use)
         case .firstTwo: self.init(first: 1, last: 2, step: 1, uses: uses)
         case .all: self.init(first: 1, last: -1, step: 1, uses: uses)
         case .allButFirst: self.init(first: 2, last: -1, step: 1, uses: uses)
         case .counted: self.init(first: 0, last: 0, step: 0, uses: uses, movable: command)
+        case .streams: self.init(first: 0, last: 0, step: 0, uses: uses, movable: command)
         case .firstAndCounted: self.init(first: 1, last: 1, step: 1, uses: uses, movable: command)
-        case .sort: self.init(first: 1, last: 1, step: 1, uses: [.read, .overwrite], movable: command)
+        case .sort, .radius: self.init(first: 1, last: 1, step: 1, uses: [.read, .overwrite], movable: command)
         }
     }
 }
 
 extension RESPConnection {
+    /// Throws unless arguments of these sizes fit into a log entry.
+    func requireFit(_ sizes: some Sequence<Int>) throws(RESPError) {
+        guard sizes.reduce(0, { $0 + $1 + varintSize(UInt64($1)) }) <= Limits.valueBytesMax else {
+            throw .line("ERR the command has over \(Limits.valueBytesMax) bytes of arguments: split it into several")
+        }
+    }
+
     fileprivate func send(_ command: CollectionCommand, _ arguments: Arguments, _ shape: ReplyShape) throws(RESPError) {
-        try requireKeys(of: command, arguments)
+        let spans = try checkKeys(of: command, arguments)
         let tag = expect(shape, command.isWrite ? .write : .read)
         batch.collection(
             command,
@@ -43,24 +52,29 @@ extension RESPConnection {
             seed: command.needsSeed ? .random(in: .min ... .max) : 0,
             packedElementsMax: shared.packing.elementsMax(for: command)
         ) { arguments[$0 + 1] }
-        if capture == nil, !command.isWrite, !command.isQuick {
+        if spans {
+            spanSlots()
+        } else if capture == nil, !command.isWrite, !command.isQuick {
             longReplies.commandCount += 1
             pending[tag >> 20].source = (batch.items[batch.items.count - 1].slot, consistency)
         }
     }
 
-    /// Throws unless the request fits into a log entry, and its keys are short enough and in one slot.
-    private func requireKeys(of command: CollectionCommand, _ arguments: Arguments) throws(RESPError) {
-        let bytes = arguments.ranges.dropFirst().reduce(0) { $0 + $1.count + varintSize(UInt64($1.count)) }
-        guard bytes <= Limits.valueBytesMax else {
-            throw .line("ERR the command has over \(Limits.valueBytesMax) bytes of arguments: split it into several")
-        }
+    /// Throws unless the request fits into a log entry, and its keys are short enough; returns whether they span slots.
+    private func checkKeys(of command: CollectionCommand, _ arguments: Arguments) throws(RESPError) -> Bool {
+        try requireFit(arguments.ranges.dropFirst().lazy.map(\.count))
         guard command.keyLayout != .first else {
             _ = try key(arguments, 1)
-            return
+            return false
         }
         let indices = command.keyIndices(count: arguments.count - 1) { arguments[$0 + 1] }
         let slots = try indices.map { index throws(RESPError) in Slot(key: try key(arguments, index + 1)) }
-        guard slots.allSatisfy({ $0 == slots[0] }) else { throw .crossSlot }
+        guard slots.contains(where: { $0 != slots[0] }) else {
+            // On the cluster listener, the engine refuses such a pattern with its reason.
+            guard let slot = slots.first, !shared.settings.isRedirecting else { return false }
+            return command.hasPattern(outside: slot, count: arguments.count - 1) { arguments[$0 + 1] }
+        }
+        try requireSpanning()
+        return true
     }
 }

@@ -8,17 +8,19 @@ final class PackingLimits: Sendable {
     /// The settings that count elements, in the order of `ValueType`.
     private static let effective = [
         "hash-max-listpack-entries", "list-max-listpack-size", "set-max-listpack-entries", "zset-max-listpack-entries",
+        "stream-node-max-entries",
     ]
 
     private static let defaults: [String: Int64] = [
         "hash-max-listpack-entries": 128, "hash-max-listpack-value": 64, "list-max-listpack-size": -2,
         "list-compress-depth": 0, "set-max-intset-entries": 512, "set-max-listpack-entries": 128,
         "set-max-listpack-value": 64, "zset-max-listpack-entries": 128, "zset-max-listpack-value": 64,
+        "stream-node-max-entries": 100, "stream-node-max-bytes": 4_096,
     ]
 
     private let settings = Mutex(defaults)
     /// One byte for each of `effective`.
-    private let limits = Atomic<UInt32>(0x0101_0101 * UInt32(CollectionLimits.packedElementsMax))
+    private let limits = Atomic<UInt64>(packed(defaults))
 
     /// Older clients say `ziplist` for `listpack`.
     private static func current(_ name: String) -> String {
@@ -38,17 +40,20 @@ final class PackingLimits: Sendable {
     func set(_ name: String, to value: Int64) {
         settings.withLock { settings in
             settings[Self.current(name)] = value
-            let packed = Self.effective.reversed().reduce(0 as UInt32) { packed, name in
-                // A negative size of lists means bytes.
-                let limit = UInt64(bitPattern: settings[name] ?? -1)
-                return packed << 8 | UInt32(min(limit, UInt64(CollectionLimits.packedElementsMax)))
-            }
-            limits.store(packed, ordering: .relaxed)
+            limits.store(Self.packed(settings), ordering: .relaxed)
+        }
+    }
+
+    private static func packed(_ settings: [String: Int64]) -> UInt64 {
+        effective.reversed().reduce(0) { packed, name in
+            // A negative size of lists means bytes.
+            packed << 8 | min(UInt64(bitPattern: settings[name] ?? -1), UInt64(CollectionLimits.packedElementsMax))
         }
     }
 
     func elementsMax(for command: CollectionCommand) -> Int {
-        guard let type = command == .sort ? .list : command.family else { return CollectionLimits.packedElementsMax }
+        let type = command == .sort ? .list : command.isGeo ? .sortedSet : command.family
+        guard let type else { return CollectionLimits.packedElementsMax }
         return Int(UInt8(truncatingIfNeeded: limits.load(ordering: .relaxed) >> (8 * (type.rawValue - 1))))
     }
 }

@@ -31,9 +31,13 @@ extension ByteBuffer {
         case .bytes(let bytes): writeBulk(bytes)
         case .score(let score):
             if isRESP3 { writeString(",\(ScoreText.write(score))\r\n") } else { writeBulk(ScoreText.write(score)) }
+        case .decimal(let text):
+            if isRESP3 { writeString(",\(String(decoding: text, as: UTF8.self))\r\n") } else { writeBulk(text) }
         case .array(let count): writeArrayHead(count)
         case .map(let count): writeMapHead(count, isRESP3: isRESP3)
         case .set(let count): writeSetHead(count, isRESP3: isRESP3)
+        case .table(let count): if isRESP3 { writeMapHead(count, isRESP3: true) } else { writeArrayHead(count) }
+        case .row: if !isRESP3 { writeArrayHead(2) }
         case .pairs(let count): writeArrayHead(isRESP3 ? count : 2 * count)
         // Redis rounds the seconds of fields up.
         case .moment(let milliseconds): writeNumber(shape.show(milliseconds, now: now, halfway: 1))

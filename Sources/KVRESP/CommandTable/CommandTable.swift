@@ -3,13 +3,15 @@ let commandTable = CommandTable(CommandGroup.all)
 
 /// Finds commands by name in an open hash table, keyed by the upper-cased name as two words.
 ///
-/// A lookup creates no string. This is a class, so holding it costs one retain instead of one for each array.
+/// A lookup of up to 16 letters creates no string. This is a class, so holding it costs one retain instead of one for each array.
 final class CommandTable: Sendable {
     /// A position in `commands`; one past the last stands for an unknown command.
     typealias Index = UInt16
 
     /// A power of two; at most half of the buckets are used, so that probes stay short.
     private static let bucketCount = 1_024
+    private static let shortNameBytesMax = 16
+    private static let nameBytesMax = 32
 
     /// The part of a command that dispatch reads; copying it needs no reference counting.
     struct Entry {
@@ -40,10 +42,12 @@ final class CommandTable: Sendable {
     let entries: [Entry]
     let handlers: [Command.Handler]
     private let buckets: [Bucket]
+    /// The commands whose names do not fit two words, by their names in lower case.
+    private let longNames: [String: Int]
     /// The reason for each refused command, by a name such as `dump` or `client|pause`.
     private let refusals: [String: String]
 
-    /// - Precondition: at most 512 commands, their names 1 to 16 ASCII letters or `._-`, and distinct.
+    /// - Precondition: at most 512 commands, their names 1 to 32 ASCII letters or `._-`, and distinct.
     init(_ groups: [CommandGroup]) {
         let refused = groups.flatMap(\.refused).flatMap { row in row.names.map { ($0, row.reason) } }
         refusals = Dictionary(uniqueKeysWithValues: refused)
@@ -53,8 +57,13 @@ final class CommandTable: Sendable {
         entries = commands.map(Entry.init)
         handlers = commands.map(\.handler)
         var buckets = Array(repeating: Bucket(), count: Self.bucketCount)
+        var longNames: [String: Int] = [:]
         for (index, command) in commands.enumerated() {
             let name = Array(command.name.utf8)
+            if (Self.shortNameBytesMax + 1...Self.nameBytesMax).contains(name.count) {
+                longNames[command.name] = index
+                continue
+            }
             guard let key = name.withUnsafeBytes({ Self.fold($0) }) else {
                 preconditionFailure("bad name \(command.name)")
             }
@@ -63,11 +72,12 @@ final class CommandTable: Sendable {
             buckets[bucket] = Bucket(low: key.low, high: key.high, index: Int32(index))
         }
         self.buckets = buckets
+        self.longNames = longNames
     }
 
     /// The index of the command with this name, ignoring case.
     func find(_ name: UnsafeRawBufferPointer) -> Int? {
-        guard let key = Self.fold(name) else { return nil }
+        guard let key = Self.fold(name) else { return findLong(name) }
         return buckets.withUnsafeBufferPointer { buckets in
             var bucket = Self.hash(key) & (Self.bucketCount - 1)
             while buckets[bucket].index >= 0 {
@@ -78,6 +88,12 @@ final class CommandTable: Sendable {
             }
             return nil
         }
+    }
+
+    @inline(never)
+    private func findLong(_ name: UnsafeRawBufferPointer) -> Int? {
+        guard name.count <= Self.nameBytesMax, name.allSatisfy({ $0 < 0x80 }) else { return nil }
+        return longNames[String(decoding: name, as: UTF8.self).lowercased()]
     }
 
     /// The error for a Redis command that this server lacks, or nil if Redis has no such command either.
@@ -95,7 +111,7 @@ final class CommandTable: Sendable {
     /// Up to 16 bytes as two words, lower-case letters folded to capitals; nil for other lengths or a byte that is neither a letter
     /// nor one of `._-`.
     private static func fold(_ name: UnsafeRawBufferPointer) -> (low: UInt64, high: UInt64)? {
-        guard name.count > 0, name.count <= 16 else { return nil }
+        guard name.count > 0, name.count <= shortNameBytesMax else { return nil }
         var low: UInt64 = 0
         var high: UInt64 = 0
         for index in 0..<name.count {

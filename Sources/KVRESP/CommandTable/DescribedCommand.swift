@@ -61,6 +61,7 @@ enum DescribedCommand {
             found.formUnion(command.categories.union(part.categories))
             isHelp = part.name == Subcommand.help.name
         }
+        if command.flags.contains(.blocking) { found.insert(.blocking) }
         if found.contains(where: \.isAboutData), !isHelp {
             if command.flags.contains(.write) { found.insert(.write) }
             if command.flags.contains(.readOnly) { found.insert(.read) }
@@ -79,6 +80,8 @@ enum DescribedCommand {
         var step = 1
         /// Whether the argument at `index` is the number of keys that follow it.
         var isCounted = false
+        /// Whether the keys are the first half of the arguments after STREAMS, which is searched from `index`.
+        var followsStreams = false
     }
 
     private var keySpecifications: [KeySpecification] {
@@ -87,8 +90,16 @@ enum DescribedCommand {
         }
         let keys = keys
         if case .whole = self, !command.subcommands.isEmpty { return [] }
-        if let layout = keys.movable?.keyLayout, layout != .sort {
-            let counted = KeySpecification(flags: keys.uses[keys.first].flags, index: keys.first + 1, isCounted: true)
+        if let movable = keys.movable, movable.keyLayout == .streams {
+            let index = movable == .xread ? 1 : 4
+            return [KeySpecification(flags: keys.uses[0].flags, index: index, last: -1, followsStreams: true)]
+        }
+        if let layout = keys.movable?.keyLayout, layout != .sort, layout != .radius {
+            let counted = KeySpecification(
+                flags: keys.uses[keys.first].flags,
+                index: keys.first + keys.movableOffset + 1,
+                isCounted: true
+            )
             return (keys.first > 0 ? [KeySpecification(flags: keys.uses[0].flags, index: 1)] : []) + [counted]
         }
         guard keys.first > 0 else { return [] }
@@ -127,13 +138,14 @@ enum DescribedCommand {
     }
 
     private func write(_ keys: KeySpecification, to output: inout ByteBuffer, isRESP3: Bool) {
-        func write(_ name: String, _ type: String, _ numbers: [(String, Int)]) {
+        func write(_ name: String, _ type: String, _ numbers: [(String, Int)], keyword: String? = nil) {
             output.writeBulk(name)
             output.writeMapHead(2, isRESP3: isRESP3)
             output.writeBulk("type")
             output.writeBulk(type)
             output.writeBulk("spec")
-            output.writeMapHead(numbers.count, isRESP3: isRESP3)
+            output.writeMapHead(numbers.count + (keyword == nil ? 0 : 1), isRESP3: isRESP3)
+            for word in keyword.map({ ["keyword", $0] }) ?? [] { output.writeBulk(word) }
             for (name, number) in numbers {
                 output.writeBulk(name)
                 output.writeNumber(Int64(number))
@@ -142,11 +154,16 @@ enum DescribedCommand {
         output.writeMapHead(3, isRESP3: isRESP3)
         output.writeBulk("flags")
         output.writeWords(keys.flags, isRESP3: isRESP3)
-        write("begin_search", "index", [("index", keys.index)])
+        if keys.followsStreams {
+            write("begin_search", "keyword", [("startfrom", keys.index)], keyword: "STREAMS")
+        } else {
+            write("begin_search", "index", [("index", keys.index)])
+        }
         if keys.isCounted {
             write("find_keys", "keynum", [("keynumidx", 0), ("firstkey", 1), ("keystep", 1)])
         } else {
-            write("find_keys", "range", [("lastkey", keys.last), ("keystep", keys.step), ("limit", 0)])
+            let limit = keys.followsStreams ? 2 : 0
+            write("find_keys", "range", [("lastkey", keys.last), ("keystep", keys.step), ("limit", limit)])
         }
     }
 

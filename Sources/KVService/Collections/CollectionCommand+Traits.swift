@@ -1,3 +1,5 @@
+import KVBase
+
 extension CollectionCommand {
     /// Which arguments are keys.
     package enum KeyLayout: Sendable {
@@ -12,6 +14,10 @@ extension CollectionCommand {
         case allButFirst
         /// The first argument, and the one after STORE.
         case sort
+        /// The first argument, and the one after STORE or STOREDIST.
+        case radius
+        /// The first half of the arguments after STREAMS.
+        case streams
     }
 
     /// The number of arguments as Redis counts it: with the name, and negative for a minimum.
@@ -35,6 +41,21 @@ extension CollectionCommand {
             -4
         case .hpersist, .hpexpiretime, .zrangestore: -5
         case .hexpire, .hpexpire, .hexpireat, .hpexpireat, .load: -6
+        case .pfadd, .pfcount, .pfmerge, .geohash, .geopos: -2
+        case .geodist: -4
+        case .geoadd, .georadiusbymember, .georadiusbymemberRO: -5
+        case .georadius, .georadiusRO: -6
+        case .geosearch: -7
+        case .geosearchstore: -8
+        case .xlen, .xlast, .xinfoGroups: 2
+        case .xgroupDestroy, .xinfoConsumers: 3
+        case .xgroupCreateConsumer, .xgroupDelConsumer: 4
+        case .xinfoStream: -2
+        case .xdel, .xsetid, .xpending, .xready: -3
+        case .xtrim, .xack, .xrange, .xrevrange, .xread, .xgroupCreate, .xgroupSetID: -4
+        case .xadd: -5
+        case .xclaim, .xautoclaim, .xload: -6
+        case .xreadgroup: -7
         }
     }
 
@@ -46,6 +67,10 @@ extension CollectionCommand {
         case .zinterstore, .zunionstore, .zdiffstore: .firstAndCounted
         case .bitop: .allButFirst
         case .sort, .sortRO: .sort
+        case .xread, .xreadgroup: .streams
+        case .pfcount, .pfmerge: .all
+        case .geosearchstore: .firstTwo
+        case .georadius, .georadiusbymember: .radius
         default: .first
         }
     }
@@ -57,6 +82,10 @@ extension CollectionCommand {
             .lpush, .rpush, .lpushx, .rpushx, .lset, .linsert, .lmove, .rpoplpush, .sadd, .smove, .zadd, .zincrby,
             .setbit, .bitfield, .sort, .load:
             true
+        case .pfadd, .pfmerge, .geoadd, .georadius, .georadiusbymember: true
+        case .xadd, .xsetid, .xreadgroup, .xclaim, .xautoclaim, .xgroupCreate, .xgroupSetID, .xgroupCreateConsumer,
+            .xload:
+            true
         default: isRemoval || storesInFirstKey
         }
     }
@@ -67,6 +96,7 @@ extension CollectionCommand {
         case .hdel, .lpop, .rpop, .lrem, .ltrim, .lmpop, .srem, .spop, .zrem, .zremrangebyscore, .zremrangebyrank,
             .zremrangebylex, .zpopmin, .zpopmax, .zmpop, .purge:
             true
+        case .xtrim, .xdel, .xack, .xgroupDestroy, .xgroupDelConsumer: true
         default: false
         }
     }
@@ -76,6 +106,7 @@ extension CollectionCommand {
         switch self {
         case .sinterstore, .sunionstore, .sdiffstore, .zrangestore, .zinterstore, .zunionstore, .zdiffstore, .bitop:
             true
+        case .geosearchstore: true
         default: false
         }
     }
@@ -89,6 +120,8 @@ extension CollectionCommand {
             .zrem, .zscore, .zmscore, .zcard, .zcount, .zlexcount, .zrank, .zrevrank, .getbit, .bitfieldRO, .encoding,
             .size:
             true
+        case .xadd, .xdel, .xsetid, .xack, .xclaim, .xlen, .xready, .xlast: true
+        case .pfadd, .pfcount, .geoadd, .geodist, .geohash, .geopos: true
         default: false
         }
     }
@@ -99,15 +132,21 @@ extension CollectionCommand {
         case .hincrby, .hincrbyfloat, .lpop, .rpop, .lmpop, .lmove, .rpoplpush, .spop, .smove, .zincrby, .zpopmin,
             .zpopmax, .zmpop, .setbit, .bitfield:
             true
+        case .xreadgroup, .xclaim, .xautoclaim: true
         default: false
         }
     }
 
     /// Whether an argument can be a moment since 1970.
-    var namesMoments: Bool { self == .hexpireat || self == .hpexpireat || self == .load }
+    var namesMoments: Bool {
+        self == .hexpireat || self == .hpexpireat || self == .load || self == .xload || self == .xclaim
+    }
 
     /// Whether it draws elements at random, and so needs a seed from its caller; writes take theirs from the shard.
     package var needsSeed: Bool { self == .hrandfield || self == .srandmember || self == .zrandmember }
+
+    /// The lowest feature level at which every node knows it.
+    package var featureLevel: UInt8 { rawValue < 184 ? FeatureLevel.collections : FeatureLevel.applications }
 
     /// Whether it accepts this many arguments, the name not counted.
     package func accepts(argumentCount: Int) -> Bool {

@@ -125,14 +125,67 @@ package enum CollectionCommand: UInt8, Sendable, CaseIterable {
     /// `key`: removes some of the hash's expired fields.
     case purge = 180
 
+    // HyperLogLogs, which are strings.
+    case pfadd = 184
+    case pfcount = 185
+    case pfmerge = 186
+
+    // Places, which are members of sorted sets.
+    case geoadd = 187
+    case geodist = 188
+    case geohash = 189
+    case geopos = 190
+    case geosearch = 191
+    case geosearchstore = 192
+    case georadius = 193
+    case georadiusRO = 194
+    case georadiusbymember = 195
+    case georadiusbymemberRO = 196
+
+    // Streams. A subcommand takes the arguments after its own name.
+    case xadd = 200
+    case xtrim = 201
+    case xdel = 202
+    case xsetid = 203
+    case xreadgroup = 204
+    case xack = 205
+    case xclaim = 206
+    case xautoclaim = 207
+    case xgroupCreate = 208
+    case xgroupSetID = 209
+    case xgroupDestroy = 210
+    case xgroupCreateConsumer = 211
+    case xgroupDelConsumer = 212
+    /// Like `load`, for streams, which need a higher feature level.
+    case xload = 213
+    case xlen = 220
+    case xrange = 221
+    case xrevrange = 222
+    case xread = 223
+    case xpending = 224
+    case xinfoStream = 225
+    case xinfoGroups = 226
+    case xinfoConsumers = 227
+    /// `key id`: 1 if an entry follows the id, else 0. `key > group`: how many entries the group has not been delivered.
+    case xready = 228
+    /// `key`: the stream's last id; 0-0 if the key is absent.
+    case xlast = 229
+
     /// The type of collection in whose group of numbers it stands.
-    package var family: ValueType? { rawValue < 128 ? ValueType(rawValue: rawValue / 32 + 1) : nil }
+    package var family: ValueType? {
+        rawValue < 128 ? ValueType(rawValue: rawValue / 32 + 1) : (200..<240).contains(rawValue) ? .stream : nil
+    }
 
     /// The name in lower case.
     package var name: String {
         switch self {
         case .bitfieldRO: "bitfield_ro"
         case .sortRO: "sort_ro"
+        case .xgroupCreate, .xgroupSetID, .xgroupDestroy, .xgroupCreateConsumer, .xgroupDelConsumer:
+            "xgroup|" + "\(self)".dropFirst(6).lowercased()
+        case .xinfoStream, .xinfoGroups, .xinfoConsumers: "xinfo|" + "\(self)".dropFirst(5).lowercased()
+        case .georadiusRO: "georadius_ro"
+        case .georadiusbymemberRO: "georadiusbymember_ro"
         default: "\(self)"
         }
     }

@@ -1,4 +1,4 @@
-import KVBase
+package import KVBase
 
 // The fields of the operations `collection read` and `collection write`. docs/formats/collections.md
 //
@@ -68,11 +68,13 @@ package struct CollectionRequest {
     }
 
     /// Whether the header's operation, key and slot agree with the command, so that the header can be trusted.
-    func agrees(with operation: Operation, _ key: UnsafeRawBufferPointer, _ slot: Slot) -> Bool {
+    func agrees(with operation: Operation, _ key: UnsafeRawBufferPointer, _ slot: Slot, spans: Bool) -> Bool {
         guard command.isWrite == (operation == .collectionWrite) else { return false }
         guard command.keyLayout == .first else {
             var agrees = true
-            forEachKey(first: key) { agrees = agrees && $0.count <= Limits.keyBytesMax && Slot(key: $0) == slot }
+            forEachKey(first: key) {
+                agrees = agrees && $0.count <= Limits.keyBytesMax && (spans || Slot(key: $0) == slot)
+            }
             return agrees
         }
         var reader = ByteReader(encodedArguments)
@@ -81,6 +83,12 @@ package struct CollectionRequest {
 }
 
 extension CollectionCommand {
+    /// Whether a pattern of SORT can form keys outside `slot`, because it lacks a tag of that slot before its star.
+    package func hasPattern(outside slot: Slot, count: Int, _ argument: (Int) -> UnsafeRawBufferPointer) -> Bool {
+        keyLayout == .sort
+            && SortKeys(count: count, argument).patterns.contains { !SortKeys.stays(Array(argument($0)), in: slot) }
+    }
+
     /// The positions of the keys among the `count` arguments after the name; none if a count of keys is invalid.
     package func keyIndices(count: Int, _ argument: (Int) -> UnsafeRawBufferPointer) -> [Int] {
         func counted(at index: Int) -> [Int] {
@@ -93,6 +101,8 @@ extension CollectionCommand {
         case .all: Array(0..<count)
         case .allButFirst: Array(1..<count)
         case .counted: counted(at: 0)
+        case .streams: Array((try? StreamReadOptions(self, count: count, argument))?.keys ?? 0..<0)
+        case .radius: [0] + (radiusDestination(count: count, argument).map { [$0] } ?? [])
         case .firstAndCounted: [0] + counted(at: 1)
         case .sort: [0] + (self == .sort ? SortKeys(count: count, argument).destination.map { [$0] } ?? [] : [])
         }
@@ -100,11 +110,11 @@ extension CollectionCommand {
 }
 
 /// The positions of the arguments of SORT that refer to other keys.
-struct SortKeys {
+package struct SortKeys {
     private(set) var destination: Int?
-    private(set) var patterns: [Int] = []
+    package private(set) var patterns: [Int] = []
 
-    init(count: Int, _ argument: (Int) -> UnsafeRawBufferPointer) {
+    package init(count: Int, _ argument: (Int) -> UnsafeRawBufferPointer) {
         var index = 1
         while index + 1 < count {
             let word = argument(index)
@@ -118,5 +128,15 @@ struct SortKeys {
                 index += isWord(word, "LIMIT") ? 3 : 1
             }
         }
+    }
+}
+
+extension SortKeys {
+    /// Whether every key that a pattern can form is in `slot`.
+    package static func stays(_ pattern: some Collection<UInt8>, in slot: Slot) -> Bool {
+        guard let star = pattern.firstIndex(of: UInt8(ascii: "*")) else { return true }
+        let prefix = Array(pattern[..<star])
+        let tag = prefix.drop { $0 != UInt8(ascii: "{") }.dropFirst()
+        return tag.first != UInt8(ascii: "}") && tag.contains(UInt8(ascii: "}")) && Slot(key: prefix) == slot
     }
 }

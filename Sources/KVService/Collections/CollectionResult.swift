@@ -41,10 +41,10 @@ package enum CollectionResult: Equatable, Sendable {
         case .null, .nullArray: return .null
         case .ok: return .ok
         case .integer(let number): return .integer(number)
-        case .bytes(let bytes): return .bytes(Array(bytes))
+        case .bytes(let bytes), .decimal(let bytes): return .bytes(Array(bytes))
         case .score(let score): return .score(score)
-        case .pair: return .list(try values(2, &reader))
-        case .array(let count), .set(let count): return .list(try values(count, &reader))
+        case .pair, .row: return .list(try values(2, &reader))
+        case .array(let count), .set(let count), .table(let count): return .list(try values(count, &reader))
         case .map(let count): return .list(try values(2 * count, &reader))
         case .pairs(let count): return .list(try values(count, &reader).flatMap { $0.values ?? [] })
         case .moment(let milliseconds): return .integer(Int64(clamping: milliseconds))

@@ -9,10 +9,13 @@ package import KVBase
 //   6 score                                   8 bytes, IEEE 754
 //   7 array · 8 map · 9 set · 10 pairs        varint count
 //   11 moment                                 varint milliseconds since 1970
+//   12 decimal                                varint length · text
+//   13 table                                  varint count
+//   14 row                                    no fields
 
 /// One piece of a result.
 ///
-/// SAFETY: `bytes` is a view into the encoded result.
+/// SAFETY: `bytes` and `decimal` are views into the encoded result.
 package enum ResultToken {
     case null
     case nullArray
@@ -29,8 +32,14 @@ package enum ResultToken {
     case set(Int)
     /// This many pairs follow; RESP2 shows them as one flat array.
     case pairs(Int)
+    /// This many rows follow; RESP3 shows them as a map, and RESP2 as an array of arrays.
+    case table(Int)
+    /// A key and its value follow, as one row of a table.
+    case row
     /// A time since 1970, which is shifted if the log's time is ahead of real time.
     case moment(milliseconds: UInt64)
+    /// A number as text, which RESP3 marks as a double.
+    case decimal(UnsafeRawBufferPointer)
 }
 
 extension [UInt8] {
@@ -52,7 +61,12 @@ extension [UInt8] {
         case .map(let count): append(tag: 8, UInt64(count))
         case .set(let count): append(tag: 9, UInt64(count))
         case .pairs(let count): append(tag: 10, UInt64(count))
+        case .table(let count): append(tag: 13, UInt64(count))
+        case .row: append(14)
         case .moment(let milliseconds): append(tag: 11, milliseconds)
+        case .decimal(let text):
+            append(12)
+            append(lengthPrefixed: text)
         }
     }
 
@@ -81,6 +95,9 @@ extension ByteReader {
         case 9: return .set(try readCount())
         case 10: return .pairs(try readCount())
         case 11: return .moment(milliseconds: try readVarint())
+        case 12: return .decimal(try readLengthPrefixed())
+        case 13: return .table(try readCount())
+        case 14: return .row
         default: throw .invalid(offset: offset - 1, what: "result token \(tag)")
         }
     }

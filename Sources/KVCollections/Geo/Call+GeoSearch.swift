@@ -1,0 +1,81 @@
+import KVService
+
+extension Call {
+    private struct Match {
+        let member: Bytes
+        let score: Double
+        let meters: Double
+        /// Orders matches at the same distance.
+        let number: Int
+
+        var size: Int { member.count + 64 }
+    }
+
+    /// The work of measuring one candidate's distance, in the unit of `Workspace.spend`.
+    private static let candidateWorkBytes = 256
+    /// A search with COUNT collects this many matches more than twice its count before it drops the worst.
+    private static let surplusMatchesMax = 1_024
+
+    /// GEOSEARCH, GEORADIUS and their other forms.
+    func searchArea() throws {
+        let set = try read(arguments[command.storesInFirstKey ? 1 : 0], .sortedSet)
+        let search = try GeoSearch(self, in: set)
+        var (matches, metersPerUnit) = ([Match](), 1.0)
+        if let set, let area = search.area {
+            (matches, metersPerUnit) = (try find(search, in: area, of: set), area.metersPerUnit)
+        }
+        if let key = search.destination {
+            let destination = replace(key, .sortedSet)
+            for match in matches {
+                let score = search.storesDistance ? match.meters / metersPerUnit : match.score
+                try destination.add(Element(member: match.member, score: score))
+            }
+            if !matches.isEmpty { notice(command == .geosearchstore ? .geosearchstore : .georadiusstore, key) }
+            return reply(matches.count)
+        }
+        reply(.array(matches.count))
+        let detailCount = search.detailCount
+        for match in matches {
+            if detailCount > 0 { reply(.array(1 + detailCount)) }
+            try reply(match.member)
+            if search.withDistance { try reply(distance: match.meters / metersPerUnit) }
+            if search.withHash { reply(.integer(Int64(truncatingIfNeeded: GeoCell(score: match.score).bits))) }
+            if search.withCoordinates { try reply(coordinatesOf: GeoPoint(score: match.score)) }
+        }
+    }
+
+    private func find(_ search: GeoSearch, in area: GeoArea, of set: StoredCollection) throws -> [Match] {
+        let wanted = search.count ?? .max
+        var (matches, found, keptBytes, heldBytes) = ([Match](), 0, 0, 0)
+        var isDone: Bool { search.takesAny && found >= wanted }
+        func keepBest() {
+            if let order = search.order {
+                let sign: Double = order == .nearestFirst ? 1 : -1
+                matches.sort { ($0.meters * sign, $0.number) < ($1.meters * sign, $1.number) }
+            }
+            while matches.count > wanted { keptBytes -= matches.removeLast().size }
+        }
+        for cell in area.cells where !isDone {
+            let range = SortedRange.scores(SortableScore(cell.scores.lowerBound), SortableScore(cell.scores.upperBound))
+            try set.visit(range.resolve(in: set)) { element in
+                try workspace.spend(Self.candidateWorkBytes)
+                guard let meters = area.meters(to: GeoPoint(score: element.score)) else { return true }
+                // The copy lets go of the member's page.
+                matches.append(
+                    Match(member: Array(element.member)[...], score: element.score, meters: meters, number: found)
+                )
+                found += 1
+                keptBytes += matches[matches.count - 1].size
+                // Dropped matches make room, so only the peak counts towards the limit.
+                if keptBytes > heldBytes {
+                    try workspace.hold(keptBytes - heldBytes)
+                    heldBytes = keptBytes
+                }
+                if (matches.count - Self.surplusMatchesMax) / 2 >= wanted { keepBest() }
+                return !isDone
+            }
+        }
+        keepBest()
+        return matches
+    }
+}

@@ -1,0 +1,51 @@
+/// A place on the earth, in degrees.
+///
+/// Formulas keep the order of Redis's operations, so that both round alike.
+struct GeoPoint {
+    static let longitudeMax = 180.0
+    /// The edge of the Web Mercator map.
+    static let latitudeMax = 85.051_128_78
+    static let earthRadiusMeters = 6_372_797.560_856
+    static let radiansPerDegree = Double.pi / 180
+
+    let longitude: Double
+    let latitude: Double
+
+    var isOnMap: Bool { abs(longitude) <= Self.longitudeMax && abs(latitude) <= Self.latitudeMax }
+
+    /// The distance along a great circle, by the haversine formula.
+    func meters(to other: GeoPoint) -> Double {
+        let across = Trigonometry.sine((other.longitude.radians - longitude.radians) / 2)
+        guard across != 0 else { return meters(toLatitude: other.latitude) }
+        let along = Trigonometry.sine((other.latitude.radians - latitude.radians) / 2)
+        let narrowing = Trigonometry.cosine(latitude.radians) * Trigonometry.cosine(other.latitude.radians)
+        let haversine = along * along + narrowing * across * across
+        return 2 * Self.earthRadiusMeters * Trigonometry.arcsine(min(1, haversine.squareRoot()))
+    }
+
+    /// The distance along a meridian.
+    func meters(toLatitude other: Double) -> Double { Self.earthRadiusMeters * abs(other.radians - latitude.radians) }
+
+    /// The standard geohash; its eleventh letter is always `0`, because a score has only 52 bits.
+    var geohash: Bytes {
+        let alphabet = Array("0123456789bcdefghjkmnpqrstuvwxyz".utf8)
+        let bits = GeoCell(containing: self, latitudeMax: 90).bits
+        return ((1...10).map { alphabet[Int(bits >> (52 - 5 * $0) & 31)] } + [alphabet[0]])[...]
+    }
+}
+
+extension GeoPoint {
+    /// The middle of the cell that a score names; any score names some place.
+    init(score: Double) {
+        let cell = GeoCell(score: score)
+        self.init(
+            longitude: min((cell.west + cell.east) / 2, Self.longitudeMax),
+            latitude: min((cell.south + cell.north) / 2, Self.latitudeMax)
+        )
+    }
+}
+
+extension Double {
+    var radians: Double { self * GeoPoint.radiansPerDegree }
+    var degrees: Double { self / GeoPoint.radiansPerDegree }
+}

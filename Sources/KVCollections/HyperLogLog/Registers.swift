@@ -1,0 +1,46 @@
+/// The registers of a HyperLogLog, or of the union of several, with one byte for each.
+struct Registers {
+    /// Each is below 64.
+    private(set) var values = [UInt8](repeating: 0, count: HyperLogLogFormat.registerCount)
+
+    @inline(__always)
+    mutating func raise(_ index: Int, to value: UInt8) { values[index] = max(values[index], value) }
+
+    /// The number of distinct elements, by the improved estimator of Otmar Ertl (arXiv:1702.01284).
+    ///
+    /// The order of the operations is Redis's, so that both round alike.
+    var estimate: Int64 {
+        var histogram = [Int](repeating: 0, count: 64)
+        for value in values { histogram[Int(value)] += 1 }
+        let count = Double(values.count)
+        var sum = count * Self.tau((count - Double(histogram[HyperLogLogFormat.rankMax])) / count)
+        for rank in (1..<HyperLogLogFormat.rankMax).reversed() { sum = (sum + Double(histogram[rank])) / 2 }
+        sum += count * Self.sigma(Double(histogram[0]) / count)
+        // The factor is 1 / (2 ln 2). Only made-up registers overflow, and Redis then answers the least integer too.
+        return Int64(exactly: (0.721_347_520_444_481_703_680 * count * count / sum).rounded()) ?? .min
+    }
+
+    /// Corrects for the share of registers that are still zero.
+    private static func sigma(_ share: Double) -> Double {
+        guard share < 1 else { return .infinity }
+        var (power, weight, sum) = (share, 1.0, share)
+        while true {
+            power *= power
+            let next = sum + power * weight
+            if next == sum { return sum }
+            (sum, weight) = (next, weight * 2)
+        }
+    }
+
+    /// Corrects for saturated registers; `share` is that of the others.
+    private static func tau(_ share: Double) -> Double {
+        guard share > 0, share < 1 else { return 0 }
+        var (root, weight, sum) = (share, 0.5, 1 - share)
+        while true {
+            root.formSquareRoot()
+            let next = sum - (1 - root) * (1 - root) * weight
+            if next == sum { return sum / 3 }
+            (sum, weight) = (next, weight / 2)
+        }
+    }
+}
