@@ -175,6 +175,7 @@ extension FakeService.State {
             case .ifSome: row.expiresAt != 0
             case .ifLater: new > old
             case .ifEarlier: new < old
+            case .ifSomeAndEarlier: row.expiresAt != 0 && new < old
             }
         guard applies else { return FakeReply(outcome: .number, integer: 0) }
         revision += 1

@@ -11,7 +11,7 @@ import Testing
         ("ping hi", "$2\r\nhi\r\n"),
         ("ECHO x", "$1\r\nx\r\n"),
         ("SELECT 0", "+OK\r\n"),
-        ("SELECT 1", "-ERR DB index is out of range\r\n"),
+        ("SELECT 16", "-ERR DB index is out of range\r\n"),
         ("SELECT x", "-ERR value is not an integer or out of range\r\n"),
         ("GET none", "$-1\r\n"),
         ("SET k", "-ERR wrong number of arguments for 'set' command\r\n"),
@@ -38,6 +38,7 @@ import Testing
         ("EXPIRE k x", "-ERR value is not an integer or out of range\r\n"),
         ("EXPIRE k 9223372036854775807", "-ERR invalid expire time in 'expire' command\r\n"),
         ("PEXPIRE k 9223372036854775807", "-ERR invalid expire time in 'pexpire' command\r\n"),
+        ("EXPIRE k 1 XX LT", ":0\r\n"),
         ("EXPIRE k 1 NX GT", "-ERR NX and XX, GT or LT options at the same time are not compatible\r\n"),
         ("EXPIRE k 1 GT LT", "-ERR GT and LT options at the same time are not compatible\r\n"),
         ("EXPIRE k 1 FOO", "-ERR Unsupported option FOO\r\n"),
@@ -85,14 +86,14 @@ import Testing
         ("EXEC", "-ERR EXEC without MULTI\r\n"),
         ("DISCARD", "-ERR DISCARD without MULTI\r\n"),
         ("UNWATCH", "+OK\r\n"),
-        ("WATCH a b", "-CROSSSLOT Keys in request don't hash to the same slot\r\n"),
+        ("WATCH a b", "+OK\r\n"),
         ("WATCH a", "+OK\r\n"),
         ("GETEX none", "$-1\r\n"),
         ("GETEX none EX 10", "$-1\r\n"),
         ("GETEX none EX", "-ERR syntax error\r\n"),
         ("GETEX none EX 0", "$-1\r\n"),
         ("MSETNX a 1 b", "-ERR wrong number of arguments for 'msetnx' command\r\n"),
-        ("MSETNX a 1 b 2", "-CROSSSLOT Keys in request don't hash to the same slot\r\n"),
+        ("MSETNX a 1 b 2", ":1\r\n"),
         ("MSETNX {k}a 1 {k}b 2", ":1\r\n"),
         ("GETRANGE none 0 -1", "$0\r\n\r\n"),
         ("GETRANGE none 0 x", "-ERR value is not an integer or out of range\r\n"),
@@ -101,12 +102,12 @@ import Testing
         ("SETRANGE k 2 xy", ":4\r\n"),
         ("INCRBYFLOAT n 10.50", "$4\r\n10.5\r\n"),
         ("INCRBYFLOAT n x", "-ERR value is not a valid float\r\n"),
-        ("RENAME a b", "-CROSSSLOT Keys in request don't hash to the same slot\r\n"),
+        ("RENAME a b", "-ERR no such key\r\n"),
         ("RENAME {k}a {k}b", "-ERR no such key\r\n"),
         ("RENAMENX {k}a {k}b", "-ERR no such key\r\n"),
         ("COPY {k}a {k}b", ":0\r\n"),
         ("COPY {k}a {k}a", "-ERR source and destination objects are the same\r\n"),
-        ("COPY {k}a {k}b DB 1", "-ERR DB index is out of range\r\n"),
+        ("COPY {k}a {k}b DB 16", "-ERR DB index is out of range\r\n"),
         ("TOUCH a b", ":0\r\n"),
         ("RANDOMKEY", "$-1\r\n"),
         ("OBJECT ENCODING none", "$-1\r\n"),
@@ -124,7 +125,7 @@ import Testing
         ("CONFIG SET appendonly yes", "+OK\r\n"),
         (
             "CONFIG SET appendonly no",
-            "-ERR CONFIG SET 'appendonly' - the value is fixed at 'yes' while the node runs\r\n"
+            "-ERR CONFIG SET 'appendonly' - the setting is immutable, and stays 'yes'\r\n"
         ),
         ("CONFIG SET foo 1", "-ERR Unknown option or number of arguments for CONFIG SET - 'foo'\r\n"),
         ("CLUSTER KEYSLOT foo", ":12182\r\n"),
@@ -136,17 +137,10 @@ import Testing
             "BLPOP a 0",
             "-ERR 'blpop' is not supported: this server has no blocking commands; see COMMAND LIST\r\n"
         ),
-        (
-            "GEORADIUS_RO a 1 2 3 m",
-            "-ERR 'georadius_ro' is not supported: this server has no geo commands; see COMMAND LIST\r\n"
-        ),
-        (
-            "CLIENT PAUSE 5",
-            "-ERR 'client|pause' is refused: clients cannot be paused; every acknowledged write is already on a majority\r\n"
-        ),
+        ("CLIENT PAUSE 5 READ", "-ERR CLIENT PAUSE mode must be WRITE or ALL\r\n"),
         ("CLUSTER MEET a 1", "-ERR 'cluster|meet' is refused: use kvctl member to change the membership\r\n"),
         ("CLUSTER FOO", "-ERR unknown subcommand 'FOO'. Try CLUSTER HELP.\r\n"),
-        ("MOVE a 1", "-ERR 'move' is refused: only database 0 exists\r\n"),
+        ("MOVE a 1", ":0\r\n"),
         ("KV.SESSION KEEP 5", ":0\r\n"),
         ("KV.SESSION OPEN 5", "-ERR a session's time to live must be between 1000 and 86400000 ms\r\n"),
         (
@@ -387,7 +381,7 @@ import Testing
         _ = try harness.call("MSET", "a", "1", "b", "2")
         let info = try harness.call("INFO")
         for line in [
-            "# Server\r\nredis_version:7.4.0", "# Clients\r\nconnected_clients:1", "# Memory\r\nmaxmemory:0",
+            "# Server\r\nredis_version:7.4.0", "# Clients\r\nconnected_clients:1", "\r\nmaxmemory:0",
             "# Stats\r\n",
             "# Replication\r\nrole:master\r\nconnected_slaves:2", "# Keyspace\r\ndb0:keys=2,expires=0",
             "group1:role=leader,term=5,leader=1",
@@ -415,7 +409,7 @@ import Testing
         #expect(try harness.call("INFO", "memory").contains(memory))
         #expect(try harness.call("INFO", "cpu").contains("used_cpu_sys:0.500000\r\nused_cpu_user:12.000034\r\n"))
         let bare = try RESPHarness().call("INFO")
-        for name in ["used_memory", "used_cpu", "master_repl_offset", "mem_fragmentation_ratio"] {
+        for name in ["used_memory:", "used_cpu", "master_repl_offset", "mem_fragmentation_ratio"] {
             #expect(!bare.contains(name), "\(name)")
         }
     }
@@ -443,7 +437,7 @@ import Testing
             try harness.call("COMMAND", "LIST", "FILTERBY", "ACLCAT", "transaction")
                 == "*5\r\n$5\r\nmulti\r\n$4\r\nexec\r\n$7\r\ndiscard\r\n$5\r\nwatch\r\n$7\r\nunwatch\r\n"
         )
-        #expect(try harness.call("ACL", "LIST").hasPrefix("-ERR 'acl' is refused: use kvctl user"))
+        #expect(try harness.call("ACL", "SETUSER", "a").hasPrefix("-ERR 'acl|setuser' is refused: use kvctl user"))
     }
 
     @Test func `CLIENT LIST shows who is connected`() throws {
@@ -490,7 +484,7 @@ import Testing
         let harness = try RESPHarness()
         #expect(try harness.call("INFO", "errorstats").contains("# Errorstats\r\n\r\n"))
         for line in [
-            "foo", "GET", "SET a x", "INCR a", "RENAME {k}a {k}b", "MSETNX a 1 b 2", "GET none", "MULTI", "INCR a",
+            "foo", "GET", "SET a x", "INCR a", "RENAME {k}a {k}b", "LLEN a", "GET none", "MULTI", "INCR a",
             "INCR a",
             "INCR n", "EXEC",
         ] { _ = try harness.send(encode(line: line)) }
@@ -499,7 +493,7 @@ import Testing
         let info = try harness.call("INFO")
         #expect(
             info.contains(
-                "# Errorstats\r\nerrorstat_CROSSSLOT:count=1\r\nerrorstat_ERR:count=7\r\nerrorstat_my_:count=1\r\n"
+                "# Errorstats\r\nerrorstat_ERR:count=7\r\nerrorstat_WRONGTYPE:count=1\r\nerrorstat_my_:count=1\r\n"
             )
         )
         #expect(info.contains("total_error_replies:9\r\n"))

@@ -37,7 +37,7 @@ private func sampleBatch() -> RequestBatch {
                     }
                 }
             }
-            for rule in [ExpireRule.always, .ifNone, .ifSome, .ifLater, .ifEarlier] {
+            for rule in [ExpireRule.always, .ifNone, .ifSome, .ifLater, .ifEarlier, .ifSomeAndEarlier] {
                 batch.expire(key, .at(milliseconds: 5), rule: rule, tag: nextTag())
             }
             for amount in [Int64.min, -1, 0, .max] { batch.increment(key, by: amount, tag: nextTag()) }

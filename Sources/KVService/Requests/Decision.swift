@@ -65,7 +65,8 @@ package struct Decision {
         switch request.body {
         case .get, .head, .expire, .increment, .append, .sweep, .setRange, .addDecimal: true
         case .advanceTime, .rename, .check, .clear, .transaction, .inSession, .once, .openSession, .keepSession,
-            .endSession, .sweepRecord, .shardOrder, .collection, .readOn, .program, .collect:
+            .endSession, .sweepRecord, .shardOrder, .collection, .readOn, .program, .collect, .across, .claim, .settle,
+            .clearDatabases, .rows:
             false
         case .put(_, let condition, let expiry):
             condition != .none || expiry == .keep || request.flags.contains(.returnPrevious)
@@ -125,7 +126,8 @@ package struct Decision {
         case .addDecimal(let amount):
             self.init(addingDecimal: amount, live)
         case .rename, .check, .clear, .transaction, .inSession, .once, .openSession, .keepSession, .endSession,
-            .sweepRecord, .shardOrder, .collection, .readOn, .program, .collect:
+            .sweepRecord, .shardOrder, .collection, .readOn, .program, .collect, .across, .claim, .settle,
+            .clearDatabases, .rows:
             self.init(failing: .isCompound)
         case .sweep(let version):
             let goes = row.map { $0.version == version && $0.isExpired(at: time) } ?? false
@@ -201,6 +203,7 @@ package struct Decision {
             case .ifSome: live.expiresAt != 0
             case .ifLater: after > before
             case .ifEarlier: after < before
+            case .ifSomeAndEarlier: live.expiresAt != 0 && after < before
             }
         guard applies else {
             self.init(change: .none, outcome: .number, integer: 0)

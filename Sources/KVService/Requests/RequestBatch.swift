@@ -36,8 +36,10 @@ package struct RequestBatch: Sendable {
         package var redirects = false
         /// Whether another node sent it here, and takes it back if this node cannot serve it.
         package var isForwarded = false
-        /// Whether only nodes that know collections can decode it.
+        /// Whether it holds a command on collections.
         package var usesCollections = false
+        /// The lowest feature level at which every node can decode it; 0 if all can.
+        package var featureLevel: UInt8 = 0
         /// Whether this read has already waited for the leader's time to be logged.
         package var hasWaitedForTime = false
     }
@@ -45,8 +47,8 @@ package struct RequestBatch: Sendable {
     /// Whether any of them joins the one before.
     package internal(set) var joins = false
 
-    /// Whether any of them may use collections.
-    package internal(set) var usesCollections = false
+    /// No item needs a higher feature level.
+    package internal(set) var featureLevel: UInt8 = 0
 
     /// What `redirects` is in the items that are added.
     package var redirects = false
@@ -64,7 +66,7 @@ package struct RequestBatch: Sendable {
         bytes.removeAll(keepingCapacity: bytes.capacity <= capacityBytesMax)
         items.removeAll(keepingCapacity: items.capacity <= capacityBytesMax / 64)
         joins = false
-        usesCollections = false
+        featureLevel = 0
     }
 
     /// Adds a read of value, version and expiry.
@@ -121,6 +123,7 @@ package struct RequestBatch: Sendable {
         append(expiry)
         bytes.append(rule.rawValue)
         end()
+        requireForLast(rule.featureLevel)
     }
 
     /// Adds an addition to a decimal number; an absent key counts as 0.
@@ -145,7 +148,7 @@ package struct RequestBatch: Sendable {
         copy.tag = tag
         copy.joinsPrevious = joinsPrevious
         if joinsPrevious { joins = true }
-        if item.usesCollections { usesCollections = true }
+        featureLevel = max(featureLevel, item.featureLevel)
         bytes.append(contentsOf: request)
         items.append(copy)
     }
@@ -171,7 +174,8 @@ package struct RequestBatch: Sendable {
         )
         bytes.append(contentsOf: request)
         items.append(item)
-        if decoded.usesCollections { markLastAsCollection() }
+        items[items.count - 1].usesCollections = decoded.usesCollections
+        requireForLast(decoded.featureLevel)
         if joinsPrevious { joins = true }
     }
 
@@ -202,6 +206,14 @@ package struct RequestBatch: Sendable {
         bytes.append(flags.rawValue)
         bytes.append(littleEndian: slot.rawValue)
         bytes.append(lengthPrefixed: key)
+        if key.hasDatabasePrefix { requireForLast(FeatureLevel.applications) }
+    }
+
+    /// Notes that the last request needs at least this feature level.
+    package mutating func requireForLast(_ level: UInt8) {
+        guard level > items[items.count - 1].featureLevel else { return }
+        items[items.count - 1].featureLevel = level
+        featureLevel = max(featureLevel, level)
     }
 
     private mutating func end() {

@@ -24,11 +24,16 @@ package import KVBase
 //   open session u64 session · varint milliseconds
 //   keep session u64 session
 //   end session  u64 session
+//   across       request               a rename, a command on collections or a transaction with keys of several slots; never logged
+//   claim        u64 client · varint sequence · request (a collection write, or across)
+//   settle       u64 client · varint sequence · reply
+//   clear databases   u16 one bit for each database
 //   advance time –                     internal: only a group's leader makes these three, no edge and no peer may submit them
 //   sweep        varint version
 //   sweep record –                     the key is the record's row key without its first byte
 //   shard order  u8 kind · fields      internal: what becomes of the shard itself (ShardOrder); the command's epoch is the order's
 //   collect      u64 id · u8 whole · repeated: u8 part · varint number     internal: removes pages that no key names
+//   rows         see LoggedRows        internal: the changes that a command over several slots made to one slot
 //
 //   kind         0 freeze · 1 resume, then varint since epoch · 2 release, then varint group ·
 //                3 adopt, then varint group · varint revision · u64 chained hash
@@ -85,6 +90,14 @@ package enum Operation: UInt8, Sendable, CaseIterable {
     case keepSession = 36
     /// Ends a session.
     case endSession = 37
+    /// Has the leader run a request whose keys are in several slots, and log its changes to each of them.
+    case across = 38
+    /// Takes an element for a blocked client, at most once.
+    case claim = 39
+    /// Finds out how a claim ended; if it has not taken anything, it never will.
+    case settle = 40
+    /// Removes all keys of some databases from a shard.
+    case clearDatabases = 41
     /// Internal: changes nothing; its entry carries the leader's time, so that a key may be called expired from then on.
     case advanceTime = 64
     /// Internal: removes a key that has the given version and is expired at the entry's time.
@@ -95,6 +108,8 @@ package enum Operation: UInt8, Sendable, CaseIterable {
     case shardOrder = 67
     /// Internal: removes the rows of a collection that no key names any more.
     case collect = 68
+    /// Internal: stores rows that the leader has computed.
+    case rows = 69
 
     /// Whether it goes through the log.
     package var isWrite: Bool { rawValue >= 16 }
@@ -103,7 +118,7 @@ package enum Operation: UInt8, Sendable, CaseIterable {
     package var isInternal: Bool { rawValue >= 64 }
 
     /// Whether it is more than one decision about one key.
-    package var isCompound: Bool { rawValue >= 23 && rawValue < 64 || rawValue == 66 || rawValue == 68 }
+    package var isCompound: Bool { rawValue >= 23 && rawValue < 64 || rawValue == 66 || rawValue >= 68 }
 
     /// Whether its key is empty, so that only its slot routes it.
     var isKeyless: Bool { self == .readOn || self == .clear || (isCompound && rawValue >= Self.transaction.rawValue) }
@@ -161,6 +176,11 @@ package enum ExpireRule: UInt8, Sendable {
     case ifLater = 3
     /// Only if the new one is earlier (none counts as latest).
     case ifEarlier = 4
+    /// Only if there is one, and the new one is earlier.
+    case ifSomeAndEarlier = 5
+
+    /// The lowest feature level at which every node knows it; 0 if all do.
+    var featureLevel: UInt8 { self == .ifSomeAndEarlier ? FeatureLevel.applications : 0 }
 }
 
 /// What becomes of a shard in a group, by the word of group 0.

@@ -142,6 +142,7 @@ private let failed = Said(outcome: .conditionFailed)
         (.ifSome, [absent, no, set(1500), absent]),
         (.ifLater, [absent, no, no, absent]),
         (.ifEarlier, [absent, set(1500), set(1500), absent]),
+        (.ifSomeAndEarlier, [absent, no, set(1500), absent]),
     ]
     for (rule, expected) in table {
         #expect(try rows.map { try expire($0, .after(milliseconds: 500), rule) } == expected)
@@ -149,6 +150,7 @@ private let failed = Said(outcome: .conditionFailed)
     #expect(try expire(mortal, .at(milliseconds: 2001), .ifLater) == set(2001))
     #expect(try expire(mortal, .at(milliseconds: 2000), .ifLater) == no)
     #expect(try expire(mortal, .at(milliseconds: 2000), .ifEarlier) == no)
+    #expect(try expire(mortal, .at(milliseconds: 2000), .ifSomeAndEarlier) == no)
 }
 
 @Test func `an expiry that is over removes and says one; none makes the key permanent`() throws {
