@@ -1,6 +1,7 @@
 """Send bursts to a node and to redis-server, and decide whether their replies mean the same."""
 
 import collections
+import math
 import time
 
 # These two stand in a burst like commands, but take several steps.
@@ -11,6 +12,12 @@ LET_EXPIRE = b"(let fields expire)"
 # These run their arguments as one command.
 FORWARDING_SCRIPTS = [b"return redis.call(unpack(ARGV))", b"return redis.pcall(unpack(ARGV))",
                       b"redis.setresp(3) return redis.pcall(unpack(ARGV))"]
+
+DATABASES = [b"0", b"1", b"15"]
+# Only STOREDIST writes to this key. The last bits of its scores depend on Redis's C library.
+DISTANCES_KEY = b"{k}distances"
+# In the replies of XINFO, the values after these names depend on the clock or on how entries are stored.
+UNCOMPARED_FIELDS = {b"idle", b"inactive", b"seen-time", b"active-time", b"radix-tree-keys", b"radix-tree-nodes"}
 
 RANDOM = {b"SPOP": [b"SMEMBERS"], b"SRANDMEMBER": [b"SMEMBERS"], b"HRANDFIELD": [b"HGETALL"],
           b"ZRANDMEMBER": [b"ZRANGE", b"0", b"-1", b"WITHSCORES"]}
@@ -24,10 +31,14 @@ UNORDERED = {b"KEYS": 1, b"HKEYS": 1, b"HVALS": 1, b"HGETALL": 2, b"SMEMBERS": 1
 TIMES = {prefix + name: slack for prefix in (b"", b"H")
          for name, slack in [(b"TTL", 5), (b"EXPIRETIME", 5), (b"PTTL", 5_000), (b"PEXPIRETIME", 5_000)]}
 READS = {"+string": [b"GET"], "+hash": [b"HGETALL"], "+list": [b"LRANGE", b"0", b"-1"], "+set": [b"SMEMBERS"],
-         "+zset": [b"ZRANGE", b"0", b"-1", b"WITHSCORES"]}
-COUNTS = {"+string": b"STRLEN", "+hash": b"HLEN", "+list": b"LLEN", "+set": b"SCARD", "+zset": b"ZCARD"}
+         "+zset": [b"ZRANGE", b"0", b"-1", b"WITHSCORES"], "+stream": [b"XRANGE", b"-", b"+"]}
+COUNTS = {"+string": b"STRLEN", "+hash": b"HLEN", "+list": b"LLEN", "+set": b"SCARD", "+zset": b"ZCARD", "+stream": b"XLEN"}
 
 Difference = collections.namedtuple("Difference", "words ours theirs")
+
+
+class KnownDifference(Exception):
+    """The servers' keys may differ from here on, in a way that docs/redis-compatibility.md describes."""
 
 
 def flat(reply):
@@ -68,11 +79,18 @@ class Comparison:
     def play(self, bursts):
         """Runs a round, and then compares all keys. Returns the first difference or None, and the bursts up to it."""
         for client in (self.node, self.reference):
-            client.ask([[b"UNWATCH"], [b"FLUSHALL"]])
+            client.ask([[b"UNWATCH"], [b"SELECT", b"0"], [b"FLUSHALL"]])
         for count, burst in enumerate(bursts, 1):
-            if difference := self.send(burst):
-                return difference, bursts[:count]
-        return self.send(self.reads_of_all_keys()), bursts
+            try:
+                if difference := self.send(burst):
+                    return difference, bursts[:count]
+            except KnownDifference:
+                return None, bursts[:count]
+        uses_databases = any(words[0].upper() in (b"SELECT", b"MOVE") or b"DB" in words for burst in bursts for words in burst)
+        for database in DATABASES if uses_databases else DATABASES[:1]:
+            if difference := self.send([[b"SELECT", database]]) or self.send(self.reads_of_all_keys()):
+                return difference, bursts
+        return None, bursts
 
     def reads_of_all_keys(self):
         commands = [[b"KEYS", b"*"]]
@@ -82,6 +100,8 @@ class Comparison:
             if kind == "+hash" and self.reference.version >= (7, 4):
                 fields = self.reference.call(b"HKEYS", key)[1:]
                 commands.append([b"HPEXPIRETIME", key, b"FIELDS", b"%d" % len(fields), *fields])
+            if kind == "+stream" and self.reference.version >= (7, 4):
+                commands.append([b"XINFO", b"STREAM", key, b"FULL", b"COUNT", b"0"])
         return commands
 
     def send(self, burst):
@@ -135,6 +155,9 @@ class Comparison:
         name = words[0].upper()
         if name in SCANS and isinstance(ours, list) and isinstance(theirs, list):
             return self.is_same_scan(words, ours, theirs)
+        if name == b"PFADD" and ours == theirs and ours.startswith("-INVALIDOBJ"):
+            # Redis keeps the elements that it added before it found the damage.
+            raise KnownDifference
         if ours == theirs:
             return True
         if name in RANDOM:
@@ -149,7 +172,17 @@ class Comparison:
             return ours == f":{len(self.reference.call(b'KEYS', b'*')) - 1}"
         if name in TIMES:
             return self.is_same_leaves(ours, theirs, lambda one, other: is_near(one, other, TIMES[name]))
-        if name.startswith(b"Z"):
+        if name.startswith(b"GEO") and is_error(ours) and is_error(theirs):
+            # Redis repeats the command's name as it was typed.
+            return ours.lower() == theirs.lower()
+        if name in (b"XINFO", b"XPENDING"):
+            return without_times(name, ours) == without_times(name, theirs)
+        if name == b"ZRANGE" and words[1].endswith(DISTANCES_KEY[3:]):
+            return self.is_same_leaves(ours, theirs, is_same_distance)
+        if name in (b"XREAD", b"XREADGROUP") and self.reference.version < (7, 4) and is_error(ours) and is_error(theirs):
+            # Later versions have reworded this error.
+            return ours.startswith("-ERR Unbalanced") and theirs.startswith("-ERR Unbalanced")
+        if name.startswith(b"Z") or (name.startswith(b"GEO") and is_in_script):
             return self.is_same_leaves(ours, theirs, lambda one, other: self.is_same_score(one, other, is_in_script))
         if name in SORTS and is_in_script and b"GET" in words and self.has_open_order(words):
             # A null ends a script's array, so the order decides which values are left.
@@ -224,6 +257,20 @@ def elements(name, values, width):
     """The values of a reply as tuples, with scores as numbers."""
     groups = grouped(values, width)
     return [(member, score(text)) for member, text in groups] if name.startswith(b"Z") and width == 2 else groups
+
+
+def without_times(name, reply, field=None):
+    """A reply of XINFO or XPENDING without the values that may differ; `field` is the name that precedes it."""
+    if not isinstance(reply, list):
+        return None if field in UNCOMPARED_FIELDS else reply
+    if field == b"pending" or (name == b"XPENDING" and all(isinstance(entry, list) for entry in reply[1:])):
+        # A pending entry ends with a time and the number of its deliveries.
+        return [entry[:-2] + entry[-1:] for entry in reply[1:]]
+    return [without_times(name, part, before if isinstance(before, bytes) else None) for before, part in zip([None] + reply, reply)]
+
+
+def is_same_distance(ours, theirs):
+    return None not in (score(ours), score(theirs)) and math.isclose(score(ours), score(theirs), rel_tol=1e-12)
 
 
 def is_error(reply):

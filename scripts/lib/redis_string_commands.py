@@ -1,5 +1,7 @@
 """Random string, bit and generic commands for scripts/compare-redis."""
 
+from redis_comparison import DATABASES
+
 KEYS = [b"{k}a", b"{k}b", b"{k}c", b"{k}\x00\xff", b"{k}*?[x]", b"other", b"third"]
 SAME_SLOT = KEYS[:5]
 NUMBERS = [b"0", b"1", b"-1", b"2", b"7", b"-3", b"100", b"-100", b"+1", b"01", b"-0", b" 1", b"1 ", b"", b"1.5", b"abc",
@@ -83,6 +85,7 @@ class StringCommands(Draws):
         def milliseconds(): return [pick([b"1000000", b"10000000", b"0", b"-1"] + NUMBERS[8:])]
         def moment(): return [pick([b"4102444800", b"4102444801", b"1", b"0", b"-5", b"abc"])]
         def moment_milliseconds(): return [pick([b"4102444800000", b"4102444800001", b"1", b"0", b"-5", b"abc"])]
+        def database(): return word(DATABASES, [b"16", b"-1", b"abc"])
         def bit(): return word([b"0", b"1"], [b"2", b"-1", b"abc"])
         def bit_offset(): return word([b"0", b"1", b"7", b"8", b"13", b"100", b"5000"], [b"-1", b"4294967296", b"abc"])
         def bit_index(): return word(BIT_RANGES, NUMBERS[8:] if checks_ranges_first else BIT_RANGES)
@@ -94,12 +97,12 @@ class StringCommands(Draws):
 
         def expire(time, units_per_second):
             if self.random.random() < 0.3:
-                return key() + self.unique_time(units_per_second) + options([b"NX", b"GT", b"FOO"], 0.9)
+                return key() + self.unique_time(units_per_second) + options(rules, 0.9)
             return key() + time() + options([b"NX", b"FOO"], 0.3)
 
         times = [lambda: [b"EX"] + seconds(), lambda: [b"PX"] + milliseconds(), lambda: [b"EXAT"] + moment(),
                  lambda: [b"PXAT"] + moment_milliseconds()]
-        rules = [b"NX", b"GT", b"FOO"]
+        rules = [b"NX", b"XX", b"GT", b"LT", b"FOO"]
         fields = [lambda: [b"GET"] + field(), lambda: [b"SET"] + field() + bits(), lambda: [b"INCRBY"] + field() + amount(),
                   lambda: [b"OVERFLOW"] + word([b"WRAP", b"SAT", b"FAIL"])]
         self.strings = {
@@ -123,6 +126,10 @@ class StringCommands(Draws):
             "RENAME": lambda: near() + near(), "RENAMENX": lambda: near() + near(),
             "COPY": lambda: near() + near() + options([b"REPLACE", b"REPLACE", b"FOO", lambda: [b"DB", b"0"]]),
         }
+        self.databases = {
+            "SELECT": database, "MOVE": lambda: key() + database(),
+            "COPY": lambda: near() + near() + [b"DB"] + database() + maybe(lambda: [b"REPLACE"]),
+        }
         self.bits = {
             "SETBIT": lambda: near() + bit_offset() + bit(), "GETBIT": lambda: near() + bit_offset(),
             "BITCOUNT": lambda: near() + maybe(lambda: bit_index() + bit_index() + unit(), 0.7),
@@ -137,7 +144,8 @@ class StringCommands(Draws):
         self.alone = {
             "KEYS": lambda: [pick(PATTERNS)], "DBSIZE": lambda: [], "MSETNX": lambda: several(lambda: near() + value(), 3),
             "SCAN": lambda: [b"0", b"COUNT", b"1000"] + options(
-                [lambda: [b"MATCH", pick(PATTERNS)], lambda: [b"TYPE", pick([b"string", b"hash", b"list", b"set", b"zset"])], b"FOO"]),
+                [lambda: [b"MATCH", pick(PATTERNS)], lambda: [b"TYPE", pick([b"string", b"hash", b"list", b"set", b"zset", b"stream"])], b"FOO"]),
             "EVAL": lambda: [pick(SCRIPTS), b"2"] + near() + near() + text() + text(),
-            "FLUSHALL": lambda: [], "OBJECT": lambda: [b"ENCODING"] + key(), "MEMORY": lambda: [b"USAGE"] + key(),
+            "FLUSHALL": lambda: [], "FLUSHDB": lambda: [],
+            "OBJECT": lambda: [b"ENCODING"] + key(), "MEMORY": lambda: [b"USAGE"] + key(),
         }
