@@ -159,7 +159,7 @@ struct HTTPEdge: HTTPResponder {
         }
         guard !key.isEmpty else { throw .badRequest("the key is empty") }
         let bytesMax = service.requestLimits.keyBytesMax
-        guard key.count <= bytesMax else {
+        guard service.requestLimits.allows(key: key) else {
             throw .badRequest("the key has \(key.count) bytes; the limit is \(bytesMax)")
         }
         return key

@@ -25,12 +25,13 @@ final class RecordingService: KeyValueService {
         completion(.success(ScanPage(rows: page, hasMore: keys.count > page.count)))
     }
 
-    func count(
+    func census(
         _ consistency: Consistency,
+        of database: Database?,
         in slots: SlotSet?,
-        completion: @escaping @Sendable (Result<UInt64, ServiceError>) -> Void
+        completion: @escaping @Sendable (Result<KeyCensus, ServiceError>) -> Void
     ) {
-        completion(.success(7))
+        completion(.success(KeyCensus(total: 7)))
     }
 
     func keepScanPosition(_ key: [UInt8], after previous: UInt64) -> UInt64 { 1 }
@@ -42,6 +43,12 @@ final class RecordingService: KeyValueService {
     func submit(_ request: ShardRequest, completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void) {
         completion(.success(true))
     }
+
+    func block(_: BlockingRequest, completion: @escaping @Sendable (Result<OwnedReply?, ServiceError>) -> Void) {
+        completion(.success(nil))
+    }
+
+    func withdraw(_ client: UInt64) {}
 
     func status(completion: @escaping @Sendable (NodeStatus) -> Void) {}
     func slowRequests(completion: @escaping @Sendable ([SlowRequest]) -> Void) { completion([]) }
@@ -174,6 +181,21 @@ private final class CodeSink: ReplySink {
         #expect(try await limited.count() == 7)
         let administrator = try session(isAdministrator: true)
         #expect(try await administrator.submit(.clear))
+    }
+
+    @Test(arguments: ["", "a"], [false, true])
+    func `grants cover all databases but the cluster's own`(prefix: String, isReversed: Bool) async throws {
+        let name = Array("a1".utf8)
+        let allowed = try [0, 2, 15].map { try #require(Database($0)).stored(name) }
+        let others = [Database.system.stored(name)] + (prefix.isEmpty ? [] : [Database.selectable[7].stored([0x62])])
+        service.rows.withLock { $0 = allowed + others }
+        let session = try session(AccessGrant(.all, prefix: Array(prefix.utf8)))
+        let page = try await session.scan(ScanRequest(limit: 3, isReversed: isReversed))
+        #expect(page.rows.map(\.key) == (isReversed ? allowed.reversed() : allowed) && !page.hasMore)
+        for key in allowed + others {
+            let refusal = code(session) { batch in key.withUnsafeBytes { batch.delete($0, tag: 0) } }
+            #expect(refusal == (allowed.contains(key) ? nil : .permissionDenied))
+        }
     }
 
     @Test func `a listing shows the keys that may be read and no others, both ways, page by page`() async throws {

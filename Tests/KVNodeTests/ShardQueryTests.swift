@@ -40,6 +40,18 @@ struct ShardQueryTests {
         }
     }
 
+    @Test func `counts by database are sent and added up, also with the total of an earlier version`() throws {
+        let query = ShardQuery(scan: nil, consistency: .stale, shards: [ShardID(0), ShardID(1)], censusPrefix: [])
+        #expect(try ShardQuery(decoding: query.encoded) == query)
+        var census = KeyCensus(total: 2)
+        census.add(KeyCensus.Count(expiresAt: 7_000), toDatabase: 3)
+        let recent = try ShardFindings(decoding: ShardFindings([ShardID(0)], census: census).encoded)
+        // Shard 1 has five keys and no rows.
+        let earlier = try ShardFindings(decoding: [1, 1, 5, 0])
+        let counts = query.merge([recent, earlier]).findings.census.counts
+        #expect(counts[0].keys == 7 && counts[3] == KeyCensus.Count(keys: 1, expiring: 1, expirySeconds: 7))
+    }
+
     @Test func `a row that would overflow the answer is left for the next page`() throws {
         var findings = part(1, 2)
         #expect(try ShardFindings(decoding: findings.encoded) == findings)

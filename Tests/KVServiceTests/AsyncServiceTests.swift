@@ -37,12 +37,15 @@ private final class ScriptedService: KeyValueService {
     func scan(_ request: ScanRequest, completion: @escaping @Sendable (Result<ScanPage, ServiceError>) -> Void) {
         completion(.success(ScanPage(rows: [], hasMore: request.isReversed)))
     }
-    func count(
+    func census(
         _ consistency: Consistency,
+        of database: Database?,
         in slots: SlotSet?,
-        completion: @escaping @Sendable (Result<UInt64, ServiceError>) -> Void
+        completion: @escaping @Sendable (Result<KeyCensus, ServiceError>) -> Void
     ) {
-        completion(consistency == .stale ? .success(3) : .failure(ServiceError(.noLeader, "scripted")))
+        completion(
+            consistency == .stale ? .success(KeyCensus(total: 3)) : .failure(ServiceError(.noLeader, "scripted"))
+        )
     }
     func keepScanPosition(_ key: [UInt8], after previous: UInt64) -> UInt64 { UInt64(key.count) }
     func scanPosition(_ cursor: UInt64, completion: @escaping @Sendable (Result<[UInt8], ServiceError>) -> Void) {
@@ -51,6 +54,12 @@ private final class ScriptedService: KeyValueService {
     func submit(_ request: ShardRequest, completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void) {
         completion(.success(request == .clear))
     }
+    func block(_: BlockingRequest, completion: @escaping @Sendable (Result<OwnedReply?, ServiceError>) -> Void) {
+        completion(.success(nil))
+    }
+
+    func withdraw(_ client: UInt64) {}
+
     func status(completion: @escaping @Sendable (NodeStatus) -> Void) {
         completion(
             NodeStatus(

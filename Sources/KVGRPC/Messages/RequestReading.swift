@@ -252,7 +252,7 @@ struct RequestReader: Sendable {
 
     func check(key: Data) throws(GRPCFailure) {
         guard !key.isEmpty else { throw .badRequest("the key is empty") }
-        guard key.count <= limits.keyBytesMax else {
+        guard limits.allows(key: key) else {
             throw GRPCFailure(
                 ServiceError(.tooLarge, "the key has \(key.count) bytes; the limit is \(limits.keyBytesMax)")
             )

@@ -22,7 +22,7 @@ struct Listing: Sendable {
         // One byte more than a key: where a listing goes on is a key with a zero byte at its end.
         let bytesMax = reader.limits.keyBytesMax + 1
         for (name, bytes) in [("prefix", message.prefix), ("start", message.start), ("end", message.end)] {
-            guard bytes.count <= bytesMax else {
+            guard bytes.count <= bytesMax || reader.limits.allows(key: bytes.dropLast()) else {
                 throw .badRequest("'\(name)' has \(bytes.count) bytes; the limit is \(bytesMax)")
             }
         }

@@ -88,7 +88,7 @@ struct RequestFields {
         guard let key = try bytes("key"), !key.isEmpty else {
             throw .badRequest("\(location) needs a key (key or keyUtf8)")
         }
-        guard key.count <= limits.keyBytesMax else {
+        guard limits.allows(key: key) else {
             throw .badRequest("\(location): the key has \(key.count) bytes; the limit is \(limits.keyBytesMax)")
         }
         return key

@@ -24,7 +24,7 @@ extension HTTPEdge {
             guard request.method == .get else { throw notAllowed("GET") }
             try target.check(Self.readParameters.union(["consistency", "key"]))
             let bytesMax = service.requestLimits.keyBytesMax
-            guard let key = target.bytes("key"), key.count <= bytesMax else {
+            guard let key = target.bytes("key"), service.requestLimits.allows(key: key) else {
                 throw .badRequest("give 'key' with at most \(bytesMax) bytes, or use /v1/collections/{key}")
             }
             return try await readCollection(key, request, target)

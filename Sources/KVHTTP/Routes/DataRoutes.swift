@@ -88,7 +88,7 @@ extension HTTPEdge {
         let isPut = target.path == "/put"
         try target.check(isPut ? ["key", "val"] : ["key"])
         let limits = service.requestLimits
-        guard let key = target.bytes("key"), !key.isEmpty, key.count <= limits.keyBytesMax else {
+        guard let key = target.bytes("key"), !key.isEmpty, limits.allows(key: key) else {
             throw .badRequest("'key' must have 1 to \(limits.keyBytesMax) bytes")
         }
         if isPut {

@@ -1,4 +1,4 @@
-import KVBase
+package import KVBase
 import KVReplication
 package import KVService
 import KVStorage
@@ -20,16 +20,18 @@ extension Node {
         query(request, request.consistency, in: request.slots) { completion($0.map(\.page)) }
     }
 
-    package func count(
+    package func census(
         _ consistency: Consistency,
+        of database: Database?,
         in slots: SlotSet?,
-        completion: @escaping @Sendable (Result<UInt64, ServiceError>) -> Void
+        completion: @escaping @Sendable (Result<KeyCensus, ServiceError>) -> Void
     ) {
-        query(nil, consistency, in: slots) { completion($0.map(\.count)) }
+        query(nil, censusPrefix: database?.prefix ?? [], consistency, in: slots) { completion($0.map(\.census)) }
     }
 
     private func query(
         _ scan: ScanRequest?,
+        censusPrefix: [UInt8]? = nil,
         _ consistency: Consistency,
         in slots: SlotSet?,
         _ completion: @escaping FindingsCompletion
@@ -38,7 +40,7 @@ extension Node {
             let shards = (0..<shardMap.shardCount).map { ShardID(UInt32($0)) }.filter {
                 slots?.overlaps(shardMap.slots(of: $0)) ?? true
             }
-            let query = ShardQuery(scan: scan, consistency: consistency, shards: shards)
+            let query = ShardQuery(scan: scan, consistency: consistency, shards: shards, censusPrefix: censusPrefix)
             guard remote.isPlaced else { return read(query, pinAllShards, completion) }
             ScatteredQuery(query, at: self, completion).beginRound()
         }

@@ -60,7 +60,13 @@ final class ScatteredQuery: @unchecked Sendable {
 
     private func ask(_ source: NodeID, _ part: ShardQuery, _ answered: @escaping Node.FindingsCompletion) {
         guard source != node.settings.node else { return node.readAvailableShards(part, answered) }
-        node.call(source, .shardQuery, part.encoded, timeoutNanoseconds: Self.silenceNanosecondsMax) { [node] result in
+        let topic: PeerTopic = part.censusPrefix == nil ? .shardQuery : .census
+        node.call(source, topic, part.encoded, timeoutNanoseconds: Self.silenceNanosecondsMax) { [self] result in
+            if case .failure(let error) = result, error.code == .badRequest, part.censusPrefix == [] {
+                // An earlier version knows no databases, but its total is the count of database 0.
+                let total = ShardQuery(scan: nil, consistency: part.consistency, shards: part.shards)
+                return node.onHome { [self] in ask(source, total, answered) }
+            }
             node.environment.scanners.submit {
                 let findings: Result<ShardFindings, ServiceError> = result.flatMap { payload in
                     guard let findings = try? ShardFindings(decoding: payload),

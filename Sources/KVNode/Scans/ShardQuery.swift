@@ -10,6 +10,8 @@ struct ShardQuery: Sendable, Equatable {
     var consistency: Consistency
     /// Ascending, without repeats.
     var shards: [ShardID]
+    /// Counts the keys with this prefix by database; without it, a count is only a total, as earlier versions know it.
+    var censusPrefix: [UInt8]?
 
     /// How long ago a key must have expired, without its group logging that, for the query to run again.
     ///
@@ -20,7 +22,7 @@ struct ShardQuery: Sendable, Equatable {
     ///
     /// Keys are spread by hash, so if `isShortened`, a page asks for little more than these shards' share of the rows.
     func part(_ some: [ShardID], isShortened: Bool) -> ShardQuery {
-        var part = ShardQuery(scan: scan, consistency: consistency, shards: some)
+        var part = ShardQuery(scan: scan, consistency: consistency, shards: some, censusPrefix: censusPrefix)
         if isShortened { part.scan?.limit = min(limit, limit * some.count / shards.count * 5 / 4 + 32) }
         return part
     }
@@ -31,8 +33,9 @@ struct ShardQuery: Sendable, Equatable {
     /// Reads the shards; for a worker.
     func run(over pinned: [PinnedShard<Tablet>], clock: inout ScanClock) throws -> ShardFindings {
         let shards = pinned.map(\.shard).sorted()
-        guard let scan else { return ShardFindings(shards, count: try ShardScan.count(over: pinned, clock: &clock)) }
-        return ShardFindings(shards, page: try ShardScan.page(scan, over: pinned, clock: &clock))
+        if let scan { return ShardFindings(shards, page: try ShardScan.page(scan, over: pinned, clock: &clock)) }
+        let census = try ShardScan.census(prefix: censusPrefix ?? [], over: pinned, clock: &clock)
+        return ShardFindings(shards, census: censusPrefix == nil ? KeyCensus(total: census.total) : census)
     }
 
     /// Combines the findings from disjoint sets of shards.
@@ -40,7 +43,7 @@ struct ShardQuery: Sendable, Equatable {
     /// The page ends with the first part that has more rows than it sent, because that part's next key is unknown.
     /// - Returns: the findings, and whether such a part ended the page before it was full.
     func merge(_ parts: [ShardFindings]) -> (findings: ShardFindings, isCutShort: Bool) {
-        var merged = ShardFindings(shards, count: parts.reduce(0) { $0 &+ $1.count })
+        var merged = ShardFindings(shards, census: parts.reduce(into: KeyCensus()) { $0.add($1.census) })
         var rests = parts.map { $0.page.rows[...] }
         var bytes = 0
         while true {
@@ -73,12 +76,12 @@ struct ShardQuery: Sendable, Equatable {
 struct ShardFindings: Sendable, Equatable {
     /// The shards that were read, ascending; the caller asks again for the others.
     var shards: [ShardID]
-    var count: UInt64
+    var census: KeyCensus
     var page: ScanPage
 
-    init(_ shards: [ShardID], count: UInt64 = 0, page: ScanPage = ScanPage(rows: [], hasMore: false)) {
+    init(_ shards: [ShardID], census: KeyCensus = KeyCensus(), page: ScanPage = ScanPage(rows: [], hasMore: false)) {
         self.shards = shards
-        self.count = count
+        self.census = census
         self.page = page
     }
 }

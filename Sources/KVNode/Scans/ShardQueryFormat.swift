@@ -2,7 +2,7 @@ import KVBase
 import KVReplication
 import KVService
 
-// The question and the answer of the topic `shardQuery`. docs/formats/peer-call.md
+// The question and the answer of the topics `shardQuery` and `census`. docs/formats/peer-call.md
 
 extension ShardQuery {
     private struct Flags: OptionSet {
@@ -13,12 +13,19 @@ extension ShardQuery {
         static let keysOnly = Flags(rawValue: 4)
         static let hasEnd = Flags(rawValue: 8)
         static let known: Flags = [.scan, .reversed, .keysOnly, .hasEnd]
+        /// Never combined with another flag.
+        static let census = Flags(rawValue: 16)
     }
 
     /// The bytes that are sent.
     var encoded: [UInt8] {
         var bytes = [consistency.rawValue]
         bytes.append(shards: shards)
+        if let censusPrefix {
+            bytes.append(Flags.census.rawValue)
+            bytes.append(lengthPrefixed: censusPrefix)
+            return bytes
+        }
         guard let scan else { return bytes + [0] }
         var flags = Flags.scan
         if scan.isReversed { flags.insert(.reversed) }
@@ -41,7 +48,8 @@ extension ShardQuery {
         }
         var query = ShardQuery(scan: nil, consistency: consistency, shards: try reader.readShards())
         let flags = Flags(rawValue: try reader.readByte())
-        if flags.isEmpty { return query }
+        if flags == .census { query.censusPrefix = Array(try reader.readLengthPrefixed()) }
+        if flags.isEmpty || flags == .census { return query }
         guard flags.contains(.scan), flags.isSubset(of: .known) else {
             throw .invalid(offset: reader.offset - 1, what: "query flags \(flags.rawValue)")
         }
@@ -62,11 +70,21 @@ extension ShardQuery {
 }
 
 extension ShardFindings {
+    /// Takes the place of "has more rows" if the counts of the databases follow instead of rows.
+    private static let censusMark: UInt8 = 2
+
     /// The bytes that are sent; a last row that would not fit in a call is left for the next page.
     var encoded: [UInt8] {
         var bytes: [UInt8] = []
         bytes.append(shards: shards)
-        bytes.append(varint: count)
+        bytes.append(varint: census.total)
+        guard census == KeyCensus(total: census.total) else {
+            bytes.append(Self.censusMark)
+            for count in census.counts {
+                for number in [count.keys, count.expiring, count.expirySeconds] { bytes.append(varint: number) }
+            }
+            return bytes
+        }
         let hasMoreOffset = bytes.count
         bytes.append(page.hasMore ? 1 : 0)
         for row in page.rows {
@@ -87,8 +105,12 @@ extension ShardFindings {
     init(decoding payload: [UInt8]) throws(DecodingError) { self = try ByteReader.decode(payload, Self.read) }
 
     private static func read(_ reader: inout ByteReader) throws(DecodingError) -> ShardFindings {
-        var findings = ShardFindings(try reader.readShards(), count: try reader.readVarint())
+        var findings = ShardFindings(try reader.readShards(), census: KeyCensus(total: try reader.readVarint()))
         let hasMore = try reader.readByte()
+        if hasMore == censusMark {
+            findings.census = try reader.readCensus()
+            return findings
+        }
         guard hasMore == 0 || (hasMore == 1 && !reader.isAtEnd) else {
             throw .invalid(offset: reader.offset - 1, what: "the mark \(hasMore) for further rows")
         }
@@ -111,6 +133,19 @@ extension ShardFindings {
 }
 
 extension ByteReader {
+    fileprivate mutating func readCensus() throws(DecodingError) -> KeyCensus {
+        var census = KeyCensus()
+        for number in census.counts.indices {
+            let count = KeyCensus.Count(
+                keys: try readVarint(),
+                expiring: try readVarint(),
+                expirySeconds: try readVarint()
+            )
+            census.add(count, toDatabase: number)
+        }
+        return census
+    }
+
     fileprivate mutating func readValueType() throws(DecodingError) -> ValueType {
         let number = try readByte()
         guard let type = ValueType(rawValue: number) else { throw .invalid(offset: offset - 1, what: "type \(number)") }

@@ -30,12 +30,19 @@ extension [UInt8] {
     /// The least byte string that is greater than all that start with this one.
     ///
     /// - Precondition: one byte is below 255 (a user's row key starts with 1).
-    fileprivate var successorOfPrefix: [UInt8] {
+    var successorOfPrefix: [UInt8] {
         var bytes = self
         while bytes.last == .max { bytes.removeLast() }
         precondition(!bytes.isEmpty, "nothing is greater than all bytes")
         bytes[bytes.count - 1] += 1
         return bytes
+    }
+}
+
+extension PinnedShard {
+    /// A row's expiry by the wall clock, or 0.
+    fileprivate func shownExpiry(of stored: StoredValue) -> UInt64 {
+        stored.expiresAt == 0 ? 0 : max(stored.expiresAt, millisecondsAhead + 1) - millisecondsAhead
     }
 }
 
@@ -110,13 +117,11 @@ package enum ShardScan {
                 }
                 let key = [UInt8](walks[position].userKey)
                 let value = request.keysOnly || stored.kind.type != .string ? [] : [UInt8](stored.bytes)
-                let ahead = shards[position].millisecondsAhead
-                let expiresAt = stored.expiresAt == 0 ? 0 : max(stored.expiresAt, ahead + 1) - ahead
                 let row = ScanPage.Row(
                     key: key,
                     value: value,
                     version: stored.version,
-                    expiresAt: expiresAt,
+                    expiresAt: shards[position].shownExpiry(of: stored),
                     type: stored.kind.type
                 )
                 bytes += row.pageBytes
@@ -127,25 +132,31 @@ package enum ShardScan {
         return page
     }
 
-    /// Counts the keys that are not expired by the time that their shard's group had logged.
+    /// Counts by database the keys with a prefix that are not expired by the time that their shard's group had logged.
     ///
     /// For a worker thread.
     ///
     /// - Complexity: O(rows).
     /// - Throws: where a row is damaged or a file cannot be read.
-    package static func count<Store: RowStore>(
+    package static func census<Store: RowStore>(
+        prefix: [UInt8] = [],
         over shards: [PinnedShard<Store>],
         clock: inout ScanClock
-    ) throws(ApplyError) -> UInt64 {
-        var count: UInt64 = 0
+    ) throws(ApplyError) -> KeyCensus {
+        let (lower, upper) = ScanRequest(prefix: prefix).rowBounds
+        var census = KeyCensus()
         for shard in shards {
-            var walk = try ShardWalk(shard.reader, at: shard.snapshot)
+            var walk = try ShardWalk(shard.reader, at: shard.snapshot, lower: lower, upper: upper)
             while walk.isInside {
-                if !clock.hides(try walk.row(), at: walk, of: shard) { count += 1 }
+                let stored = try walk.row()
+                if !clock.hides(stored, at: walk, of: shard) {
+                    let count = KeyCensus.Count(expiresAt: shard.shownExpiry(of: stored))
+                    census.add(count, toDatabase: Database(of: walk.userKey).number)
+                }
                 try walk.step()
             }
         }
-        return count
+        return census
     }
 
     /// Counts and hashes the rows of a shard, expired ones that are not swept included: what replicas at one applied

@@ -1,3 +1,5 @@
+import KVBase
+
 /// Who a client proved to be, with what it may do.
 package struct Principal: Sendable, Equatable {
     /// The user's name.
@@ -25,23 +27,25 @@ package struct Principal: Sendable, Equatable {
         grants = []
     }
 
-    /// Whether it may do everything with every key, so that no key need be looked at.
+    /// Whether it may do everything with every key outside `Database.system`.
     package var isUnrestricted: Bool { isAdministrator || grants.first == AccessGrant(.all, prefix: []) }
 
-    /// Whether it may do all of this with a key.
+    /// Whether it may do all of this with a stored key; a grant applies to the name in every database.
     ///
     /// - Complexity: O(grants), at most `AccessLimits.grantsMax`.
     package func mayDo(_ permissions: Permissions, with key: UnsafeRawBufferPointer) -> Bool {
         if isAdministrator { return true }
+        guard Database(of: key) != .system else { return false }
+        let name = Database.name(of: key)
         var missing = permissions
         for grant in grants where !missing.isDisjoint(with: grant.permissions) {
-            if key.starts(with: grant.prefix) { missing.subtract(grant.permissions) }
+            if name.starts(with: grant.prefix) { missing.subtract(grant.permissions) }
             if missing.isEmpty { return true }
         }
         return false
     }
 
-    /// The prefixes of the keys that it may read, ascending, none the beginning of another.
+    /// The prefixes of the names that it may read, ascending, none the beginning of another.
     package var readablePrefixes: [[UInt8]] {
         if isAdministrator { return [[]] }
         var prefixes: [[UInt8]] = []
@@ -51,6 +55,14 @@ package struct Principal: Sendable, Equatable {
             prefixes.append(grant.prefix)
         }
         return prefixes
+    }
+
+    /// The stored keys that it may read, ascending and disjoint.
+    package var readableRanges: [KeyRange] {
+        if isAdministrator { return [KeyRange(prefix: [])] }
+        let prefixes = readablePrefixes
+        let ranges = Database.selectable.flatMap { database in prefixes.flatMap { database.ranges(ofNames: $0) } }
+        return ranges.sorted { $0.start.lexicographicallyPrecedes($1.start) }
     }
 }
 
@@ -69,13 +81,14 @@ extension Request {
             // What cannot be read is refused where it would be served, too.
             guard let requests = try? Request.requests(ofTransaction: inner) else { return false }
             return requests.allSatisfy { $0.isAllowed(to: principal) }
-        case .inSession(_, let inner), .once(_, _, let inner):
+        case .inSession(_, let inner), .once(_, _, let inner), .across(let inner), .claim(_, let inner):
             guard let request = try? Request(inner, from: .logged) else { return false }
             return request.isAllowed(to: principal)
         case .collection(let collection): return collection.isAllowed(to: principal)
         // A long reply has a random number, and a program's requests are checked one by one as it makes them.
         case .openSession, .keepSession, .endSession, .readOn, .program: return true
-        case .clear, .advanceTime, .sweep, .sweepRecord, .shardOrder, .collect: return principal.isAdministrator
+        case .clear, .advanceTime, .sweep, .sweepRecord, .shardOrder, .collect, .settle, .clearDatabases, .rows:
+            return principal.isAdministrator
         }
     }
 }

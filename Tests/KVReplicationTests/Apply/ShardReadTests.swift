@@ -105,7 +105,7 @@ private let keys = (0..<20).map { "k" + String($0 + 10) } + ["a", "mortal1", "mo
     let (_, shards) = try benchWithKeys(keys)
     func count(_ time: UInt64) throws -> UInt64 {
         var clock = ScanClock(now: 0)
-        return try ShardScan.count(over: shards.map { $0.logged(time) }, clock: &clock)
+        return try ShardScan.census(over: shards.map { $0.logged(time) }, clock: &clock).total
     }
     let before = try ShardScan.digest(of: shards[0], group: GroupID(1))
     #expect(try count(4999) == 26)
@@ -124,11 +124,11 @@ private let keys = (0..<20).map { "k" + String($0 + 10) } + ["a", "mortal1", "mo
     #expect(early.overdue.isEmpty)
     #expect(Set(late.overdue.values) == [Array("mortal1".utf8), Array("mortal2".utf8)])
     var counting = ScanClock(now: 5000)
-    #expect(try ShardScan.count(over: shards, clock: &counting) == 26)
+    #expect(try ShardScan.census(over: shards, clock: &counting).total == 26)
     #expect(counting.overdue == late.overdue)
     // Where the time is logged there is nothing to note.
     var after = ScanClock(now: 5001)
-    #expect(try ShardScan.count(over: shards.map { $0.logged(5000) }, clock: &after) == 24)
+    #expect(try ShardScan.census(over: shards.map { $0.logged(5000) }, clock: &after).total == 24)
     #expect(after.overdue.isEmpty)
 }
 

@@ -1,0 +1,56 @@
+package import KVBase
+
+/// The number of keys in each database.
+package struct KeyCensus: Equatable, Sendable {
+    /// The keys of one database.
+    package struct Count: Equatable, Sendable {
+        package var keys: UInt64
+        /// How many of the keys have an expiry.
+        package var expiring: UInt64
+        /// The sum of those expiries in seconds since 1970; it stops at the greatest number.
+        package var expirySeconds: UInt64
+
+        package init(keys: UInt64 = 0, expiring: UInt64 = 0, expirySeconds: UInt64 = 0) {
+            self.keys = keys
+            self.expiring = expiring
+            self.expirySeconds = expirySeconds
+        }
+
+        /// One key, with its expiry in milliseconds since 1970 or 0.
+        package init(expiresAt: UInt64) {
+            self.init(keys: 1, expiring: expiresAt == 0 ? 0 : 1, expirySeconds: expiresAt / 1_000)
+        }
+
+        /// The average time to live of the keys that expire, exact to a second.
+        package func averageMillisecondsToLive(now: UInt64) -> UInt64 {
+            guard expiring > 0 else { return 0 }
+            let moment = min(expirySeconds / expiring, .max / 1_000) * 1_000
+            return moment - min(moment, now)
+        }
+    }
+
+    /// By the database's number; the last is that of `Database.system`.
+    package private(set) var counts = [Count](repeating: Count(), count: Database.count + 1)
+
+    package init() {}
+
+    /// A census that knows only a total, and takes all keys for those of database 0.
+    package init(total: UInt64) { counts[0].keys = total }
+
+    package subscript(_ database: Database) -> Count { counts[database.number] }
+
+    /// The keys of all databases, including the cluster's own.
+    package var total: UInt64 { counts.reduce(0) { $0 &+ $1.keys } }
+
+    /// - Precondition: `number` is an index of `counts`.
+    package mutating func add(_ count: Count, toDatabase number: Int) {
+        let (sum, overflowed) = counts[number].expirySeconds.addingReportingOverflow(count.expirySeconds)
+        counts[number].keys &+= count.keys
+        counts[number].expiring &+= count.expiring
+        counts[number].expirySeconds = overflowed ? .max : sum
+    }
+
+    package mutating func add(_ other: KeyCensus) {
+        for (number, count) in other.counts.enumerated() { add(count, toDatabase: number) }
+    }
+}
