@@ -45,8 +45,9 @@ extension EndToEnd {
             try TestCluster.run(nodes: 1) { cluster in
                 let connection = try RESPConnection(port: cluster.nodes[0].resp)
                 let commands = [
-                    ["XADD", "s", "*", "f", "x"], ["NOSUCH"], ["GET"], ["SET", "k"], ["SET", "k", "v", "EX", "0"],
-                    ["SET", "k", "v", "NX", "XX"], ["SELECT", "1"], ["INCRBY", "k", "word"],
+                    ["VADD", "s", "VALUES", "1", "0", "x"], ["NOSUCH"], ["GET"], ["SET", "k"],
+                    ["SET", "k", "v", "EX", "0"],
+                    ["SET", "k", "v", "NX", "XX"], ["SELECT", "16"], ["INCRBY", "k", "word"],
                 ]
                 for words in commands {
                     guard case .error(let text) = try connection.ask(words.map { Array($0.utf8) }) else {

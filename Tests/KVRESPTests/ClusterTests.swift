@@ -153,11 +153,11 @@ import Testing
         // Who comes with something newer meanwhile has to wait for the next.
         #expect(counting.ask(moment(1), now: 1) == .present)
         #expect(counting.ask(moment(2), now: 2) == .next)
-        counting.end(10, now: 3)
+        counting.end(KeyCensus(total: 10), now: 3)
         #expect(counting.present == moment(2))
-        counting.end(11, now: 4)
+        counting.end(KeyCensus(total: 11), now: 4)
         #expect(counting.present == nil)
-        #expect(counting.ask(moment(2), now: 1_000_000_000_000) == .known(11))
+        #expect(counting.ask(moment(2), now: 1_000_000_000_000) == .known(KeyCensus(total: 11)))
         #expect(counting.present == nil)
         #expect(counting.ask(moment(3), now: 5) == .present)
     }
@@ -165,14 +165,14 @@ import Testing
     @Test func `one that takes long is done for a hundredth of the time`() {
         var counting = KeyCounting()
         _ = counting.ask(moment(1), now: 0)
-        counting.end(10, now: 1_000_000_000)
-        #expect(counting.ask(moment(2), now: 2_000_000_000) == .known(10))
+        counting.end(KeyCensus(total: 10), now: 1_000_000_000)
+        #expect(counting.ask(moment(2), now: 2_000_000_000) == .known(KeyCensus(total: 10)))
         #expect(counting.present == nil)
-        #expect(counting.ask(moment(2), now: 101_000_000_000) == .known(10))
+        #expect(counting.ask(moment(2), now: 101_000_000_000) == .known(KeyCensus(total: 10)))
         #expect(counting.present == moment(2))
-        #expect(counting.ask(moment(3), now: 101_000_000_001) == .known(10))
+        #expect(counting.ask(moment(3), now: 101_000_000_001) == .known(KeyCensus(total: 10)))
         // Where it fails the last one stays.
         counting.end(nil, now: 101_500_000_000)
-        #expect(counting.last?.count == 10)
+        #expect(counting.last?.count.total == 10)
     }
 }

@@ -1,4 +1,5 @@
 import KVAccess
+import KVBase
 import KVService
 import NIOCore
 
@@ -10,21 +11,23 @@ final class KeysCollector: @unchecked Sendable {
     private let sequence: UInt64
     private let pattern: GlobPattern
     private let request: ScanRequest
+    private let database: Database
     private var found: [[UInt8]] = []
     private var bytes = 0
 
     /// Reads what `request` asks for, from its start on.
-    init(connection: RESPConnection, sequence: UInt64, pattern: GlobPattern, request: ScanRequest) {
+    init(connection: RESPConnection, sequence: UInt64, pattern: GlobPattern, request: ScanRequest, database: Database) {
         self.connection = connection
         self.sequence = sequence
         self.pattern = pattern
         self.request = request
+        self.database = database
     }
 
     func readPage(from start: [UInt8]) {
         var request = request
         request.start = start
-        connection.service.scan(request) { self.take($0, start: start) }
+        connection.service.scan(request, in: database) { self.take($0, start: start) }
     }
 
     private func take(_ result: Result<ScanPage, ServiceError>, start: [UInt8]) {

@@ -1,10 +1,11 @@
 import KVAccess
+import KVBase
 import KVService
 import NIOCore
 
 extension RESPConnection {
     /// Picks a key from a page that starts at a random position between the first key and the last.
-    func findRandomKey(_ first: ScanRequest, _ sequence: UInt64) {
+    func findRandomKey(_ first: ScanRequest, in database: Database, _ sequence: UInt64) {
         let service = self.service
         let end: @Sendable (Result<ScanPage, ServiceError>) -> Void = { [self] result in
             switch result {
@@ -17,17 +18,17 @@ extension RESPConnection {
                 }
             }
         }
-        service.scan(first) { result in
+        service.scan(first, in: database) { result in
             guard case .success(let page) = result, page.hasMore else { return end(result) }
             // Find the last key, then read a page in between. If that page is empty, use the first page.
             var last = first
             (last.limit, last.isReversed) = (1, true)
-            service.scan(last) { found in
+            service.scan(last, in: database) { found in
                 guard case .success(let tail) = found, let low = page.rows.first?.key, let high = tail.rows.first?.key
                 else { return end(found) }
                 var middle = first
                 middle.start = between(low, high)
-                service.scan(middle) { result in
+                service.scan(middle, in: database) { result in
                     if case .success(let rest) = result, rest.rows.isEmpty {
                         end(.success(page))
                     } else {

@@ -31,7 +31,7 @@ final class SlotCollector: @unchecked Sendable {
             consistency: consistency,
             slots: SlotSet(slot)
         )
-        connection.service.scan(request) { self.take($0, start: start) }
+        connection.service.scan(request, in: .first) { self.take($0, start: start) }
     }
 
     private func take(_ result: Result<ScanPage, ServiceError>, start: [UInt8]) {

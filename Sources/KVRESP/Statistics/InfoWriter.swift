@@ -66,7 +66,7 @@ struct InfoWriter: Sendable {
             }
             let lua = shared.scripts.engine.idleByteCount
             let sizes = (usage ?? []) + [("used_memory_lua", .init(lua)), ("maxmemory", 0)]
-            return sizes.flatMap { [($0, String($1)), ("\($0)_human", human(bytes: $1))] }
+            return sizes.map { ($0, String($1)) } + sizes.map { ("\($0)_human", human(bytes: $1)) }
                 + [("number_of_cached_scripts", String(shared.scripts.count))]
                 + [("maxmemory_policy", "noeviction")]
         case "persistence":

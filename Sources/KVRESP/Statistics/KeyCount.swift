@@ -6,7 +6,7 @@ import Synchronization
 ///
 /// Nobody waits long.
 final class KeyCount: Sendable {
-    typealias Answer = @Sendable (UInt64?) -> Void
+    typealias Answer = @Sendable (KeyCensus?) -> Void
 
     private struct State {
         var counting = KeyCounting()
@@ -28,7 +28,7 @@ final class KeyCount: Sendable {
         _ answer: @escaping Answer
     ) {
         let now = NIODeadline.now().uptimeNanoseconds
-        let (known, number, begins) = state.withLock { state -> (UInt64?, UInt64?, KeyCounting.Moment?) in
+        let (known, number, begins) = state.withLock { state -> (KeyCensus?, UInt64?, KeyCounting.Moment?) in
             let before = state.counting.present
             let decision = state.counting.ask(moment, now: now)
             let begins = before == nil ? state.counting.present : nil
@@ -58,7 +58,7 @@ final class KeyCount: Sendable {
     }
 
     private func count(_ service: any KeyValueService, _ moment: KeyCounting.Moment) {
-        service.count(.stale, in: moment.slots) { [self] result in
+        service.census(.stale, of: nil, in: moment.slots) { [self] result in
             let now = NIODeadline.now().uptimeNanoseconds
             let (count, answers, next) = state.withLock { state in
                 // Where it failed the last count stays.

@@ -23,7 +23,7 @@ struct KeyCounting {
 
     /// What one who asks gets.
     enum Answer: Equatable {
-        case known(UInt64)
+        case known(KeyCensus)
         /// That of the count that is under way, or begins now.
         case present
         /// That of the one after it, since the present one may miss what the client has written.
@@ -33,7 +33,7 @@ struct KeyCounting {
     /// The longest count that is quick, in nanoseconds.
     static let quickMax: UInt64 = 50_000_000
 
-    private(set) var last: (count: UInt64, moment: Moment)?
+    private(set) var last: (count: KeyCensus, moment: Moment)?
     /// What is being counted.
     private(set) var present: Moment?
     private var next: Moment?
@@ -47,7 +47,7 @@ struct KeyCounting {
         if let last, last.moment == moment { return .known(last.count) }
         if let present {
             if present == moment { return .present }
-            guard isQuick || last == nil else { return .known(last?.count ?? 0) }
+            guard isQuick || last == nil else { return .known(last?.count ?? KeyCensus()) }
             next = moment
             return .next
         }
@@ -59,7 +59,7 @@ struct KeyCounting {
     /// The count has ended, or failed without one: those who wait for the present one get `last`.
     ///
     /// `present` is what is counted next.
-    mutating func end(_ count: UInt64?, now: UInt64) {
+    mutating func end(_ count: KeyCensus?, now: UInt64) {
         guard let moment = present else { return }
         if let count { last = (count, moment) }
         let took = now - min(now, startedAt)

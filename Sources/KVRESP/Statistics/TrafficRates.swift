@@ -1,0 +1,35 @@
+import Synchronization
+
+/// The rates of commands and bytes for INFO, averaged between two calls, so that nothing is sampled while nobody asks.
+final class TrafficRates: Sendable {
+    /// Totals, or their growth per second.
+    struct Amounts: Equatable {
+        var commands = 0.0
+        var inputBytes = 0.0
+        var outputBytes = 0.0
+    }
+
+    /// Calls within this time get the same rates.
+    private static let millisecondsMin: UInt64 = 100
+
+    private let state: Mutex<(sampledAt: UInt64, totals: Amounts, rates: Amounts)>
+
+    init(startedAt: UInt64) { state = Mutex((startedAt, Amounts(), Amounts())) }
+
+    func rates(_ totals: Amounts, now: UInt64) -> Amounts {
+        state.withLock { state in
+            guard now >= state.sampledAt + Self.millisecondsMin else { return state.rates }
+            let (before, seconds) = (state.totals, Double(now - state.sampledAt) / 1_000)
+            func rate(_ amount: KeyPath<Amounts, Double>) -> Double {
+                max(0, totals[keyPath: amount] - before[keyPath: amount]) / seconds
+            }
+            let rates = Amounts(
+                commands: rate(\.commands),
+                inputBytes: rate(\.inputBytes),
+                outputBytes: rate(\.outputBytes)
+            )
+            state = (now, totals, rates)
+            return rates
+        }
+    }
+}
