@@ -44,10 +44,7 @@ extension RESPConnection {
                 throw .syntax
             }
         }
-        let all = shared.table.commands.flatMap { command in
-            [DescribedCommand.whole(command)] + command.subcommands.map { .part(command, $0) }
-        }
-        let names = all.filter(accepts).map(\.name)
+        let names = shared.table.described.filter(accepts).map(\.name)
         reply { output, _ in
             output.writeArrayHead(names.count)
             for name in names { output.writeBulk(name) }
@@ -74,7 +71,8 @@ extension RESPConnection {
         }
     }
 
-    private func keyIndices(_ command: Command, _ arguments: Arguments) throws(RESPError) -> [Int] {
+    /// The positions of a command's keys among its arguments.
+    func keyIndices(_ command: Command, _ arguments: Arguments) throws(RESPError) -> [Int] {
         if command.flags.contains(.script) {
             guard command.accepts(argumentCount: arguments.count) else { throw .badCount }
             let count = try scriptKeyCount(arguments)
@@ -89,9 +87,10 @@ extension RESPConnection {
         }
         if let movable = command.keys.movable {
             guard command.accepts(argumentCount: arguments.count) else { throw .badCount }
-            let indices = movable.keyIndices(count: arguments.count - 1) { arguments[$0 + 1] }
+            let first = 1 + command.keys.movableOffset
+            let indices = movable.keyIndices(count: arguments.count - first) { arguments[$0 + first] }
             guard !indices.isEmpty else { throw .line("ERR Invalid arguments specified for command") }
-            return indices.map { $0 + 1 }
+            return indices.map { $0 + first }
         }
         guard command.keys.first > 0 else { throw .keyless }
         guard command.accepts(argumentCount: arguments.count) else { throw .badCount }
@@ -118,6 +117,14 @@ extension RESPConnection {
             }
         }
         return true
+    }
+}
+
+extension CommandTable {
+    /// All commands, each followed by its subcommands.
+    var described: [DescribedCommand] {
+        commands.flatMap { command in [.whole(command)] + command.subcommands.map { DescribedCommand.part(command, $0) }
+        }
     }
 }
 

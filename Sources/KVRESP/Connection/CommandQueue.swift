@@ -4,6 +4,15 @@ struct CommandQueue {
         var index: Int
         var bytes: [UInt8]
         var ranges: [ArgumentRange]
+
+        func withArguments(_ body: (Arguments) -> Void) {
+            bytes.withUnsafeBytes { bytes in
+                ranges.withUnsafeBufferPointer { ranges in
+                    guard let base = bytes.baseAddress ?? UnsafeRawPointer(bitPattern: 1) else { return }
+                    body(Arguments(base: base, ranges: ranges))
+                }
+            }
+        }
     }
 
     private(set) var commands: [Queued] = []

@@ -27,7 +27,10 @@ extension RESPConnection {
             command.flags.contains(.write)
             || (arguments.count > 1 && command.subcommand(arguments[1])?.isAudited == true)
         guard isChange else { return }
-        let action = (0..<min(2, arguments.count)).map { arguments.text($0) }.joined(separator: " ")
+        audit(action: (0..<min(2, arguments.count)).map { arguments.text($0) }.joined(separator: " "))
+    }
+
+    func audit(action: String) {
         shared.logger.audit(.keys([.user: service.name, .action: String(action.prefix(64)), .address: host]))
     }
 
@@ -64,7 +67,10 @@ extension RESPConnection {
                 )
             }
             // Deferred, because the command must first be consumed from the input.
-            loop.eventLoop.execute { [self] in settle(result, sequence, answer) }
+            loop.eventLoop.execute { [self] in
+                if case .failure = result { noteDenial(.auth, of: 0, user: authenticator.knownName(name)) }
+                settle(result, sequence, answer)
+            }
         }
     }
 

@@ -39,6 +39,13 @@ struct Arguments {
         return number
     }
 
+    /// An argument as a timeout in milliseconds.
+    func timeout(_ index: Int) throws(RESPError) -> Int64 {
+        guard let timeout = decimal(self[index]) else { throw .line("ERR timeout is not an integer or out of range") }
+        guard timeout >= 0 else { throw .line("ERR timeout is negative") }
+        return timeout
+    }
+
     /// An argument as the number of a database, for which Redis takes 32 bits.
     func databaseIndex(_ index: Int) throws(RESPError) -> Int32 {
         guard let number = Int32(exactly: try integer(index)) else {

@@ -1,0 +1,169 @@
+import KVAccess
+import KVService
+import NIOCore
+
+// Users are managed with `kvctl user`. ACL shows them in Redis's notation, for administration tools.
+
+extension CommandGroup {
+    /// ACL, which COMMAND DOCS lists as a server command.
+    static let acl = CommandGroup("server", commands: entries, refused: refusals)
+}
+
+private let entries: [Command] = [
+    Command("acl", -2, [.loading], subcommands: subcommands, "Shows users and their permissions.") {
+        (client, arguments) throws(RESPError) in
+        try client.acl(arguments)
+    }
+]
+
+private let restricted: Set<ACLCategory> = [.admin, .dangerous]
+
+private let subcommands: [Subcommand] = [
+    Subcommand("cat", -2, "CAT [category]", "Lists the categories, or the commands of one."),
+    Subcommand(
+        "dryrun",
+        -4,
+        categories: restricted,
+        "DRYRUN user command [argument …]",
+        "Tells whether a user may run a command."
+    ),
+    Subcommand("genpass", -2, "GENPASS [bits]", "Returns a random password; the default is 256 bits."),
+    Subcommand("getuser", 3, categories: restricted, "GETUSER user", "Returns a user's permissions."),
+    Subcommand("list", 2, categories: restricted, "LIST", "Lists the users with their permissions."),
+    Subcommand(
+        "log",
+        -2,
+        categories: restricted,
+        "LOG [count | RESET]",
+        "Returns or clears this node's latest failed logins and refused commands."
+    ),
+    Subcommand("users", 2, categories: restricted, "USERS", "Lists the names of the users."),
+    Subcommand("whoami", 2, "WHOAMI", "Returns the user of this connection."),
+    .help,
+]
+
+private let refusals: [RefusedCommands] = [
+    RefusedCommands(of: "acl", "setuser deluser", "use kvctl user to manage users and permissions"),
+    RefusedCommands(of: "acl", "load save", "users are stored in the cluster; use kvctl user to manage them"),
+]
+
+// MARK: Handlers
+
+extension RESPConnection {
+    fileprivate func acl(_ arguments: Arguments) throws(RESPError) {
+        if isHelp(arguments) { return }
+        if arguments.matches(1, "WHOAMI") { return reply { [name = service.name] output, _ in output.writeBulk(name) } }
+        if arguments.matches(1, "CAT") { return try listCategories(arguments) }
+        if arguments.matches(1, "GENPASS") { return try generatePassword(arguments) }
+        guard service.isAdministrator else { throw .line("NOPERM only administrators may inspect users") }
+        if arguments.matches(1, "LOG") { return try showDenials(arguments) }
+        let users = ACLUser.all(shared.authenticator?.control)
+        if arguments.matches(1, "USERS") { return reply(users.map(\.name)) }
+        if arguments.matches(1, "LIST") { return reply(users.map(\.rules)) }
+        let user = users.first { $0.name == arguments.text(2) }
+        if arguments.matches(1, "GETUSER") {
+            return reply { output, isRESP3 in
+                if let user { user.write(to: &output, isRESP3: isRESP3) } else { output.writeNull(isRESP3: isRESP3) }
+            }
+        }
+        guard let user else { throw .line("ERR User '\(arguments.shown(2, bytesMax: 128))' not found") }
+        try dryRun(arguments.dropping(3), as: user)
+    }
+
+    private func reply(_ texts: [String]) {
+        reply { output, _ in
+            output.writeArrayHead(texts.count)
+            for text in texts { output.writeBulk(text) }
+        }
+    }
+
+    private func listCategories(_ arguments: Arguments) throws(RESPError) {
+        guard arguments.count <= 3 else { throw .syntax }
+        let commands = shared.table.described
+        guard arguments.count == 3 else { return reply(Set(commands.flatMap(\.categories)).sorted()) }
+        let asked = arguments.shown(2, bytesMax: 128)
+        let names = commands.filter { $0.categories.contains(asked.lowercased()) }.map(\.name)
+        guard !names.isEmpty else { throw .line("ERR Unknown category '\(asked)'") }
+        reply(names)
+    }
+
+    private func generatePassword(_ arguments: Arguments) throws(RESPError) {
+        guard arguments.count <= 3 else { throw .syntax }
+        let bits = arguments.count == 3 ? try arguments.integer(2) : 256
+        guard (1...4_096).contains(bits) else { throw .line("ERR ACL GENPASS argument must be 1 to 4096 bits") }
+        // The system's generator is cryptographically secure.
+        let digits = (0..<(bits + 3) / 4).map { _ in String(Int.random(in: 0..<16), radix: 16) }.joined()
+        reply { output, _ in output.writeBulk(digits) }
+    }
+
+    private func showDenials(_ arguments: Arguments) throws(RESPError) {
+        guard arguments.count <= 3 else { throw .syntax }
+        if arguments.count == 3, arguments.matches(2, "RESET") {
+            shared.oversight.denials.removeAll()
+            audit(action: "ACL LOG RESET")
+            return replyOK()
+        }
+        let entries = shared.oversight.denials.latest(arguments.count == 3 ? max(0, Int(try arguments.integer(2))) : 10)
+        let now = shared.settings.now()
+        reply { output, isRESP3 in
+            output.writeArrayHead(entries.count)
+            for entry in entries {
+                let age = Double(now - min(now, entry.updatedAt)) / 1_000
+                let texts = [
+                    ("reason", entry.reason.rawValue), ("context", "toplevel"), ("object", entry.object),
+                    ("username", entry.user), ("age-seconds", String(age)), ("client-info", entry.client),
+                ]
+                let numbers = [
+                    ("count", UInt64(entry.count)), ("entry-id", entry.id), ("timestamp-created", entry.createdAt),
+                    ("timestamp-last-updated", entry.updatedAt),
+                ]
+                output.writeMapHead(texts.count + numbers.count, isRESP3: isRESP3)
+                for (name, number) in numbers {
+                    output.writeBulk(name)
+                    output.writeNumber(Int64(clamping: number))
+                }
+                for (name, text) in texts {
+                    output.writeBulk(name)
+                    output.writeBulk(text)
+                }
+            }
+        }
+    }
+
+    /// ACL DRYRUN; `arguments` starts with the name of the command.
+    private func dryRun(_ arguments: Arguments, as user: ACLUser) throws(RESPError) {
+        guard let index = shared.table.find(arguments[0]) else {
+            throw .line("ERR Command '\(arguments.shown(0, bytesMax: 128))' not found")
+        }
+        let command = shared.table.commands[index]
+        guard command.accepts(argumentCount: arguments.count) else { throw .wrongArity(command.name) }
+        guard let principal = user.principal, !principal.isAdministrator else { return replyOK() }
+        let part = arguments.count > 1 ? command.subcommand(arguments[1]) : nil
+        let denial: String
+        if command.flags.contains(.admin) || part?.categories.contains(.admin) == true {
+            denial = "run the '\(command.name)\(part.map { "|" + $0.name } ?? "")' command"
+        } else if mayUseKeys(index, arguments, as: principal) {
+            return replyOK()
+        } else {
+            denial = "access a key of the '\(command.name)' command"
+        }
+        reply { output, _ in output.writeBulk("User \(user.name) has no permissions to \(denial)") }
+    }
+
+    private func mayUseKeys(_ index: Int, _ arguments: Arguments, as principal: Principal) -> Bool {
+        let command = shared.table.commands[index]
+        guard let keys = try? keyIndices(command, arguments) else { return true }
+        // This connection has no channel, and its batch is never submitted.
+        let info = ClientInfo(id: 0, remoteAddress: "", localAddress: "", connectedAt: 0, commandCount: 0)
+        let trial = RESPConnection(shared, loop, info)
+        trial.service.begin(as: principal)
+        guard command.flags.isDisjoint(with: [.script, .transaction, .alone]) else {
+            return keys.allSatisfy { trial.service.mayUse(arguments[$0]) }
+        }
+        let capture = Capture()
+        capture.isSingle = true
+        trial.run(index, arguments, capture)
+        let isRefused = capture.parts.contains { $0.answer?.readableBytesView.starts(with: "-NOPERM".utf8) ?? false }
+        return !isRefused && trial.service.mayDo(trial.batch)
+    }
+}

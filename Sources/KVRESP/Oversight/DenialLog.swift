@@ -1,0 +1,75 @@
+import Synchronization
+
+/// The latest failed logins and refused commands of a node, for ACL LOG.
+final class DenialLog: Sendable {
+    enum Reason: String {
+        case auth, command, key
+    }
+
+    /// Denials that are alike and less than a minute apart.
+    struct Entry {
+        let id: UInt64
+        let reason: Reason
+        /// The command's name; keys never get into logs.
+        let object: String
+        let user: String
+        var client: String
+        var count = 1
+        /// In milliseconds since 1970.
+        let createdAt: UInt64
+        var updatedAt: UInt64
+    }
+
+    /// The oldest entry goes first.
+    static let entriesMax = 128
+    private static let groupingMilliseconds: UInt64 = 60_000
+
+    private let state = Mutex((entries: [Entry](), nextID: UInt64(0)))
+
+    func add(_ reason: Reason, _ object: String, user: String, client: String, at now: UInt64) {
+        state.withLock { state in
+            let alike = state.entries.lastIndex {
+                $0.reason == reason && $0.object == object && $0.user == user
+                    && now < $0.updatedAt + Self.groupingMilliseconds
+            }
+            if let alike {
+                var entry = state.entries.remove(at: alike)
+                (entry.count, entry.updatedAt, entry.client) = (entry.count + 1, now, client)
+                return state.entries.append(entry)
+            }
+            if state.entries.count == Self.entriesMax { state.entries.removeFirst() }
+            let id = state.nextID
+            state.nextID += 1
+            state.entries.append(
+                Entry(
+                    id: id,
+                    reason: reason,
+                    object: object,
+                    user: user,
+                    client: client,
+                    createdAt: now,
+                    updatedAt: now
+                )
+            )
+        }
+    }
+
+    /// The newest entries, newest first.
+    func latest(_ limit: Int) -> [Entry] { state.withLock { Array($0.entries.reversed().prefix(limit)) } }
+
+    func removeAll() { state.withLock { $0.entries = [] } }
+}
+
+extension RESPConnection {
+    /// Records that a command was refused; `user` is the name that a failed login gave.
+    func noteDenial(_ reason: DenialLog.Reason, of command: Int, user: String? = nil) {
+        let name = command < shared.table.commands.count ? shared.table.commands[command].name : ""
+        shared.oversight.denials.add(
+            reason,
+            reason == .auth ? "AUTH" : name,
+            user: user ?? service.name,
+            client: "id=\(info.id) addr=\(info.remoteAddress) laddr=\(info.localAddress)",
+            at: shared.settings.now()
+        )
+    }
+}
