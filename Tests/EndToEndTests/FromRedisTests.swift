@@ -9,12 +9,13 @@ extension EndToEnd {
             try Source.run { redis, cluster, target in
                 try redis.fill()
                 let expected = try contents(redis.client)
-                try redis.run("XADD events * f v", "SELECT 2", "SET elsewhere x", "SELECT 0", "SAVE")
+                try redis.run("SELECT 2", "SET elsewhere x")
+                try redis.run("SELECT 16", "SET beyond x", "SELECT 0", "SAVE")
                 let file = Array(try Data(contentsOf: redis.folder.file("dump.rdb")))
                 let imported = try cluster.kvctl("import", "-", input: file)
-                #expect(imported.code == 7 && imported.text.contains("keys written    \(expected.count)\n"))
-                #expect(imported.errors.contains("1 because streams are not supported: events\n"))
-                #expect(imported.errors.contains("1 because database 2 does not exist here: elsewhere\n"))
+                #expect(imported.code == 7 && imported.text.contains("keys written    \(expected.count + 1)\n"))
+                #expect(imported.errors.contains("1 because database 16 does not exist here: beyond\n"))
+                #expect(try contents(target, database: 2) == contents(redis.client, database: 2))
                 #expect(try contents(target) == expected, "\(imported.everything)")
 
                 try redis.run("FLUSHALL")
@@ -55,7 +56,9 @@ extension EndToEnd {
                 try redis.run("RPUSH long last")
                 follower.process.interrupt()
                 #expect(try follower.exitCode() == 0, "\((try? follower.errors) ?? "")")
-                #expect(try contents(target) == contents(redis.client))
+                for database in [0, 5] {
+                    #expect(try contents(target, database: database) == contents(redis.client, database: database))
+                }
             }
         }
 
@@ -65,14 +68,18 @@ extension EndToEnd {
                 let once = try cluster.kvctl("import", "--from", redis.address)
                 #expect(once.code == 7 && once.errors.contains("over the limit"), "\(once.everything)")
                 #expect(try target.ask("GET", "a") == .text("1"))
+                try redis.run("COPY a b DB 3")
+                let one = try cluster.kvctl("import", "--from", redis.address + "/3")
+                #expect(one.code == 0 && one.text.contains("keys written    1\n"), "\(one.everything)")
+                #expect(try contents(target, database: 3).keys.sorted() == ["b"])
                 #expect(try cluster.kvctl("import", "--from", "redis://127.0.0.1:\(redis.port)").code == 8)
 
                 let follower = try Follower(redis, cluster)
                 defer { follower.kill() }
                 try #require(Poll.until(60) { try follower.errors.contains("following changes") })
-                try redis.run("XADD events * f v", "MOVE a 1", "FLUSHALL")
+                try redis.run("MOVE a 16", "FLUSHALL")
                 #expect(try follower.exitCode() == 1)
-                for text in ["streams are not supported: events", "1 does not exist here: a", "Redis ran FLUSHALL"] {
+                for text in ["16 does not exist here: a", "Redis ran FLUSHALL"] {
                     #expect(try follower.errors.contains(text))
                 }
             }
@@ -98,6 +105,7 @@ private func contents(_ server: RESPConnection) throws -> [String: [RESPConnecti
         switch type.description {
         case "list": value = list(try server.ask("LRANGE", key, "0", "-1"))
         case "zset": value = list(try server.ask("ZRANGE", key, "0", "-1", "WITHSCORES"))
+        case "stream": value = [try server.ask("XRANGE", key, "-", "+"), try server.ask("XPENDING", key, "g")]
         case "set": value = list(try server.ask("SMEMBERS", key))
         case "hash":
             let flat = list(try server.ask("HGETALL", key))
@@ -108,6 +116,12 @@ private func contents(_ server: RESPConnection) throws -> [String: [RESPConnecti
         contents[key] = [type, try server.ask("PEXPIRETIME", key)] + value
     }
     return contents
+}
+
+private func contents(_ server: RESPConnection, database: Int) throws -> [String: [RESPConnection.Answer]] {
+    try #require(try server.ask("SELECT", "\(database)") == .ok)
+    defer { _ = try? server.ask("SELECT", "0") }
+    return try contents(server)
 }
 
 /// A redis-server with a password.
@@ -125,7 +139,8 @@ private struct Source {
             server.executableURL = URL(filePath: try #require(ForeignClients.redisServer))
             server.arguments = [
                 "--port", "\(port)", "--bind", "127.0.0.1", "--save", "", "--dir", cluster.folder.url.path,
-                "--logfile", "redis.log", "--requirepass", "secret", "--repl-diskless-sync-delay", "0",
+                "--logfile", "redis.log", "--requirepass", "secret", "--repl-diskless-sync-delay", "0", "--databases",
+                "17",
             ]
             try server.run()
             defer {
@@ -155,6 +170,7 @@ private struct Source {
             try run("RPUSH list\(count) \(members)", "SADD set\(count) \(members)", "ZADD zset\(count) \(pairs)")
         }
         try run("RPUSH long " + (0..<5_100).map(String.init).joined(separator: " "), "SADD numbers 1 -70000")
+        try run("XGROUP CREATE events g 0 MKSTREAM", "XADD events 1 f v", "XADD events 2 f w g x", "XDEL events 1")
         try run("PEXPIREAT long \(future)", "PEXPIREAT text3 \(future)")
     }
 
@@ -166,6 +182,8 @@ private struct Source {
         try run("MULTI", "HINCRBY hash3 f\(a) \(step)", "ZINCRBY scores\(b) 0.5 m\(a)", "EXEC")
         try run("ZUNIONSTORE any\(a) 2 scores\(b) zset3", "MSET any\(b) \(step) last \(step)", "DEL any\(step % 3)")
         try run("SADD pool \(step) m\(step)", "SPOP pool", "RENAME last renamed\(a)", "PEXPIREAT counter\(b) \(future)")
+        try run("XADD events MAXLEN 20 * f \(step)", "XREADGROUP GROUP g c\(b) COUNT 1 STREAMS events >")
+        try run("MOVE renamed\(b) 5", "SELECT 5", "INCR counter\(a)", "DEL renamed\(step % 3)", "SELECT 0")
     }
 }
 

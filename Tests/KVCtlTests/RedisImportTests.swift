@@ -16,7 +16,8 @@ struct RedisImportTests {
     }
 
     @Test(arguments: [
-        "cache:6379", "rediss://:secret@cache", "redis://:secret@cache/1", "redis://:secret@", "redis://:secret%@cache",
+        "cache:6379", "rediss://:secret@cache", "redis://:secret@cache/16", "redis://:secret@",
+        "redis://:secret%@cache",
     ])
     func `a bad address is refused without showing its password`(text: String) {
         let error = #expect(throws: (any Error).self) { try RedisAddress(text) }
@@ -30,9 +31,9 @@ struct RedisImportTests {
 
     private static let commands: [(String, UInt64, ReplicatedCommand)] = [
         ("ping", 0, .irrelevant), ("SELECT 3", 0, .select(database: 3)), ("NEW.COMMAND k", 0, .changesItsKeys),
-        ("FLUSHDB", 0, .changesUnknownKeys), ("FLUSHALL", 2, .changesUnknownKeys),
-        ("SWAPDB 1 0", 2, .changesUnknownKeys),
-        ("FLUSHDB", 2, .leftOut(reason: "database 2 does not exist here")), ("EVAL x 0", 1, .changesUnknownKeys),
+        ("FLUSHDB", 0, .replaces(databases: [0])), ("FLUSHALL", 2, .changesUnknownKeys),
+        ("SWAPDB 1 0", 2, .replaces(databases: [1, 0])),
+        ("FLUSHDB", 2, .replaces(databases: [2])), ("EVAL x 0", 1, .changesUnknownKeys),
         ("MOVE k 0", 2, .transfers(removed: [0x6b], written: [0x6b], database: 0)), ("COPY a db", 0, .changesItsKeys),
         ("COPY a k replace db 4", 0, .transfers(removed: nil, written: [0x6b], database: 4)),
     ]

@@ -10,7 +10,7 @@ struct RedisSourceOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
             "Import a running Redis server instead of a file. The password may also be in $REDISCLI_AUTH.",
-            valueName: "redis://[user:password@]host:port"
+            valueName: "redis://[user:password@]host:port[/database]"
         )
     )
     var from: String?
@@ -63,6 +63,7 @@ extension ImportCommand {
             DispatchQueue.global().async {
                 let start = ContinuousClock.now
                 let job = RedisImport(writer, keyFormat: keyFormat, signals: StopSignals(), fileBytes: file?.size)
+                job.onlyDatabase = address?.database
                 let failure = job.signals.counting { () -> CtlFailure? in
                     defer { job.end() }
                     do {

@@ -117,6 +117,7 @@ extension KeyType {
         case .list: self = .list
         case .set: self = .set
         case .sortedSet: self = .sortedSet
+        case .stream: self = .stream
         }
     }
 }

@@ -1,15 +1,18 @@
 import ArgumentParser
+import KVBase
 import KVClient
 
-/// A Redis server and its login, from `redis://[user:password@]HOST[:PORT]`.
+/// A Redis server and its login, from `redis://[user:password@]HOST[:PORT][/DATABASE]`.
 struct RedisAddress: Equatable {
     let endpoint: Endpoint
     let user: [UInt8]?
     var password: [UInt8]?
+    /// The only database to import; nil for all.
+    let database: Database?
 
     /// Errors do not repeat the text, because it may contain a password.
     init(_ text: String) throws(ValidationError) {
-        let malformed = ValidationError("--from takes redis://[USER:PASSWORD@]HOST[:PORT]")
+        let malformed = ValidationError("--from takes redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE]")
         guard !text.hasPrefix("rediss://") else {
             throw ValidationError("--from does not support TLS; connect through a tunnel, or import an RDB file")
         }
@@ -21,8 +24,10 @@ struct RedisAddress: Equatable {
             rest = rest[at...].dropFirst()
         }
         let host = String(rest.prefix { $0 != "/" })
-        guard ["", "/", "/0"].contains(rest.dropFirst(host.count)) else {
-            throw ValidationError("--from: only database 0 can be imported; remove the text after the port")
+        let number = rest.dropFirst(host.count + 1)
+        database = UInt64(number).flatMap { Database($0) }
+        guard number.isEmpty || database != nil else {
+            throw ValidationError("--from: after the port, name one of the databases 0 to 15, or none to import all")
         }
         guard let endpoint = Endpoint(host) ?? Endpoint(host + ":6379") else { throw malformed }
         self.endpoint = endpoint

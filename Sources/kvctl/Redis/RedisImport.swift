@@ -1,3 +1,4 @@
+import KVBase
 import KVClient
 import KVRedisFormat
 import SystemPackage
@@ -16,6 +17,8 @@ final class RedisImport {
     /// A key whose remaining parts are dropped, because the cluster refused one.
     private var refusedKey: [UInt8]?
 
+    /// If set, the other databases are skipped without a report.
+    var onlyDatabase: Database?
     /// Whether the snapshot is done; from then on, the first signal asks to catch up instead of stopping.
     var isFollowing = false
     /// The position in the file and the text that the progress line shows.
@@ -42,7 +45,30 @@ final class RedisImport {
 
     func tell(_ text: String) { line.insert("kvctl: \(text)\n") }
 
-    func shown(_ key: [UInt8]) -> String { keyFormat.show(Array(key.prefix(100))) + (key.count > 100 ? "…" : "") }
+    /// A stored key for messages.
+    func shown(_ key: [UInt8]) -> String {
+        let (name, database) = (Database.name(of: key), Database(of: key))
+        let text = keyFormat.show(Array(name.prefix(100))) + (name.count > 100 ? "…" : "")
+        return database == .first ? text : "\(text) in database \(database.number)"
+    }
+
+    /// Whether the keys of one of Redis's databases are imported.
+    func imports(_ number: UInt64) -> Bool {
+        Database(number).map { onlyDatabase == nil || onlyDatabase == $0 } ?? false
+    }
+
+    /// The key under which the cluster stores a key of Redis; nil if it is not imported, which is noted if `reports`.
+    func storedKey(_ name: [UInt8], in number: UInt64, reports: Bool = true) -> [UInt8]? {
+        guard imports(number), let database = Database(number) else {
+            if reports, onlyDatabase == nil { leaveOut(shown(name), because: LeftOut.reason(number)) }
+            return nil
+        }
+        guard database != .first || !name.starts(with: Database.reserved) else {
+            if reports { leaveOut(keyFormat.show(Array(name.prefix(100))), because: LeftOut.reservedName) }
+            return nil
+        }
+        return database.stored(name)
+    }
 
     func leaveOut(_ name: String, because reason: String) {
         if leftOut.add(name, because: reason) { tell("leaving out \(name): \(reason)") }
@@ -53,10 +79,10 @@ final class RedisImport {
         while let item = try Self.next(&reader) {
             position = reader.offset
             switch item {
-            case .part(let part) where part.key.database == 0: try store(part)
-            case .part(let part):
-                if part.isLast { leaveOut(shown(part.key.name), because: LeftOut.reason(part.key.database)) }
-            case .stream(let key): try leaveOut(key, because: LeftOut.streams)
+            case .part(var part):
+                guard let key = storedKey(part.key.name, in: part.key.database, reports: part.isLast) else { break }
+                part.key.name = key
+                try store(part)
             case .moduleValue(let key, let type): try leaveOut(key, because: "the module type \(type) is not supported")
             case .tooLarge(let key): try leaveOut(key, because: "a string or an element is over 16 MiB")
             case .moduleData(let type): leaveOut(type, because: "the data of modules is not supported")
@@ -86,9 +112,9 @@ final class RedisImport {
 
     /// Also removes what the cluster has of the key from this import: its first parts, or an earlier value.
     private func leaveOut(_ key: RedisKey, because reason: String) throws {
-        guard key.database == 0 else { return leaveOut(shown(key.name), because: LeftOut.reason(key.database)) }
-        leaveOut(shown(key.name), because: reason)
-        if isFollowing || incompleteKey == key.name { try delete(key.name) }
+        guard let key = storedKey(key.name, in: key.database) else { return }
+        leaveOut(shown(key), because: reason)
+        if isFollowing || incompleteKey == key { try delete(key) }
         incompleteKey = nil
     }
 

@@ -12,7 +12,6 @@ final class RedisKeyReader {
         let step: Int
         /// Whether only COMMAND GETKEYS can find the keys.
         let areMovable: Bool
-        let areStreams: Bool
 
         init?(_ reply: RESPValue) {
             guard case .array(let commands) = reply, case .array(let fields) = commands.first, fields.count >= 6,
@@ -22,11 +21,6 @@ final class RedisKeyReader {
             (self.first, self.last, self.step) = (Int(first), Int(last), Int(step))
             // A command with subcommands has no keys of its own.
             areMovable = first <= 0 || step <= 0 || flags.contains(.simple("movablekeys"))
-            if case .array(let categories) = fields.dropFirst(6).first {
-                areStreams = categories.contains(.simple("@stream"))
-            } else {
-                areStreams = false
-            }
         }
 
         func keys(in words: [[UInt8]]) -> [[UInt8]] {
@@ -43,6 +37,7 @@ final class RedisKeyReader {
     private var positions: [String: KeyPositions] = [:]
     /// PEXPIRETIME needs Redis 7.0.
     private let hasAbsoluteExpiry: Bool
+    private var database: UInt64 = 0
 
     init(_ link: RedisLink) throws {
         self.link = link
@@ -74,17 +69,19 @@ final class RedisKeyReader {
     }
 
     /// The keys that a command names; none if the server cannot tell.
-    func keys(of words: [[UInt8]]) throws -> (keys: [[UInt8]], areStreams: Bool) {
+    func keys(of words: [[UInt8]]) throws -> [[UInt8]] {
         let name = ReplicatedCommand.text(words[0])
         if positions[name] == nil { positions[name] = KeyPositions(try link.require("COMMAND INFO", [words[0]])) }
-        guard let known = positions[name] else { return ([], false) }
-        guard known.areMovable else { return (known.keys(in: words), known.areStreams) }
-        guard case .array(let keys) = try link.ask("COMMAND GETKEYS", words) else { return ([], false) }
-        return (keys.compactMap(\.bytes), known.areStreams)
+        guard let known = positions[name] else { return [] }
+        guard known.areMovable else { return known.keys(in: words) }
+        guard case .array(let keys) = try link.ask("COMMAND GETKEYS", words) else { return [] }
+        return keys.compactMap(\.bytes)
     }
 
     /// Starts writes that give the keys in the cluster the values that they have on the server now.
-    func copy(_ keys: [[UInt8]], with job: RedisImport) throws {
+    func copy(_ keys: [[UInt8]], in database: UInt64, with job: RedisImport) throws {
+        // SELECT is sent only if needed, so a user for database 0 needs no permission for it.
+        if exchange(&self.database, with: database) != database { try link.require("SELECT \(database)") }
         let (multi, exec) = (RedisLink.encoded("MULTI"), RedisLink.encoded("EXEC"))
         for start in stride(from: 0, to: keys.count, by: Self.pipelineKeysMax) {
             let batch = keys[start...].prefix(Self.pipelineKeysMax)
@@ -112,11 +109,12 @@ final class RedisKeyReader {
         guard line.first == "$", var left = UInt64(line.dropFirst()) else {
             let reply = try link.accepted(link.readValue(after: line), "DUMP")
             guard reply == .null else { throw link.unexpected("an unexpected reply to DUMP") }
-            return try job.delete(key)
+            if let stored = job.storedKey(key, in: database) { try job.delete(stored) }
+            return
         }
         // Before Redis 7.0, a key can expire between two commands of a transaction, but it cannot appear.
         let expiresAt = time < 0 ? 0 : max(1, UInt64(time) + UInt64(hasAbsoluteExpiry ? 0 : askedAt))
-        var reader = RDBReader(payloadOf: RedisKey(key, expiresAt: expiresAt)) { [link] in
+        var reader = RDBReader(payloadOf: RedisKey(key, database: database, expiresAt: expiresAt)) { [link] in
             let piece = try link.readPiece(atMost: left)
             left -= UInt64(piece.count)
             return Array(piece)

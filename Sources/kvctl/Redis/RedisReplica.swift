@@ -19,7 +19,8 @@ final class RedisReplica {
     /// The server's replication offset, up to which all changes are in the cluster.
     private var carriedOffset: UInt64 = 0
     private var database: UInt64 = 0
-    private var changedKeys: Set<[UInt8]> = []
+    /// Names, by their database.
+    private var changedKeys: [UInt64: Set<[UInt8]>] = [:]
 
     init(_ address: RedisAddress, timeout: Duration, job: RedisImport) throws {
         self.job = job
@@ -106,7 +107,9 @@ final class RedisReplica {
         repeat {
             try note(readCommand(), source)
         } while try stream.offset - start < Self.roundBytesMax && stream.hasInput(waits: false)
-        try source.copy(Array(exchange(&changedKeys, with: [])), with: job)
+        for (database, keys) in exchange(&changedKeys, with: [:]) {
+            try source.copy(Array(keys), in: database, with: job)
+        }
         try job.settle()
         carriedOffset += stream.offset - start
     }
@@ -125,20 +128,14 @@ final class RedisReplica {
         case .select(let selected): database = selected
         case .leftOut(let reason): job.leaveOut("the command \(name)", because: reason)
         case .transfers(let removed, let written, let target):
-            if let removed, database == 0 { changedKeys.insert(removed) }
+            if let removed, job.imports(database) { noteChange(of: removed, in: database) }
             noteChange(of: written, in: target)
         case .changesItsKeys:
-            let (keys, areStreams) = try source.keys(of: words)
+            let keys = try source.keys(of: words)
             if keys.isEmpty { job.leaveOut("the command \(name)", because: "its keys are unknown") }
-            for key in keys {
-                // Reading a whole stream for each of its entries would only load the server.
-                if areStreams, database == 0 {
-                    job.leaveOut(job.shown(key), because: LeftOut.streams)
-                } else {
-                    noteChange(of: key, in: database)
-                }
-            }
-        case .changesUnknownKeys:
+            for key in keys { noteChange(of: key, in: database) }
+        case .replaces(let databases) where !databases.contains(where: job.imports): break
+        case .replaces, .changesUnknownKeys:
             throw CtlFailure(
                 .error,
                 "cannot_follow",
@@ -149,7 +146,6 @@ final class RedisReplica {
     }
 
     private func noteChange(of key: [UInt8], in database: UInt64) {
-        guard database == 0 else { return job.leaveOut(job.shown(key), because: LeftOut.reason(database)) }
-        changedKeys.insert(key)
+        if job.storedKey(key, in: database) != nil { changedKeys[database, default: []].insert(key) }
     }
 }

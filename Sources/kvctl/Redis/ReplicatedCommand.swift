@@ -1,6 +1,6 @@
 /// The meaning of a command in Redis's replication stream for an import.
 ///
-/// The import never runs a command. It only needs to know which keys of database 0 may have changed.
+/// The import never runs a command. It only needs to know which keys may have changed.
 enum ReplicatedCommand: Equatable {
     /// It changes no data.
     case irrelevant
@@ -9,7 +9,9 @@ enum ReplicatedCommand: Equatable {
     case changesItsKeys
     /// It took one key, or a copy, to another database; `removed` is the key that left the selected one.
     case transfers(removed: [UInt8]?, written: [UInt8], database: UInt64)
-    /// It changed keys of database 0 that the stream does not name.
+    /// It changed all keys of these databases.
+    case replaces(databases: [UInt64])
+    /// It changed keys that the stream does not name, in any database.
     case changesUnknownKeys
     /// It changed something that is not imported.
     case leftOut(reason: String)
@@ -25,10 +27,8 @@ enum ReplicatedCommand: Equatable {
         case "FUNCTION": self = .leftOut(reason: LeftOut.functions)
         // Old versions of Redis replicate scripts instead of their effects, and a script can select any database.
         case "FLUSHALL", "EVAL", "EVALSHA": self = .changesUnknownKeys
-        case "FLUSHDB": self = database == 0 ? .changesUnknownKeys : .leftOut(reason: LeftOut.reason(database))
-        case "SWAPDB":
-            let lower = min(number(1) ?? 0, number(2) ?? 0)
-            self = lower == 0 ? .changesUnknownKeys : .leftOut(reason: LeftOut.reason(lower))
+        case "FLUSHDB": self = .replaces(databases: [database])
+        case "SWAPDB": self = .replaces(databases: [number(1) ?? 0, number(2) ?? 0])
         case "MOVE":
             self = number(2).map { .transfers(removed: words[1], written: words[1], database: $0) } ?? .changesItsKeys
         case "COPY":
