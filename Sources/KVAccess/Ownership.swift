@@ -34,7 +34,7 @@ extension ShardRequest {
             .openSession(Ownership.session(number, of: user), lifeMilliseconds: life)
         case .keepSession(let number): .keepSession(Ownership.session(number, of: user))
         case .endSession(let number): .endSession(Ownership.session(number, of: user))
-        case .clear: .clear
+        case .clear, .clearDatabases: self
         }
     }
 }

@@ -98,4 +98,15 @@ package struct PlantedBugs: OptionSet, Sendable {
     package static let logsCollectionsEarly = PlantedBugs(rawValue: 1 << 33)
     /// A shard applies its part of an entry on a condition about the entry's other shards: that they have not changed since.
     package static let decidesConditionsAtApply = PlantedBugs(rawValue: 1 << 34)
+    /// A round of the lane is proposed although another leader has reigned since it began.
+    package static let proposesLaneInLaterTerm = PlantedBugs(rawValue: 1 << 35)
+
+    // MARK: Blocking commands
+
+    /// An element is taken for a blocked client without a claim.
+    package static let popsWithoutClaim = PlantedBugs(rawValue: 1 << 36)
+    /// After a failure, a blocked client looks for its claim in the shard of its first key alone.
+    package static let retryPopsSecondKey = PlantedBugs(rawValue: 1 << 37)
+    /// A push that is logged as rows, such as LMOVE between two slots, wakes nobody.
+    package static let pushWakesNobody = PlantedBugs(rawValue: 1 << 38)
 }

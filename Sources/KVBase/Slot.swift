@@ -44,7 +44,7 @@ private let crc16Table: [UInt16] = (0..<256).map { index in
     return crc
 }
 
-private func crc16(_ bytes: UnsafeRawBufferPointer) -> UInt16 {
+func crc16(_ bytes: UnsafeRawBufferPointer) -> UInt16 {
     crc16Table.withUnsafeBufferPointer { table in
         var crc: UInt16 = 0
         for byte in bytes { crc = (crc << 8) ^ table[Int(UInt8(truncatingIfNeeded: crc >> 8) ^ byte)] }

@@ -13,16 +13,17 @@ package struct CommandOutcome {
     package var workBytes = 0
 }
 
-/// Runs commands on hashes, lists, sets, sorted sets and bits.
+/// Runs commands on hashes, lists, sets, sorted sets, streams and bits.
 ///
 /// A command is a pure function of its request, the rows and the context, so all replicas reach the same outcome. It changes
 /// nothing itself: the caller stores the outcome's changes. docs/design-collections.md gives the reasons.
 ///
 /// All functions throw an `Interruption`, a `DecodingError` for damaged rows, or the errors of `rows`.
 package enum CollectionEngine {
+    /// Runs a command; `slot` is that of all its keys, or nil if `rows` has those of several slots.
     package static func run(
         _ request: CollectionRequest,
-        in slot: Slot,
+        in slot: Slot?,
         on rows: any CollectionRows,
         _ context: CommandContext
     ) throws -> CommandOutcome {
@@ -44,7 +45,7 @@ package enum CollectionEngine {
         }
     }
 
-    /// Gives a spread collection another key of its slot, or copies it there.
+    /// Gives a spread collection another key of its slot, or copies it to a key of any slot.
     package static func move(
         _ row: KeyRow,
         from source: Bytes,
@@ -53,7 +54,11 @@ package enum CollectionEngine {
         on rows: any CollectionRows,
         _ context: CommandContext
     ) throws -> CommandOutcome {
-        let call = Call(.load, [], workspace(for: source, rows, context))
+        var context = context
+        // The caller knows the events of the whole command.
+        context.recordsEvents = false
+        let workspace = Workspace(rows, context, slot: nil, packedElementsMax: CollectionLimits.packedElementsMax)
+        let call = Call(.load, [], workspace)
         return try call.outcome {
             let collection = try StoredCollection(source, row, call.workspace)
             if keepsSource {
@@ -66,6 +71,22 @@ package enum CollectionEngine {
                 call.workspace.set(source, to: nil)
             }
         }
+    }
+
+    /// Copies a value of any type to a key of any slot.
+    package static func copy(
+        _ row: KeyRow,
+        from source: Bytes,
+        to destination: Bytes,
+        on rows: any CollectionRows,
+        _ context: CommandContext
+    ) throws -> CommandOutcome {
+        guard !row.kind.isSpread else {
+            return try move(row, from: source, to: destination, keepsSource: true, on: rows, context)
+        }
+        var outcome = CommandOutcome(result: .success([]), workBytes: row.bytes.count)
+        outcome.changes.keys = [(destination, row)]
+        return outcome
     }
 
     /// Reads a whole collection, and throws unless its counts, its order and its pages agree.

@@ -66,9 +66,12 @@ extension FakeService.State: CollectionRows {
     mutating func run(_ program: [UInt8]) -> FakeReply {
         guard let runner else { return failure(.unavailable, "no runner") }
         let keys = FakeProgramKeys(self)
-        let (answer, isCommitted) = runner.run(program, on: keys)
-        if isCommitted { self = keys.state }
-        return FakeReply(outcome: .done, value: answer)
+        let outcome = runner.run(program, on: keys)
+        if outcome.isCommitted {
+            self = keys.state
+            for action in outcome.afterCommit { action() }
+        }
+        return FakeReply(outcome: .done, value: outcome.answer)
     }
 }
 
@@ -78,6 +81,12 @@ private final class FakeProgramKeys: ProgramKeys {
     init(_ state: FakeService.State) { self.state = state }
 
     var time: UInt64 { state.now }
+
+    func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType) -> Void) {
+        for key in state.rows.keys where range.contains(key) {
+            if let row = state.row(of: key[...]) { body(key, row.kind.type) }
+        }
+    }
 
     func serve(_ request: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) {
         state.serve(request, isInParts: false).lend(body)

@@ -23,6 +23,10 @@ extension FakeService.State {
         case .rename(let destination, let options): return try rename(Array(request.key), Array(destination), options)
         case .collection(let collection): return try serve(collection, request)
         case .program(let program): return run(Array(program))
+        case .across(let bytes): return try across(try Request(bytes, from: .logged))
+        case .clearDatabases(let databases):
+            rows = rows.filter { !databases.contains(Database(of: $0.key)) }
+            return FakeReply(outcome: .done)
         case .clear:
             rows = [:]
             return FakeReply(outcome: .done)
@@ -45,6 +49,12 @@ extension FakeService.State {
             return FakeReply(outcome: sessions.removeValue(forKey: session) == nil ? .absent : .done)
         default: return failure(.badRequest, "not for edges")
         }
+    }
+
+    /// All keys are in one dictionary here, so only the pages of collections know about slots.
+    private mutating func across(_ request: Request) throws -> FakeReply {
+        guard case .collection(let collection) = request.body else { return try compound(request) }
+        return store(try CollectionEngine.run(collection, in: nil, on: self, context))
     }
 
     private mutating func transact(_ requests: [Request], isAllOrNothing: Bool) -> FakeReply {
@@ -76,7 +86,7 @@ extension FakeService.State {
         guard var row = rows[key], row.expiresAt == 0 || row.expiresAt > now else { return FakeReply(outcome: .absent) }
         if options.contains(.onlyIfAbsent), rows[destination] != nil { return FakeReply(outcome: .conditionFailed) }
         if row.kind.isSpread, key != destination, let spread = self.row(of: key[...]) {
-            let keepsSource = options.contains(.keepsSource)
+            let keepsSource = options.contains(.keepsSource) || Slot(key: key) != Slot(key: destination)
             _ = store(
                 try CollectionEngine.move(
                     spread,
@@ -87,6 +97,7 @@ extension FakeService.State {
                     context
                 )
             )
+            if !options.contains(.keepsSource) { rows[key] = nil }
             return FakeReply(outcome: .done, version: revision)
         }
         revision += 1

@@ -74,7 +74,8 @@ private let expected: Set<String> = [
         #expect((Self.differences[row.command] != nil) == isDifferent)
         for (words, answer) in Self.differences[row.command] ?? [] {
             _ = try harness.call("FLUSHALL")
-            #expect(try harness.send(encode(line: words)).hasPrefix(answer), "\(words)")
+            let answers = try words.split(separator: "; ").map { try harness.send(encode(line: String($0))) }
+            #expect(answers.last?.hasPrefix(answer) == true, "\(words)")
         }
     }
 
@@ -113,7 +114,7 @@ private let expected: Set<String> = [
         }
     }
 
-    /// How the rows that say *differs* differ: commands, and how the answers begin.
+    /// How the rows that say *differs* differ: commands, and how the last answer begins.
     static let differences: [String: [(words: String, answer: String)]] = [
         "CLIENT": [("CLIENT LIST TYPE master", "$0"), ("CLIENT TRACKING ON REDIRECT 99", "-ERR ")],
         "DEL": [("DEL a b c", ":0")],
@@ -124,9 +125,9 @@ private let expected: Set<String> = [
             ("INCRBYFLOAT f 0x10", "-ERR value is not a valid float: decimal numbers below 10^21"),
             ("INCRBYFLOAT f 123456789012345678.00000000000000001", "$36\r\n123456789012345678.00000000000000001"),
         ],
-        "LCS": [("SETRANGE a 9000 x", ":9001"), ("LCS a a", "-ERR ")],
-        "SORT": [("RPUSH l a B", ":2"), ("SORT l ALPHA", "*2\r\n$1\r\nB")],
-        "SORT_RO": [("RPUSH l a B", ":2"), ("SORT_RO l ALPHA", "*2\r\n$1\r\nB")],
+        "LCS": [("SETRANGE a 9000 x; LCS a a", "-ERR ")],
+        "SORT": [("RPUSH l a B; SORT l ALPHA", "*2\r\n$1\r\nB")],
+        "SORT_RO": [("RPUSH l a B; SORT_RO l ALPHA", "*2\r\n$1\r\nB")],
         "OBJECT": [
             ("OBJECT FREQ k", "-ERR no access times are kept"), ("OBJECT IDLETIME k", "-ERR no access times are kept"),
         ],

@@ -67,8 +67,8 @@ private func last(_ harness: RESPHarness, _ lines: String...) throws -> String {
     @Test(arguments: [
         ("NOPE", "-ERR unknown command 'NOPE', with args beginning with: \r\n"),
         ("GET", "-ERR wrong number of arguments for 'get' command\r\n"),
-        ("KEYS *", "-ERR 'keys' is not supported in a transaction\r\n"),
-        ("MSETNX a 1", "-ERR 'msetnx' is not supported in a transaction\r\n"),
+        ("KEYS *", "-ERR 'keys' cannot share a transaction with WATCH or other commands; send it outside MULTI\r\n"),
+        ("HELLO", "-ERR 'hello' is not supported in a transaction\r\n"),
     ])
     func `a command that is refused while queued makes EXEC refuse all`(line: String, answer: String) throws {
         let harness = try RESPHarness()
@@ -118,12 +118,12 @@ private func last(_ harness: RESPHarness, _ lines: String...) throws -> String {
     }
 
     @Test(arguments: [["WATCH a"], ["HELLO 3", "WATCH {b}1"]])
-    func `after WATCH keys of different slots are refused with nothing done`(before: [String]) throws {
+    func `after WATCH a transaction may have keys of different slots`(before: [String]) throws {
         let harness = try RESPHarness()
         for line in before { _ = try last(harness, line) }
         let answer = try last(harness, "MULTI", "SET a 1", "SET b 1", "EXEC")
-        #expect(answer == "-CROSSSLOT Keys in request don't hash to the same slot\r\n")
-        #expect(try last(harness, "EXISTS a b") == ":0\r\n")
+        #expect(answer == "*2\r\n+OK\r\n+OK\r\n")
+        #expect(try last(harness, "WATCH a b", "DEL a", "MULTI", "DEL b", "EXEC", "EXISTS a b") == ":1\r\n")
     }
 
     @Test func `a client of Redis Cluster may not name keys of different slots`() throws {

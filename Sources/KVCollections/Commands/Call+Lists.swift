@@ -25,7 +25,7 @@ extension Call {
             return reply(.nullArray)
         }
         reply(.array(2))
-        try reply(list.key)
+        try reply(key: list.key)
         reply(.array(ranks.count))
         try take(ranks, of: list, isReversed: isReversed) { try reply($0.member) }
     }

@@ -39,17 +39,12 @@ private struct SortOptions {
         }
     }
 
-    /// Accepts a pattern only if every key that it can form is in `slot`, which takes a tag before the star.
-    private static func checked(_ pattern: Bytes, _ option: String, _ slot: Slot) throws -> Bytes {
-        guard let star = pattern.firstIndex(of: UInt8(ascii: "*")) else { return pattern }
-        let prefix = pattern[..<star]
-        let tag = prefix.drop { $0 != UInt8(ascii: "{") }.dropFirst()
-        guard tag.first != UInt8(ascii: "}"), tag.contains(UInt8(ascii: "}")), Slot(key: Array(prefix)) == slot else {
-            throw ServiceError.refused(
-                "\(option) option of SORT denied: its keys may be in other slots; give the pattern the {tag} of the sorted key"
-            )
-        }
-        return pattern
+    /// Accepts a pattern only if every key that it can form is in `slot`, which takes a tag before the star; nil allows any slot.
+    private static func checked(_ pattern: Bytes, _ option: String, _ slot: Slot?) throws -> Bytes {
+        guard let slot, !SortKeys.stays(pattern, in: slot) else { return pattern }
+        throw ServiceError.refused(
+            "\(option) option of SORT denied: its keys may be in other slots; give the pattern the {tag} of the sorted key"
+        )
     }
 }
 
@@ -58,7 +53,7 @@ extension Call {
     func sort() throws {
         var options = try SortOptions(self)
         let row = try workspace.row(of: arguments[0])
-        guard row?.kind.type != .string, row?.kind.type != .hash else { throw ServiceError.wrongType }
+        guard [nil, .list, .set, .sortedSet].contains(row?.kind.type) else { throw ServiceError.wrongType }
         let collection = try row.map { try StoredCollection(arguments[0], $0, workspace) }
         if !options.sorts, collection?.type == .set, options.destination != nil {
             // A set has no order of its own to store.

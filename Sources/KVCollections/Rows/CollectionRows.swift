@@ -1,7 +1,7 @@
 import KVBase
 package import KVService
 
-/// The rows of one shard, as commands read them.
+/// The rows of one shard, or of a group, as commands read them.
 ///
 /// Commands only look up single rows, so they never step over deleted ones. Any error ends the command and changes nothing.
 package protocol CollectionRows {
@@ -58,6 +58,8 @@ package struct CommandContext: Sendable {
     /// A listing pauses once its reply has this many bytes; the outcome then holds the rest.
     package var partBytes = Int.max
     package var pageLimits = PageLimits()
+    /// Whether the outcome shall list its keyspace events.
+    package var recordsEvents = false
 
     package init(time: UInt64) {
         self.time = time

@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+package import KVService
 
 /// The rows that a command has changed; nil removes a row.
 package struct RowChanges {
@@ -7,6 +7,8 @@ package struct RowChanges {
     package var pages = PageChanges()
     /// How many revisions became ids of collections.
     package var idsUsed: UInt64 = 0
+    /// Empty unless `CommandContext.recordsEvents` is set.
+    package var events = KeyEvents()
 
     package init() {}
 
@@ -18,7 +20,8 @@ package struct RowChanges {
 /// The limits count bytes, not time, so every replica reaches them at the same point.
 final class Workspace {
     let context: CommandContext
-    let slot: Slot
+    /// The slot of all keys; nil if they may be in several.
+    let slot: Slot?
     let packedElementsMax: Int
     private(set) var changes = RowChanges()
     private(set) var workBytes = 0
@@ -27,7 +30,7 @@ final class Workspace {
     /// The page that was read last: a member is often looked up and then changed.
     private var lastRead: (key: PageKey, page: [UInt8]?)?
 
-    init(_ rows: any CollectionRows, _ context: CommandContext, slot: Slot, packedElementsMax: Int) {
+    init(_ rows: any CollectionRows, _ context: CommandContext, slot: Slot?, packedElementsMax: Int) {
         self.rows = rows
         self.context = context
         self.slot = slot
@@ -42,6 +45,9 @@ final class Workspace {
         try spend((row?.bytes.count ?? 0) + CollectionFormat.accessWorkBytes)
         return row
     }
+
+    /// The row of a key as it was before the command, without counting as work: only some replicas ask.
+    func uncountedRow(of key: Bytes) throws -> KeyRow? { try rows.row(of: key) }
 
     func set(_ key: Bytes, to row: KeyRow?) { changes.keys.append((key, row)) }
 

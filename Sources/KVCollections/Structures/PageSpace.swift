@@ -3,15 +3,22 @@ import KVBase
 /// The pages of one collection.
 struct PageSpace {
     let workspace: Workspace
+    let slot: Slot
     /// 0 while the collection is packed, and so has no pages.
     var id: UInt64 = 0
     /// Numbers of nodes are never used twice.
     var nextNode: UInt64 = 0
 
+    /// A space without pages for the collection of this key.
+    init(workspace: Workspace, of key: Bytes) {
+        self.workspace = workspace
+        slot = workspace.slot ?? key.withUnsafeBytes { Slot(key: $0) }
+    }
+
     var isSpread: Bool { id != 0 }
 
     func key(_ part: PageKey.Part, _ number: UInt64 = 0) -> PageKey {
-        PageKey(slot: workspace.slot, id: id, part: part, number: number)
+        PageKey(slot: slot, id: id, part: part, number: number)
     }
 
     func node(_ number: UInt64) throws -> Page {

@@ -12,7 +12,7 @@ struct LoggedCommand {
     let shard: ShardID
     let epoch: Epoch
     private(set) var operation: String
-    let key: [UInt8]
+    private(set) var key: [UInt8]
     /// The bytes that the command carries, where it carries any.
     var value: [UInt8]?
     /// Condition, expiry and the like, where they are not the usual ones.
@@ -61,7 +61,16 @@ struct LoggedCommand {
         case .transaction(let bytes) where depth < Self.depthMax:
             let inner = (try? Request.requests(ofTransaction: bytes)) ?? []
             requests = inner.map { LoggedCommand(command, $0, depth: depth + 1) }
-        case .inSession(_, let bytes) where depth < Self.depthMax, .once(_, _, let bytes) where depth < Self.depthMax:
+        case .rows(let fields):
+            guard let rows = try? LoggedRows(fields, in: request.slot) else { break }
+            key = rows.keys.first.map(Array.init) ?? []
+            otherKeys = rows.keys.dropFirst().map(Array.init)
+            details.append(("pages", .number(UInt64(rows.changes.pages.count))))
+        case .clearDatabases(let databases):
+            let numbers = (0..<Database.count).filter { Database($0).map(databases.contains) == true }
+            details.append(("databases", .text(numbers.map(String.init).joined(separator: ","))))
+        case .claim(_, let bytes) where depth < Self.depthMax, .inSession(_, let bytes) where depth < Self.depthMax,
+            .once(_, _, let bytes) where depth < Self.depthMax:
             guard let inner = try? Request(bytes, from: .logged) else { break }
             requests = [LoggedCommand(command, inner, depth: depth + 1)]
         default: break

@@ -23,9 +23,10 @@ extension Node {
         )
         plan.placedReplicas = replicasAtFounding()
         if plan.placedReplicas != nil { plan.featureLevel = max(plan.featureLevel, PlacementPolicy.featureLevel) }
-        // Placement already rules out the earlier releases, so collections need not wait for their first use.
-        if plan.placedReplicas != nil, unconfirmedFounders(Self.levelOfCollections).isEmpty {
-            plan.featureLevel = Self.levelOfCollections
+        // Placement already rules out the earlier releases, so later features need not wait for their first use.
+        for level in [FeatureLevel.collections, FeatureLevel.applications].map(UInt32.init)
+        where plan.placedReplicas != nil && unconfirmedFounders(level).isEmpty {
+            plan.featureLevel = level
         }
         group.proposeControl(ControllerCommand.initialize(plan).encoded)
     }

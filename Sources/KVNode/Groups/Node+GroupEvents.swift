@@ -14,6 +14,7 @@ extension Node: GroupObserver {
         )
         moving.isBusy = true
         announceLeaders()
+        waitersFollow(group)
         leadersChanged(of: [group.id])
     }
 
@@ -27,6 +28,7 @@ extension Node: GroupObserver {
 
     package func groupStopped(_ group: GroupReplica, reason: String) {
         announceLeaders()
+        dismissMisplacedWaiters()
         // The node stopped the group deliberately.
         guard !isStopping, !participation.isRetired, groups[group.id] === group else { return }
         health.raise(.groupStopped, of: group.id, "group \(group.id) stopped on this node: \(reason)")
@@ -65,6 +67,17 @@ extension Node: GroupObserver {
 
     package func retainFrom(_ group: GroupReplica) -> LogIndex? {
         snapshots.retainFrom(group.id)
+    }
+
+    package var shardLocator: ShardLocator? {
+        { [map = shardMap] slot in
+            let shard = map.shard(of: slot)
+            return (shard, map.owner(of: shard).group, map.owner(of: shard).epoch)
+        }
+    }
+
+    package func spannedSlots(_ group: GroupReplica, count: Int) {
+        if count > 0 { remote.multiSlotRequests[group.id, default: 0] += UInt64(count) }
     }
 
     package func entryApplied(_ group: GroupReplica, _ entry: AppliedEntry) {

@@ -1,4 +1,4 @@
-import KVBase
+package import KVBase
 import KVReplication
 package import KVService
 
@@ -24,8 +24,13 @@ extension Node {
         )
     }
 
+    package func mayJoin(_ slots: [Slot]) -> Bool {
+        guard let map = dividedMap.withLock({ $0 }) else { return true }
+        return slots.allSatisfy { map.shard(of: $0) == map.shard(of: slots[0]) }
+    }
+
     private func route(_ batch: borrowing RequestBatch, to sink: any ReplySink) {
-        if batch.usesCollections || !gate.isEmpty, stopsAtGate(batch, to: sink) { return }
+        if batch.featureLevel > 0 || !gate.isEmpty, stopsAtGate(batch, to: sink) { return }
         routePastGate(batch, to: sink)
     }
 
@@ -57,13 +62,35 @@ extension Node {
         completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void
     ) {
         onHome { [self] in
-            var batch = RequestBatch()
-            for number in 0..<shardMap.shardCount {
-                let first = shardMap.slots(of: ShardID(UInt32(number))).lowerBound
-                request.add(to: &batch, Slot(rawValue: UInt16(first)), tag: UInt64(number))
+            guard case .clearDatabases(let databases) = request, featureLevel < FeatureLevel.applications else {
+                return sendToAllShards(request, completion)
             }
-            route(batch, to: ShardReplies(count: shardMap.shardCount, completion))
+            guard databases != .all, let controller = groups[.controller] else {
+                return sendToAllShards(.clear, completion)
+            }
+            // Below that level all keys are in database 0, but this node's view of the level may be old.
+            controller.barrier { [self] error in
+                if let error { return completion(.failure(error)) }
+                guard featureLevel < FeatureLevel.applications else { return sendToAllShards(request, completion) }
+                if databases.contains(.first) {
+                    sendToAllShards(.clear, completion)
+                } else {
+                    completion(.success(true))
+                }
+            }
         }
+    }
+
+    private func sendToAllShards(
+        _ request: ShardRequest,
+        _ completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void
+    ) {
+        var batch = RequestBatch()
+        for number in 0..<shardMap.shardCount {
+            let first = shardMap.slots(of: ShardID(UInt32(number))).lowerBound
+            request.add(to: &batch, Slot(rawValue: UInt16(first)), tag: UInt64(number))
+        }
+        route(batch, to: ShardReplies(count: shardMap.shardCount, completion))
     }
 
     /// Counts the atomic requests over several slots, except those that another node will count as their leader.

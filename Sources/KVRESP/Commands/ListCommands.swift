@@ -21,6 +21,6 @@ private let entries: [Command] = [
     Command(.ltrim, "Keeps only a range of elements."),
     Command(.lpos, "Finds the indices of a value."),
     Command(.linsert, "Inserts an element next to another."),
-    Command(.lmove, "Moves an element from one list to another in the same slot."),
-    Command(.rpoplpush, "Moves the last element of a list to the front of another in the same slot."),
+    Command(.lmove, "Moves an element from one list to another."),
+    Command(.rpoplpush, "Moves the last element of a list to the front of another."),
 ]

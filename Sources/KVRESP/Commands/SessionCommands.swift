@@ -124,6 +124,10 @@ extension RESPConnection {
                 if let answer = capture.parts.first?.answer { output.writeImmutableBuffer(answer) }
             }
         }
+        guard batch.items[first...].allSatisfy(\.operation.mayBeOnce) else {
+            batch.removeItems(from: first)
+            throw .crossSlot
+        }
         if part.requests == 1 {
             let tag = part.detail.map { expect(part.shape, .write, $0) } ?? expect(part.shape, .write)
             return batch.putLastInSession(stamp, tag: tag)

@@ -14,7 +14,7 @@ private let entries: [Command] = [
     Command(.scard, "Counts the members."),
     Command(.spop, "Removes and returns random members."),
     Command(.srandmember, "Returns random members."),
-    Command(.smove, "Moves a member to another set in the same slot."),
+    Command(.smove, "Moves a member to another set."),
     Command(.sscan, "Goes through the members page by page."),
     Command(.sinter, "Intersects sets in one slot."),
     Command(.sintercard, "Counts the intersection of sets in one slot."),

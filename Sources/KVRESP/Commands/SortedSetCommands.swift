@@ -17,7 +17,7 @@ private let entries: [Command] = [
     Command(.zrank, "Returns a member's rank, counted from the lowest score."),
     Command(.zrevrank, "Returns a member's rank, counted from the highest score."),
     Command(.zrange, "Reads a range by rank, score or member."),
-    Command(.zrangestore, "Stores a range under another key in the same slot."),
+    Command(.zrangestore, "Stores a range under another key."),
     Command(.zrevrange, "Reads a range of ranks, highest score first."),
     Command(.zrangebyscore, "Reads a range of scores."),
     Command(.zrevrangebyscore, "Reads a range of scores, highest first."),

@@ -61,10 +61,10 @@ private let entries: [Command] = [
     Command(
         "msetnx",
         -3,
-        [.write, .alone],
+        [.write],
         keys: .all(.create, step: 2),
         routing: .multiShard(.min),
-        "Writes several values in one slot if none of the keys exists."
+        "Writes several values if none of the keys exists."
     ) { (client, arguments) throws(RESPError) in
         try client.setManyIfAbsent(arguments)
     },
@@ -220,17 +220,22 @@ extension RESPConnection {
         }
     }
 
-    /// MSETNX: one transaction, so one slot.
+    /// MSETNX: one transaction.
     fileprivate func setManyIfAbsent(_ arguments: Arguments) throws(RESPError) {
         guard arguments.count % 2 == 1 else { throw .wrongArity("msetnx") }
         let parts = (arguments.count - 1) / 2
         for part in 0..<parts { _ = try key(arguments, 2 * part + 1) }
-        try requireOneSlot(arguments, step: 2)
+        try requireOneSlotIfRedirecting(arguments, step: 2)
+        guard parts <= SessionLimits.transactionRequestsMax / 2 else {
+            throw .line("ERR MSETNX may have at most \(SessionLimits.transactionRequestsMax / 2) keys")
+        }
         let first = batch.items.count
         for part in 0..<parts { batch.check(arguments[2 * part + 1], .absent, tag: 0) }
         for part in 0..<parts { batch.put(arguments[2 * part + 1], arguments[2 * part + 2], tag: 0) }
-        // All slots are equal, so they can be joined.
-        _ = batch.joinAsTransaction(from: first, tag: expect(.flag, .write))
+        let tag = expect(.flag, .write)
+        guard !batch.joinAsTransaction(from: first, tag: tag) else { return }
+        batch.joinAcrossSlots(from: first, tag: tag)
+        if capture == nil { sendLastAlone() }
     }
 
     fileprivate func append(_ arguments: Arguments) throws(RESPError) {

@@ -5,6 +5,11 @@ import NIOCore
 // Runs commands into a `Capture`, so that their requests can be submitted as one.
 
 extension RESPConnection {
+    /// Runs an action now or, inside a transaction or a script, once that has taken effect.
+    func afterCommit(_ action: @escaping @Sendable () -> Void) {
+        if let capture { capture.actions.append(action) } else { action() }
+    }
+
     /// Runs a read as a transaction, so that the log orders it after the connection's earlier writes.
     func readBehindWrite(_ index: Int, _ arguments: Arguments) throws(RESPError) {
         let first = batch.items.count
@@ -16,19 +21,14 @@ extension RESPConnection {
 
     /// Runs a command into a capture; an error becomes the command's reply.
     func run(_ command: CommandQueue.Queued, _ capture: Capture) {
-        command.bytes.withUnsafeBytes { bytes in
-            command.ranges.withUnsafeBufferPointer { ranges in
-                guard let base = bytes.baseAddress ?? UnsafeRawPointer(bitPattern: 1) else { return }
-                run(command.index, Arguments(base: base, ranges: ranges), capture)
-            }
-        }
+        command.withArguments { run(command.index, $0, capture) }
     }
 
     func run(_ index: Int, _ arguments: Arguments, _ capture: Capture) {
         self.capture = capture
         defer { self.capture = nil }
         do throws(RESPError) {
-            try shared.table.handlers[index](self, arguments)
+            try invoke(index, arguments)
         } catch {
             let line = error.text
             capture.reply({ output, _ in output.writeError(line) }, isRESP3: isRESP3)
@@ -43,6 +43,14 @@ extension RESPConnection {
         mayBeView: Bool
     ) throws(RESPError) {
         let count = batch.items.count - first
+        guard count > 0 || capture.actions.isEmpty else {
+            // The actions follow the connection's earlier writes, like those of any transaction.
+            let sequence = expectCustom()
+            let detail = Aggregate(parts: 1, keepsValues: false)
+            detail.capture = capture
+            (pending[sequence].shape, pending[sequence].aggregate) = (.transaction, detail)
+            return runAlone(sequence) { [unowned self] in complete(sequence << 20, Reply(.done)) }
+        }
         guard count > 0 else {
             return reply { output, isRESP3 in
                 let empty = Reply(.done)
@@ -53,18 +61,25 @@ extension RESPConnection {
             batch.removeItems(from: first)
             throw .line("EXECABORT the transaction has over \(SessionLimits.transactionRequestsMax) requests")
         }
-        let slot = batch.items[first].slot
-        guard batch.items[first...].allSatisfy({ $0.slot == slot }) else {
-            guard capture.checks == 0, stamp == nil, !shared.settings.isRedirecting else {
-                batch.removeItems(from: first)
-                throw .crossSlot
-            }
+        let (slot, items) = (batch.items[first].slot, batch.items.indices[first...])
+        let hasOneSlot = items.allSatisfy { batch.items[$0].slot == slot }
+        let isSimple = items.allSatisfy { batch.items[$0].operation.mayBeInTransaction }
+        guard hasOneSlot && isSimple || stamp == nil, hasOneSlot || !shared.settings.isRedirecting else {
+            batch.removeItems(from: first)
+            throw hasOneSlot
+                ? .line("EXECABORT a session cannot hold scripts, MSETNX or keys of several slots") : .crossSlot
+        }
+        if !hasOneSlot, isSimple, capture.checks == 0, service.mayJoin(items.map { batch.items[$0].slot }) {
             let tag = expect(parts: batch.chainLength(from: first), .chain, .write)
             pending[tag >> 20].aggregate?.capture = capture
             return batch.joinAsChain(from: first, tag: tag)
         }
         let detail = Aggregate(parts: 1, keepsValues: false)
         detail.capture = capture
+        guard hasOneSlot, isSimple else {
+            batch.joinAcrossSlots(from: first, tag: expect(.transaction, .write, detail))
+            return sendLastAlone()
+        }
         let isView = mayBeView && batch.onlyReads(from: first)
         let tag = expect(.transaction, isView ? .read : .write, detail)
         // All slots are equal, so they can be joined.

@@ -23,6 +23,10 @@ final class Capture {
     var checks = 0
     /// Whether the reply is the only command's and no array.
     var isSingle = false
+    /// Run once the commands have taken effect.
+    var actions: [@Sendable () -> Void] = []
+    /// Whether a reply that says so has been written.
+    fileprivate(set) var hasTakenEffect = false
     /// Where errors stand among the replies, once they are written: for INFO errorstats.
     fileprivate(set) var errorOffsets: [Int] = []
 
@@ -56,6 +60,7 @@ extension ByteBuffer {
     ) {
         if reply.outcome == .failed { return writeError(reply.errorLine) }
         if reply.outcome == .conditionFailed { return writeNullArray(isRESP3: isRESP3) }
+        capture.hasTakenEffect = true
         let start = writerIndex
         if !capture.isSingle { writeArrayHead(capture.parts.count) }
         var writer = PartWriter(capture, isRESP3: isRESP3)

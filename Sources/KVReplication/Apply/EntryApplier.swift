@@ -34,6 +34,8 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
 
     /// Replaces the time of entries under `PlantedBugs.expiresByLocalClock`; nil otherwise.
     var localClock: (any Clock)?
+    /// The events that the next entries shall record.
+    var demand: EventDemand = []
 
     /// By the shard's number; nil where the group does not have the shard.
     private var machines: [ShardStateMachine<Store>?]
@@ -133,6 +135,16 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
         }
     }
 
+    /// Takes the events of the entry applied last, and the keys that it made expire soon.
+    func takeEvents() -> (events: KeyEvents, expiring: [DueKeys.Key]) {
+        var all = (events: KeyEvents(), expiring: [DueKeys.Key]())
+        for machine in touched {
+            all.events.append(exchange(&machine.events, with: KeyEvents()))
+            all.expiring += exchange(&machine.expiring, with: [])
+        }
+        return all
+    }
+
     private func prepare(
         _ entry: Entry,
         _ payload: UnsafeRawBufferPointer,
@@ -159,6 +171,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
         var next = 0
         while next < touched.count {
             let machine = touched[next]
+            machine.demand = demand
             switch try machine.prepare(stamp, payload: payload, wantsReplies: wantsReplies) {
             case .ready: next += 1
             case .skipped:

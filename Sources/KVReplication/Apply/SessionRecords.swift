@@ -23,6 +23,11 @@ enum RecordRows {
 
     static func token(_ token: UnsafeRawBufferPointer) -> [UInt8] { tokenPrefix + [UInt8](token) }
 
+    /// The token row of a blocked client; clients cannot guess each other's numbers.
+    static func claim(of client: UInt64) -> [UInt8] {
+        bigEndian(client, after: tokenPrefix + [0xff, UInt8(ascii: "c")])
+    }
+
     /// The session of a session's row key.
     static func session(of key: [UInt8]) -> UInt64? {
         guard key.starts(with: sessionPrefix), key.count == sessionKeyBytes else { return nil }

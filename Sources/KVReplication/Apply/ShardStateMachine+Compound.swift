@@ -17,6 +17,7 @@ extension ShardStateMachine {
         var known: KnownRows
         var records: [[UInt8]: [UInt8]?]
         var collections: CollectionStage
+        var eventBytes: Int
     }
 
     func savepoint() -> Savepoint {
@@ -27,7 +28,8 @@ extension ShardStateMachine {
             stagedBytes: stagedBytes,
             known: known,
             records: records,
-            collections: collections
+            collections: collections,
+            eventBytes: events.bytes.count
         )
     }
 
@@ -38,6 +40,7 @@ extension ShardStateMachine {
         stagedBytes = savepoint.stagedBytes
         known = savepoint.known
         records = savepoint.records
+        events.rollBack(toByteCount: savepoint.eventBytes)
     }
 
     /// Notes the keys of a compound request, so that earlier commands of the entry leave there what they wrote.
@@ -52,9 +55,11 @@ extension ShardStateMachine {
         case .collect: collections.readsUnnamedKeys = true
         case .transaction(let bytes):
             for inner in try Request.requests(ofTransaction: bytes) { try noteKeys(of: inner) }
-        case .inSession(_, let bytes), .once(_, _, let bytes):
+        case .rows(let fields):
+            for key in try LoggedRows(fields, in: request.slot).keys { note(key) }
+        case .inSession(_, let bytes), .once(_, _, let bytes), .claim(_, let bytes):
             try noteKeys(of: try Request(bytes, from: .logged))
-        case .clear, .openSession, .keepSession, .endSession, .sweepRecord: break
+        case .clear, .openSession, .keepSession, .endSession, .sweepRecord, .settle, .clearDatabases: break
         default: note(request.key)
         }
     }
@@ -75,7 +80,10 @@ extension ShardStateMachine {
         case .endSession(let session): return try endSession(session)
         case .sweepRecord: return try sweepRecord([TabletRows.internalPrefix] + [UInt8](request.key))
         case .collect(let fields): return try collect(fields, in: request.slot)
-        case .program: return failed(Decision.Failure.isCompound.error)
+        case .rows(let fields): return missing.isEmpty ? try store(fields, in: request.slot) : nil
+        case .claim(let stamp, let bytes): return try claim(decoded(bytes), stamp)
+        case .settle(let stamp, let reply): return try settle(stamp, as: reply)
+        case .program, .across: return failed(Decision.Failure.isCompound.error)
         default:
             guard try hasRows(for: request) else { return nil }
             return try performOnKeys(request)
@@ -83,7 +91,7 @@ extension ShardStateMachine {
     }
 
     /// Whether every row that a request on keys needs is at hand; otherwise they are in `missing`.
-    private func hasRows(for request: Request) throws(ApplyError) -> Bool {
+    func hasRows(for request: Request) throws(ApplyError) -> Bool {
         switch request.body {
         case .transaction(let bytes):
             for inner in try decodedTransaction(bytes) { _ = try hasRows(for: inner) }
@@ -92,21 +100,28 @@ extension ShardStateMachine {
             _ = try present(destination)
         case .collection(let collection):
             try collection.forEachKey(first: request.key) { key throws(ApplyError) in _ = try present(key) }
-        case .clear: break
+        case .clear, .clearDatabases: break
         case .check: _ = try present(request.key)
-        default: if Decision.readsRow(request) { _ = try present(request.key) }
+        default: if Decision.readsRow(request) || looksForNewKey(request) { _ = try present(request.key) }
         }
         return missing.isEmpty
     }
 
     /// Does a request on keys whose rows are all at hand.
-    private func performOnKeys(_ request: Request) throws(ApplyError) -> StagedReply {
+    func performOnKeys(_ request: Request) throws(ApplyError) -> StagedReply {
         switch request.body {
         case .transaction(let bytes):
             return try transact(decodedTransaction(bytes), isAllOrNothing: request.flags.contains(.allOrNothing))
-        case .rename(let destination, let options): return try rename(request.key, destination, options)
+        case .rename(let destination, let options):
+            let (revision, isNew) = (staged.revision, !isLive(try row(destination)))
+            let answer = try rename(request.key, destination, options)
+            if demand.contains(.changes), staged.revision != revision {
+                events.append(rename: request.key, to: destination, options, isNew: isNew)
+            }
+            return answer
         case .collection(let collection): return try run(collection, request)
-        case .clear: return clear()
+        case .clear: return clear(nil)
+        case .clearDatabases(let databases): return clear(databases)
         case .get, .head: return read(request, try row(request.key))
         case .check(let condition):
             let row = try row(request.key)
@@ -184,7 +199,7 @@ extension ShardStateMachine {
         return answer
     }
 
-    private func encode(_ answer: StagedReply, tag: UInt64, to bytes: inout [UInt8]) {
+    func encode(_ answer: StagedReply, tag: UInt64, to bytes: inout [UInt8]) {
         arena.withUnsafeBytes { ReplyFormat.append(reply(answer, in: $0), tag: tag, to: &bytes) }
     }
 
@@ -242,23 +257,6 @@ extension ShardStateMachine {
         }
         track(source, 0, removal)
         return answer
-    }
-
-    private func clear() -> StagedReply {
-        staged.revision += 1
-        stagedBytes += 24
-        let (start, end): ([UInt8], [UInt8]) = ([TabletRows.userPrefix], [TabletRows.dataEnd(staged)])
-        batch.deleteRange(start, end)
-        var hash = ContentHash(staged.chainedHash)
-        hash.add(staged.revision)
-        start.withUnsafeBytes { hash.add($0) }
-        end.withUnsafeBytes { hash.add($0) }
-        staged.chainedHash = hash.value
-        // Rows of before would be read from the store again: they are known to be gone.
-        for key in Array(known.keys) { known[key] = .absent }
-        collections.pages = PageChanges()
-        collections.isCleared = true
-        return StagedReply(outcome: .done)
     }
 
     // MARK: Sessions
@@ -323,7 +321,7 @@ extension ShardStateMachine {
         return try parsed(row) { bytes throws(DecodingError) in try self.reply(from: bytes) }
     }
 
-    private func reply(from bytes: UnsafeRawBufferPointer) throws(DecodingError) -> StagedReply {
+    func reply(from bytes: UnsafeRawBufferPointer) throws(DecodingError) -> StagedReply {
         var answer: StagedReply?
         try ReplyFormat.decode(bytes) { _, reply in
             var copy = StagedReply(outcome: reply.outcome)
@@ -432,7 +430,7 @@ extension ShardStateMachine {
     // MARK: Records
 
     /// A record's row as the commands so far left it, nil inside where there is none; nil outside where it must be read first.
-    private func record(_ key: [UInt8]) throws(ApplyError) -> [UInt8]?? {
+    func record(_ key: [UInt8]) throws(ApplyError) -> [UInt8]?? {
         if let row = records[key] { return row }
         if !fetched.isEmpty, let row = fetched.rows[key] {
             records.updateValue(row, forKey: key)
@@ -456,7 +454,7 @@ extension ShardStateMachine {
     }
 
     /// Stages a record's row, or its removal; false where the entry is full.
-    private func write(_ key: [UInt8], _ row: [UInt8]?) -> Bool {
+    func write(_ key: [UInt8], _ row: [UInt8]?) -> Bool {
         let size = key.count + (row?.count ?? 0) + 24
         guard stagedBytes == 0 || stagedBytes + size <= Limits.batchBytesMax else { return false }
         stagedBytes += size
@@ -475,7 +473,7 @@ extension ShardStateMachine {
         return try parsed(row) { bytes throws(DecodingError) in try SessionRecord(bytes) }
     }
 
-    private func parsed<Value>(
+    func parsed<Value>(
         _ row: [UInt8],
         _ parse: (UnsafeRawBufferPointer) throws(DecodingError) -> Value
     ) throws(ApplyError) -> Value {

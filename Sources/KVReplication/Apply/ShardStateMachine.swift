@@ -61,6 +61,10 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     /// With fewer keys, too few searches overlap to pay for searching twice.
     private static var announcedReadsMin: Int { 6 }
     var plantedBugs: PlantedBugs = []
+    /// The events that this entry shall record, and those that it has recorded.
+    var demand: EventDemand = []
+    var events = KeyEvents()
+    var expiring: [DueKeys.Key] = []
     var replies: [StagedReply] = []
     /// Why replies of this entry failed.
     var faults: [ServiceError] = []
@@ -79,12 +83,29 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         staged = mark
     }
 
+    /// The state from which a worker can make a twin.
+    struct Seed: Sendable {
+        let shard: ShardID
+        let store: Store
+        let mark: TabletMark
+        let plantedBugs: PlantedBugs
+    }
+
+    /// Home scheduler only.
+    var seed: Seed { Seed(shard: shard, store: store, mark: mark, plantedBugs: plantedBugs) }
+
+    /// Any thread.
+    init(twinOf seed: Seed) {
+        (shard, store, mark, staged) = (seed.shard, seed.store, seed.mark, seed.mark)
+        (plantedBugs, isOnWorker) = (seed.plantedBugs, true)
+    }
+
     /// A machine in the same state for a worker, which can prepare an entry there while this one applies nothing.
     ///
     /// Home scheduler only.
     func twin() -> ShardStateMachine {
-        let twin = ShardStateMachine(shard: shard, store: store, epoch: mark.epoch)
-        (twin.mark, twin.commands, twin.plantedBugs, twin.isOnWorker) = (mark, commands, plantedBugs, true)
+        let twin = ShardStateMachine(twinOf: seed)
+        (twin.commands, twin.demand) = (commands, demand)
         return twin
     }
 
@@ -143,6 +164,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     /// Forgets what was staged, and starts on an entry.
     func begin(_ entry: EntryStamp) {
         collections = CollectionStage()
+        if !events.isEmpty { (events, expiring) = (KeyEvents(), []) }
         batch.removeAll()
         stagedBytes = 0
         arena.removeAll(keepingCapacity: arena.capacity <= Self.arenaBytesKept)
@@ -161,7 +183,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         if case .failure = prepared { fetched = FetchedRows() }
         let entry = try prepared.get()
         (staged, batch, arena, replies, faults) = (entry.mark, entry.batch, entry.arena, entry.replies, entry.faults)
-        collections.pages = entry.pages
+        (collections.pages, events, expiring) = (entry.pages, entry.events, entry.expiring)
         return .ready
     }
 
@@ -230,7 +252,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
             }
         }
         for position in commands.indices where isServed(commands[position]) {
-            if Decision.readsRow(requests[position]) {
+            if Decision.readsRow(requests[position]) || looksForNewKey(requests[position]) {
                 let key = BorrowedKey(requests[position].key)
                 // A thousand long values that are only removed must not all come into memory.
                 if Decision.readsValue(requests[position]) {
@@ -279,6 +301,8 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         if readsRow {
             guard let present = try present(request.key) else { return }
             row = present
+        } else if looksForNewKey(request) {
+            _ = try present(request.key)
         }
         // Rows are missing: the rest of the entry is only asked for what else it needs.
         guard missing.isEmpty else { return }
@@ -328,6 +352,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
                 )
             }
         }
+        if demand.contains(.changes), answer.changed { recordEvents(of: request, answer) }
         if isTracked, answer.changed {
             track(request.key, rowCount, answer, kind: kind)
             // The new value is the answer.

@@ -100,10 +100,8 @@ package struct Sweeper: Sendable {
                 position = TabletRows.key(walk.userKey)
                 return (found, false)
             }
-            let stored = try walk.row()
-            if stored.isExpired(at: time) || stored.kind.hasExpiredFields(at: time) {
-                let hash = stored.isExpired(at: time) ? nil : stored.kind
-                found.append(Expired(key: [UInt8](walk.userKey), version: stored.version, fieldsOf: hash))
+            if let expired = Expired(walk.userKey, try walk.row(), at: time) {
+                found.append(expired)
                 foundBytes += walk.userKey.count
             }
             rows += 1
@@ -111,5 +109,24 @@ package struct Sweeper: Sendable {
         }
         position = [TabletRows.userPrefix]
         return (found, true)
+    }
+}
+
+extension Sweeper.Expired {
+    /// Nil unless the key, or one of its fields, has expired.
+    init?(_ key: UnsafeRawBufferPointer, _ stored: StoredValue, at time: UInt64) {
+        guard stored.isExpired(at: time) || stored.kind.hasExpiredFields(at: time) else { return nil }
+        self.init(key: [UInt8](key), version: stored.version, fieldsOf: stored.isExpired(at: time) ? nil : stored.kind)
+    }
+}
+
+extension EntryBuilder {
+    /// Adds the removal of a key, or of its expired fields.
+    mutating func append(_ expired: Sweeper.Expired, shard: ShardID, epoch: Epoch) {
+        if let hash = expired.fieldsOf {
+            appendPurge(expired.key, isSpread: hash.isSpread, shard: shard, epoch: epoch)
+        } else {
+            appendSweep(expired.key, version: expired.version, shard: shard, epoch: epoch)
+        }
     }
 }

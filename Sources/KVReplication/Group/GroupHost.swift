@@ -117,9 +117,22 @@ package protocol GroupObserver: AnyObject {
     func taking(_ shard: ShardID, _ epoch: Epoch, by group: GroupID) -> ShardTaking
     /// A request whose shard moves, or has moved: nothing was done.
     func shardMoves(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin)
+    /// The shard map as it is now, for the lane; nil if there is none.
+    var shardLocator: ShardLocator? { get }
+    /// The lane ran this many requests that used keys of several slots.
+    func spannedSlots(_ group: GroupReplica, count: Int)
+    /// The events that leaders shall record.
+    var eventDemand: EventDemand { get }
+    /// The leader has applied an entry with these events, and answered its writers.
+    func keysChanged(_ group: GroupReplica, _ events: KeyEvents)
 }
 
 extension GroupObserver {
+    package var shardLocator: ShardLocator? { nil }
+    package func spannedSlots(_ group: GroupReplica, count: Int) {}
+    package var eventDemand: EventDemand { [] }
+    package func keysChanged(_ group: GroupReplica, _ events: KeyEvents) {}
+
     /// Nothing is ever frozen here.
     package func source(of shard: ShardID, _ epoch: Epoch, in group: GroupID) -> ShardSource { .awaited }
     /// Nobody takes anything over.

@@ -4,7 +4,7 @@ extension RequestBatch {
     /// Adds a command on collections, with the `count` arguments that follow its name.
     ///
     /// The reply has the outcome `result`, and the type, version and expiry of the first key after the command.
-    /// - Precondition: the command accepts that many arguments, and its keys are in one slot. Every receiver refuses it otherwise.
+    /// - Precondition: the command accepts that many arguments, and its keys are in one slot unless `makeLastSpanSlots` follows. Every receiver refuses it otherwise.
     package mutating func collection(
         _ command: CollectionCommand,
         count: Int,
@@ -25,7 +25,8 @@ extension RequestBatch {
             for index in 0..<count { bytes.append(lengthPrefixed: argument(index)) }
         }
         items[items.count - 1].consistency = consistency
-        markLastAsCollection()
+        items[items.count - 1].usesCollections = true
+        requireForLast(command.featureLevel)
     }
 
     /// Adds a command on collections from owned arguments.
@@ -59,22 +60,17 @@ extension RequestBatch {
     /// Adds a program that the leader runs; `key` is any of its keys.
     package mutating func program(_ program: [UInt8], key: UnsafeRawBufferPointer, tag: UInt64) {
         add(.program, [], key, Slot(key: key), tag: tag) { $0.append(contentsOf: program) }
-        markLastAsCollection()
+        requireForLast(FeatureLevel.applications)
     }
 
-    mutating func markLastAsCollection() {
-        items[items.count - 1].usesCollections = true
-        usesCollections = true
-    }
-
-    /// Takes out the requests that use collections, with all requests that are joined to them; `refuse` hears of each.
-    package func withoutCollections(refuse: (_ tag: UInt64) -> Void) -> RequestBatch {
+    /// Takes out the requests that need a higher feature level, with all requests that are joined to them; `refuse` hears of each.
+    package func limited(toLevel level: UInt8, refuse: (_ tag: UInt64) -> Void) -> RequestBatch {
         var rest = RequestBatch()
         rest.redirects = redirects
         var start = 0
         while start < items.count {
             let end = items[(start + 1)...].firstIndex { !$0.joinsPrevious } ?? items.count
-            if items[start..<end].contains(where: \.usesCollections) {
+            if items[start..<end].contains(where: { $0.featureLevel > level }) {
                 for item in items[start..<end] { refuse(item.tag) }
             } else {
                 append(start..<end, to: &rest)
@@ -86,10 +82,10 @@ extension RequestBatch {
 }
 
 extension Request {
-    /// Whether only nodes that know collections can decode it.
+    /// Whether it holds a command on collections.
     var usesCollections: Bool {
         switch body {
-        case .collection, .program: true
+        case .collection: true
         case .transaction(let inner):
             (try? Self.requests(ofTransaction: inner))?.contains(where: \.usesCollections) == true
         case .inSession(_, let inner), .once(_, _, let inner):

@@ -24,7 +24,7 @@ extension Request {
         case .transaction:
             let start = reader.offset
             let inner = try reader.readBytes(reader.remaining)
-            if origin == .submitted { try checkTransaction(inner, slot, at: start) }
+            if origin != .logged { try checkTransaction(inner, slot, origin, at: start) }
             return .transaction(inner)
         case .inSession:
             let stamp = SessionStamp(
@@ -49,6 +49,11 @@ extension Request {
         case .readOn: return .readOn(try reader.readLittleEndian())
         case .program: return .program(try reader.readBytes(reader.remaining))
         case .collect: return .collect(try reader.readBytes(reader.remaining))
+        case .across: return try readAcross(&reader, slot, origin)
+        case .claim: return try readClaim(&reader, slot, origin)
+        case .settle: return try readSettle(&reader)
+        case .clearDatabases: return .clearDatabases(DatabaseSet(rawValue: try reader.readLittleEndian()))
+        case .rows: return .rows(try reader.readBytes(reader.remaining))
         case .sweepRecord: return .sweepRecord
         case .shardOrder: return .shardOrder(try readShardOrder(&reader))
         default: return .clear
@@ -96,7 +101,7 @@ extension Request {
         let options = RenameOptions(rawValue: try reader.readByte())
         guard options.isSubset(of: .known) else { throw .invalid(offset: start, what: "rename \(options.rawValue)") }
         let destination = try reader.readLengthPrefixed()
-        guard destination.count <= Limits.keyBytesMax, origin == .logged || Slot(key: destination) == slot else {
+        guard destination.count <= Limits.keyBytesMax, origin != .submitted || Slot(key: destination) == slot else {
             throw .invalid(offset: start, what: "a destination of \(destination.count) bytes")
         }
         return .rename(to: destination, options)
@@ -131,15 +136,19 @@ extension Request {
     private static func checkTransaction(
         _ bytes: UnsafeRawBufferPointer,
         _ slot: Slot,
+        _ origin: Origin,
         at start: Int
     ) throws(DecodingError) {
         var count = 0
         var reader = ByteReader(bytes)
         while !reader.isAtEnd {
             let inner = try reader.readLengthPrefixed()
-            guard let number = inner.first, let operation = Operation(rawValue: number), operation.mayBeInTransaction
+            guard let number = inner.first, let operation = Operation(rawValue: number),
+                operation.mayBeInTransaction
+                    || (origin == .spanning && [.across, .program, .transaction].contains(operation))
             else { throw .invalid(offset: start, what: "a request that is not allowed in a transaction") }
-            guard try Request(inner, from: .submitted).slot == slot else {
+            let request = try Request(inner, from: operation == .across ? .spanning : .submitted)
+            guard origin != .submitted || request.slot == slot else {
                 throw .invalid(offset: start, what: "keys of different slots in a transaction")
             }
             count += 1
@@ -167,9 +176,11 @@ extension Request {
         // What does not read is refused where it is to be done.
         guard let request = try? Request(bytes, from: .logged) else { return false }
         switch request.body {
-        case .delete, .clear, .sweep, .sweepRecord, .openSession, .keepSession, .endSession: return true
-        case .collection(let collection): return collection.command.isRemoval
-        case .inSession(_, let inner), .once(_, _, let inner): return isRemoval(inner)
+        case .delete, .clear, .sweep, .sweepRecord, .openSession, .keepSession, .endSession, .clearDatabases, .settle:
+            return true
+        case .collection(let collection): return collection.command.isRemoval || !collection.command.isWrite
+        case .inSession(_, let inner), .once(_, _, let inner), .claim(_, let inner), .across(let inner):
+            return isRemoval(inner)
         case .transaction(let inner):
             guard let requests = try? requests(ofTransaction: inner) else { return false }
             return requests.allSatisfy {

@@ -28,6 +28,11 @@ package struct Request {
         case openSession(UInt64, lifeMilliseconds: UInt64)
         case keepSession(UInt64)
         case endSession(UInt64)
+        case across(UnsafeRawBufferPointer)
+        case claim(ClaimStamp, UnsafeRawBufferPointer)
+        /// The reply is in the form of `ReplyFormat`.
+        case settle(ClaimStamp, reply: UnsafeRawBufferPointer)
+        case clearDatabases(DatabaseSet)
         /// Internal.
         case advanceTime
         /// Internal: remove if expired and of this version.
@@ -38,6 +43,8 @@ package struct Request {
         case shardOrder(ShardOrder)
         /// Internal: the fields as the collector wrote them.
         case collect(UnsafeRawBufferPointer)
+        /// Internal: the fields as the lane wrote them.
+        case rows(UnsafeRawBufferPointer)
     }
 
     /// Where bytes come from, which decides what is believed of them.
@@ -46,6 +53,10 @@ package struct Request {
         case submitted
         /// An entry of the log, whose checksum was verified and whose requests were checked when they were submitted.
         case logged
+        /// Like `submitted`, but inside `across`: further keys may be in other slots.
+        case spanning
+        /// Like `spanning`, but inside a transaction that spans slots: nothing may nest further.
+        case nested
     }
 
     /// What it does.
@@ -103,7 +114,8 @@ package struct Request {
         case .sweep: body = .sweep(version: try reader.readVarint())
         case .collectionRead, .collectionWrite:
             let request = try CollectionRequest(&reader)
-            guard origin == .logged || request.agrees(with: operation, key, self.slot) else {
+            guard origin == .logged || request.agrees(with: operation, key, self.slot, spans: origin != .submitted)
+            else {
                 throw .invalid(offset: 0, what: "a header that contradicts \(request.command.name)")
             }
             body = .collection(request)

@@ -27,7 +27,7 @@ extension RequestBatch {
 
     /// Adds a move of a value, with its expiry, to another key.
     ///
-    /// - Precondition: both keys have one slot, or every receiver refuses it.
+    /// - Precondition: both keys have one slot, or `makeLastSpanSlots` follows.
     package mutating func rename(
         _ key: UnsafeRawBufferPointer,
         to destination: UnsafeRawBufferPointer,
@@ -38,6 +38,7 @@ extension RequestBatch {
             $0.append(options.rawValue)
             $0.append(lengthPrefixed: destination)
         }
+        if destination.hasDatabasePrefix { requireForLast(FeatureLevel.applications) }
     }
 
     /// Adds a condition of the transaction that is made next.
@@ -80,14 +81,36 @@ extension RequestBatch {
         precondition(first < items.count, "no item \(first) of \(items.count)")
         let slot = items[first].slot
         guard items[first...].allSatisfy({ $0.slot == slot }) else { return false }
+        join(from: first, in: slot, flags: flags, tag: tag)
+        return true
+    }
+
+    mutating func join(from first: Int, in slot: Slot, flags: RequestFlags, tag: UInt64) {
         let body = transactionBody(items[first...])
         let isView = flags.contains(.allOrNothing) && onlyReads(from: first)
-        let hasCollections = items[first...].contains(where: \.usesCollections)
+        let needs = Needs(items[first...])
         removeItems(from: first)
         addKeyless(.transaction, slot, flags: flags, tag: tag) { $0.append(contentsOf: body) }
         items[items.count - 1].isWrite = !isView
-        if hasCollections { markLastAsCollection() }
-        return true
+        pass(needs)
+    }
+
+    /// The properties that a request takes from the requests inside it.
+    private struct Needs {
+        var usesCollections = false
+        var featureLevel: UInt8 = 0
+
+        init(_ items: ArraySlice<Item>) {
+            for item in items {
+                usesCollections = usesCollections || item.usesCollections
+                featureLevel = max(featureLevel, item.featureLevel)
+            }
+        }
+    }
+
+    private mutating func pass(_ needs: Needs) {
+        items[items.count - 1].usesCollections = needs.usesCollections
+        requireForLast(needs.featureLevel)
     }
 
     /// How many transactions `joinAsChain` would make.
@@ -100,17 +123,17 @@ extension RequestBatch {
     /// Each joins the one before, so that they stand in one log entry where their shards are of one group. Their tags are `tag` and
     /// those that follow it. Their replies, one after the other, are those of the requests.
     package mutating func joinAsChain(from first: Int, tag: UInt64) {
-        var links: [(slot: Slot, body: [UInt8], hasCollections: Bool)] = []
+        var links: [(slot: Slot, body: [UInt8], needs: Needs)] = []
         var rest = items[first...]
         while let head = rest.first {
             let run = rest.prefix { $0.slot == head.slot }
-            links.append((head.slot, transactionBody(run), run.contains(where: \.usesCollections)))
+            links.append((head.slot, transactionBody(run), Needs(run)))
             rest = rest.dropFirst(run.count)
         }
         removeItems(from: first)
         for (index, link) in links.enumerated() {
             addKeyless(.transaction, link.slot, tag: tag + UInt64(index)) { $0.append(contentsOf: link.body) }
-            if link.hasCollections { markLastAsCollection() }
+            pass(link.needs)
             guard index > 0 else { continue }
             items[items.count - 1].joinsPrevious = true
             joins = true
@@ -153,16 +176,20 @@ extension RequestBatch {
         }
     }
 
-    private mutating func wrapLast(_ operation: Operation, tag: UInt64?, _ header: (inout [UInt8]) -> Void) {
+    mutating func wrapLast(_ operation: Operation, tag: UInt64?, _ header: (inout [UInt8]) -> Void) {
         guard let last = items.last else { preconditionFailure("the batch is empty") }
-        precondition(last.operation.mayBeOnce, "\(last.operation) cannot be in a session")
+        precondition(
+            last.operation.mayBeOnce || operation == .across || operation == .claim,
+            "\(last.operation) cannot be in a session"
+        )
+        let needs = Needs(items.suffix(1))
         let inner = Array(bytes[Int(last.offset)...])
         removeItems(from: items.count - 1)
         addKeyless(operation, last.slot, tag: tag ?? last.tag) {
             header(&$0)
             $0.append(contentsOf: inner)
         }
-        if last.usesCollections { markLastAsCollection() }
+        pass(needs)
     }
 
     private mutating func addKeyless(

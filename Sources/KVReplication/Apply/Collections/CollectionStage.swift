@@ -18,8 +18,9 @@ struct CollectionStage {
     var pages = PageChanges()
     /// The size of the changed pages and of the deferred rows of keys.
     var byteCount = 0
-    /// Whether all keys were removed, so that the store's rows no longer count.
-    var isCleared = false
+    /// The keys and pages that were removed together, so that the store's rows no longer count.
+    var cleared = DatabaseSet.none
+    var arePagesCleared = false
     /// Deferred rows from this offset of the arena on may be overwritten in place; a savepoint needs those before it.
     var arenaFloor = 0
     var workBytes = 0
@@ -31,7 +32,7 @@ struct CollectionStage {
 
     mutating func goBack(to earlier: CollectionStage, keepsPages: Bool) {
         if !keepsPages { (pages, byteCount) = (earlier.pages, earlier.byteCount) }
-        isCleared = earlier.isCleared
+        (cleared, arePagesCleared) = (earlier.cleared, earlier.arePagesCleared)
     }
 }
 
@@ -43,6 +44,8 @@ struct PreparedEntry: Sendable {
     let arena: [UInt8]
     let replies: [StagedReply]
     let faults: [ServiceError]
+    let events: KeyEvents
+    let expiring: [DueKeys.Key]
 }
 
 extension PageKey {

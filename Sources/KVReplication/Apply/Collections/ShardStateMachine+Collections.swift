@@ -45,6 +45,7 @@ extension ShardStateMachine {
         var context = CommandContext(time: staged.loggedTime)
         context.revision = staged.revision
         context.secret = mark.chainedHash
+        context.recordsEvents = demand.contains(.changes)
         let workBytesMax =
             collections.workBytesMax ?? (isOnWorker ? .max : CollectionStage.homeWorkBytesMax(commands.count))
         context.interruptionBytes = workBytesMax - collections.workBytes
@@ -90,14 +91,15 @@ extension ShardStateMachine: CollectionRows {
                 let bytes = arena.withUnsafeBytes { Array(UnsafeRawBufferPointer(rebasing: $0[row.bytes])) }
                 return KeyRow(kind: row.kind, expiresAt: row.expiresAt, bytes: bytes)
             }
-            return collections.isCleared ? nil : try reader.keyRow(key, memoryOnly: !isOnWorker)
+            return collections.cleared.rawValue != 0 && collections.cleared.contains(Database(of: key))
+                ? nil : try reader.keyRow(key, memoryOnly: !isOnWorker)
         }
     }
 
     @_specialize(where Store == Tablet)
     package func page(_ key: PageKey) throws -> [UInt8]? {
         if let page = collections.pages[key] { return page }
-        return collections.isCleared ? nil : try reader.page(key, memoryOnly: !isOnWorker)
+        return collections.arePagesCleared ? nil : try reader.page(key, memoryOnly: !isOnWorker)
     }
 }
 

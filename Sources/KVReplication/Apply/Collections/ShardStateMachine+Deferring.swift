@@ -21,6 +21,11 @@ extension ShardStateMachine {
             (row?.bytes ?? []).withUnsafeBytes { deferWrite($0, row?.kind, row?.expiresAt ?? 0, at: index(of: key)) }
         }
         staged.revision = max(staged.revision, lastID)
+        guard demand.contains(.changes) else { return true }
+        events.append(changes.events)
+        for (key, row) in changes.keys where row?.kind.firstFieldExpiry ?? 0 != 0 {
+            key.withUnsafeBytes { expectExpiry(of: $0, at: row?.kind.firstFieldExpiry ?? 0) }
+        }
         return true
     }
 
@@ -43,6 +48,10 @@ extension ShardStateMachine {
             deferWrite(UnsafeRawBufferPointer(rebasing: bytes[..<added.size]), added.kind, answer.expiresAt, at: index)
         }
         collections.workBytes += added.size
+        if demand.contains(.changes), let event = collection.command.usualEvent {
+            if !isLive { events.append(.new, key) }
+            events.append(event, key)
+        }
         let start = arena.count
         arena.append(token: .integer(Int64(added.number)))
         (answer.version, answer.value) = (staged.revision, start..<arena.count)

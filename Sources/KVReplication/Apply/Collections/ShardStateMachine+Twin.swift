@@ -15,7 +15,16 @@ extension ShardStateMachine {
             guard case .ready = preparation else { preconditionFailure("a twin came to \(preparation)") }
             let pages = collections.pages
             return .success(
-                PreparedEntry(mark: staged, batch: batch, pages: pages, arena: arena, replies: replies, faults: faults)
+                PreparedEntry(
+                    mark: staged,
+                    batch: batch,
+                    pages: pages,
+                    arena: arena,
+                    replies: replies,
+                    faults: faults,
+                    events: events,
+                    expiring: expiring
+                )
             )
         } catch {
             return .failure(error)
@@ -38,11 +47,11 @@ extension ShardStateMachine {
     /// SAFETY: the request's bytes must live as long as the twin.
     func trial(_ request: Request, workEnd: Int, _ body: (borrowing Reply) -> Void) throws(ApplyError) -> Bool? {
         collections.workBytesMax = workEnd - arena.count
-        let revision = staged.revision
+        let before = (staged.revision, staged.chainedHash)
         do { try noteKeys(of: request) } catch { throw .unreadableEntry(index: staged.appliedIndex, error) }
         guard let answer = try perform(request) else { preconditionFailure("a twin lacks a row") }
         guard !exchange(&collections.needsWorker, with: false), trialWork <= workEnd else { return nil }
         arena.withUnsafeBytes { body(reply(answer, in: $0)) }
-        return staged.revision != revision
+        return (staged.revision, staged.chainedHash) != before
     }
 }

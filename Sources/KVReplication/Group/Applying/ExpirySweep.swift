@@ -20,7 +20,8 @@ struct ExpirySweep {
     /// Whether the last round found so many keys that the next round stays in the same shard.
     private(set) var hasBacklog = false
     /// Advances along with the sweep, on the same worker.
-    var census = KeyCensus()
+    var census = TypeCensus()
+    var due = DueKeys()
     private var shardsVisited = 0
     private var sweepers: [ShardID: Sweeper] = [:]
     private var collectors: [ShardID: Collector] = [:]

@@ -74,6 +74,8 @@ extension GroupReplica {
         let origins = pipeline.origins ?? []
         var moving: Set<Int> = []
         let shift = origins.isEmpty ? MomentShift(milliseconds: 0) : momentShift
+        let (shards, demand) = (machine as? ShardGroupMachine, core.role == .leader ? observer?.eventDemand ?? [] : [])
+        shards?.record(demand)
         let transactions = shift.milliseconds > 0 ? transactions(in: entry) : []
         do {
             let outcome = try machine.apply(entry, wantsReplies: !origins.isEmpty) { position, reply in
@@ -97,6 +99,10 @@ extension GroupReplica {
         }
         pipeline.commandsApplied()
         if !moving.isEmpty { returnMoving(moving, entry, origins) }
+        if !demand.isEmpty, let (events, expiring) = shards?.takeEvents() {
+            for key in expiring { expirySweep.due.add(key) }
+            if !events.isEmpty { observer?.keysChanged(self, events) }
+        }
         return true
     }
 

@@ -12,9 +12,10 @@ extension GroupReplica {
     ///
     /// Calls with `isGoingOn` may come five times as often. They only continue a shard that had many expired keys.
     package func sweep(on workers: any WorkerPool, isGoingOn: Bool = false) {
+        if !expirySweep.due.isEmpty { sweepDueKeys() }
         if isGoingOn, !expirySweep.hasBacklog { return }
         // If this replica leads again, it must not report what it counted long before.
-        if core.role != .leader { expirySweep.census = KeyCensus() }
+        if core.role != .leader { expirySweep.census = TypeCensus() }
         guard core.role == .leader, stopReason == nil, !expirySweep.isRunning,
             let shards = machine as? ShardGroupMachine
         else {
@@ -51,17 +52,40 @@ extension GroupReplica {
         expirySweep.endRound(in: shard, found)
         guard let found, core.role == .leader, stopReason == nil else { return }
         var (entry, orphans) = (EntryBuilder(), EntryBuilder())
-        for expired in found.keys {
-            if let hash = expired.fieldsOf {
-                entry.appendPurge(expired.key, isSpread: hash.isSpread, shard: shard, epoch: epoch)
-            } else {
-                entry.appendSweep(expired.key, version: expired.version, shard: shard, epoch: epoch)
-            }
-        }
+        for expired in found.keys { entry.append(expired, shard: shard, epoch: epoch) }
         for record in found.records { entry.appendSweep(record: record, shard: shard, epoch: epoch) }
         for orphan in found.orphans { orphans.append(orphan, shard: shard, epoch: epoch) }
         counters.collections += UInt64(found.orphans.count)
         for payload in [entry.take(), orphans.take()] where !payload.isEmpty { proposeUpkeep(payload) }
+    }
+
+    /// Looks at the keys that were expected to expire by now, and logs the removal of those that have.
+    private func sweepDueKeys() {
+        guard core.role == .leader, stopReason == nil, let shards = machine as? ShardGroupMachine else {
+            expirySweep.due = DueKeys()
+            return
+        }
+        let time = logTime
+        let keys = expirySweep.due.take(at: time)
+        guard !keys.isEmpty else { return }
+        host.scanners.submit { [weak self, home = host.home, seeds = shards.seeds] in
+            var entry = EntryBuilder()
+            for due in keys {
+                guard let seed = seeds[due.shard] else { continue }
+                let reader = ShardReader(shard: due.shard, store: seed.store)
+                // The sweeper reports nothing about an unreadable row either.
+                _ = try? due.key.withUnsafeBytes { key in
+                    try reader.withRow(key, false) { row in
+                        guard let expired = (try? StoredValue(row)).flatMap({ Sweeper.Expired(key, $0, at: time) })
+                        else { return }
+                        entry.append(expired, shard: due.shard, epoch: seed.mark.epoch)
+                    }
+                }
+            }
+            home.execute { [weak self, payload = entry.take()] in
+                if let self, core.role == .leader, stopReason == nil, !payload.isEmpty { proposeUpkeep(payload) }
+            }
+        }
     }
 
     /// Proposes a sweep or a collection; if the log refuses the entry, a later round finds the same rows again.

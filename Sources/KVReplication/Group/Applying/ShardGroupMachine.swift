@@ -78,10 +78,17 @@ package final class ShardGroupMachine: GroupStateMachine {
     /// Frees the data of shards that have left the group.
     package func discardReleased() { activeTablets.removeAll { $0.tablet.discardIfReleased() } }
 
-    /// A machine for a worker to try requests on; nil if the shard is not served under this epoch.
-    func twin(of shard: ShardID, _ epoch: Epoch) -> ShardStateMachine<Tablet>? {
-        serves(shard, epoch) ? applier[shard]?.twin() : nil
+    /// The shards that are served here, for a worker to try requests on.
+    var seeds: [ShardID: ShardStateMachine<Tablet>.Seed] {
+        var seeds = [ShardID: ShardStateMachine<Tablet>.Seed](minimumCapacity: tablets.count)
+        for machine in applier.shards where machine.serves(machine.mark.epoch) { seeds[machine.shard] = machine.seed }
+        return seeds
     }
+
+    /// Says which events the next entries shall record.
+    func record(_ demand: EventDemand) { applier.demand = demand }
+
+    func takeEvents() -> (events: KeyEvents, expiring: [DueKeys.Key]) { applier.takeEvents() }
 
     /// Whether requests that were routed by `epoch` are served here now.
     package func serves(_ shard: ShardID, _ epoch: Epoch) -> Bool { applier[shard]?.serves(epoch) ?? false }

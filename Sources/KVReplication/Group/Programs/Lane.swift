@@ -20,7 +20,8 @@ struct Lane {
     /// Queues a program, or refuses it if the lane is full.
     mutating func add(_ program: HeldRequest) {
         guard waiting.count < Self.countMax, waitingBytes + program.bytes.count <= Self.bytesMax else {
-            let text = "\(waiting.count) scripts are already waiting; try again, or reduce the load"
+            let text =
+                "\(waiting.count) scripts or requests over several slots are already waiting; try again, or reduce the load"
             return program.origin.fail(ServiceError(.overloaded, text))
         }
         waiting.append(program)
@@ -53,7 +54,7 @@ struct Lane {
             if program.origin.deadline > now {
                 add(program)
             } else {
-                program.origin.fail(ServiceError(.overloaded, "the script did not get its turn in time; try again"))
+                program.origin.fail(ServiceError(.overloaded, "the request did not get its turn in time; try again"))
             }
         }
     }

@@ -18,7 +18,7 @@ extension GroupReplica {
             guard pressure.admitWrite(fits: fits, joinsPrevious: request.item.joinsPrevious) else {
                 return origin.fail(writeRefusal)
             }
-            if request.item.operation == .program {
+            if request.item.operation.isCompound, Request.isForLane(request.bytes, request.item.operation) {
                 lane.add(HeldRequest(request, origin))
             } else {
                 proposals.add(request, origin: origin)

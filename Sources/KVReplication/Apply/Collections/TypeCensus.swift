@@ -23,7 +23,7 @@ package struct KeyCounts: Sendable, Equatable {
 ///
 /// Writes continue during a pass, so the result is an estimate. A pass skips shards that have not changed, and a group that never
 /// stored a collection is not read at all.
-struct KeyCensus: Sendable {
+struct TypeCensus: Sendable {
     /// The remaining work of a round.
     struct Budget {
         var rows = 10_000
@@ -57,7 +57,7 @@ struct KeyCensus: Sendable {
     private mutating func advance<Store: RowStore>(_ shards: [PinnedShard<Store>], _ budget: Budget) throws(ApplyError)
     {
         guard shards.contains(where: { $0.mark.flags.contains(.holdsCollections) }) else {
-            self = KeyCensus()
+            self = TypeCensus()
             return
         }
         guard roundsToRest == 0 else {
@@ -101,7 +101,7 @@ private struct ShardCount: Sendable {
     /// Returns whether it reached the shard's end.
     mutating func advance<Store: RowStore>(
         _ pinned: PinnedShard<Store>,
-        _ budget: inout KeyCensus.Budget
+        _ budget: inout TypeCensus.Budget
     ) throws(ApplyError) -> Bool {
         guard !budget.isSpent else { return false }
         var reader = pinned.reader

@@ -3,11 +3,11 @@ import KVController
 package import KVService
 import Synchronization
 
-// An older program cannot apply a log entry that uses collections. So the first such write waits here until every member has
+// An older program cannot apply a log entry with newer requests. So the first such write waits here until every member has
 // confirmed its version and group 0 has raised the feature level.
 
-/// Batches that wait for the feature level of collections, with the later batches of the same clients behind them.
-struct CollectionGate {
+/// Batches that wait for a higher feature level, with the later batches of the same clients behind them.
+struct FeatureGate {
     typealias Waiting = (batch: RequestBatch, sink: any ReplySink, until: UInt64)
 
     var waiting: [Waiting] = []
@@ -19,16 +19,20 @@ struct CollectionGate {
 }
 
 extension Node {
-    package static let levelOfCollections: UInt32 = 4
-    private static let feature = "hashes, lists, sets, sorted sets and bit commands"
+    package var featureLevel: UInt8 { clusterLevel.load(ordering: .relaxed) }
 
-    package var hasCollections: Bool { allowsCollections.load(ordering: .relaxed) }
+    private static func features(ofLevel level: UInt8) -> String {
+        level <= FeatureLevel.collections
+            ? "hashes, lists, sets, sorted sets and bit commands"
+            : "keys of several slots, scripts at the leader, blocking commands, streams and databases"
+    }
 
     /// Lets this node's leaders run programs.
     package func setProgramRunner(_ runner: any ProgramRunner) { onHome { [self] in host.programRunner = runner } }
 
     func noteFeatureLevel() {
-        allowsCollections.store(controller.state.featureLevel >= Self.levelOfCollections, ordering: .relaxed)
+        clusterLevel.store(UInt8(clamping: controller.state.featureLevel), ordering: .relaxed)
+        dividedMap.withLock { $0 = controller.state.hasFurtherGroups ? controller.state.shardMap : nil }
     }
 
     /// Whether the batch was kept, or handled here.
@@ -46,29 +50,36 @@ extension Node {
 
     /// Reads change nothing, so they pass without raising the level, unless they could reach an older node.
     private func mustWait(_ batch: borrowing RequestBatch) -> Bool {
-        guard batch.usesCollections, !hasCollections, !settings.plantedBugs.contains(.logsCollectionsEarly) else {
+        guard batch.featureLevel > featureLevel, !settings.plantedBugs.contains(.logsCollectionsEarly) else {
             return false
         }
-        return batch.items.contains { $0.usesCollections && $0.isWrite }
-            || connected.values.contains { $0.featureLevel < Self.levelOfCollections }
+        return batch.items.contains { $0.featureLevel > featureLevel && $0.isWrite }
+            || connected.values.contains { $0.featureLevel < batch.featureLevel }
     }
 
     /// Routes the batches that may pass now, refuses those that have waited too long, and asks for the level.
     func retryGate() {
         guard !gate.isEmpty else { return }
         let now = clock.monotonicNanoseconds
-        let command = Result { () throws(ServiceError) in try rise(to: Self.levelOfCollections, for: Self.feature) }
+        func raising(for batch: borrowing RequestBatch) -> Result<ControllerCommand, ServiceError> {
+            let level = batch.featureLevel
+            return Result { () throws(ServiceError) in try rise(to: UInt32(level), for: Self.features(ofLevel: level)) }
+        }
         for (batch, sink, until) in exchange(&gate.waiting, with: []) {
             if gate.holds(sink) || (mustWait(batch) && until > now && retirement == nil) {
                 gate.waiting.append((batch, sink, until))
             } else if mustWait(batch), retirement == nil {
-                let error = if case .failure(let refusal) = command { refusal } else { noLeaderError }
-                routePastGate(batch.withoutCollections { sink.complete($0, .failed(error)) }, to: sink)
+                let error = if case .failure(let refusal) = raising(for: batch) { refusal } else { noLeaderError }
+                routePastGate(batch.limited(toLevel: featureLevel) { sink.complete($0, .failed(error)) }, to: sink)
             } else {
                 routePastGate(batch, to: sink)
             }
         }
-        if !gate.isEmpty, case .success(let command) = command { tellController(command) }
+        for level in Set(gate.waiting.map(\.batch.featureLevel)).sorted() where level > featureLevel {
+            if let command = try? rise(to: UInt32(level), for: Self.features(ofLevel: level)) {
+                tellController(command)
+            }
+        }
         turnEnd.ask()
     }
 }

@@ -1,0 +1,7 @@
+/// The feature levels on which requests depend. docs/formats/versions.md
+package enum FeatureLevel {
+    /// Hashes, lists, sets, sorted sets and bit commands.
+    package static let collections: UInt8 = 4
+    /// Requests over several slots, programs, blocking commands, streams, databases and messages.
+    package static let applications: UInt8 = 5
+}

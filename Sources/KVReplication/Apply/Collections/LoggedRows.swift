@@ -1,0 +1,108 @@
+package import KVBase
+package import KVCollections
+import KVService
+
+// The fields of the internal operation `rows`. docs/formats/entry.md
+//
+//   varint last id · varint length · events · repeated: u8 kind · fields
+//   kind   0 a key is removed     varint length · key
+//          1 a key is written     varint length · key · varint length · row, with the version 0
+//          2 a page is removed    u64 id · u8 part · varint number
+//          3 a page is written    u64 id · u8 part · varint number · varint length · page
+
+/// The changes that a command over several slots made to one of them.
+///
+/// Tablets recover one by one, so no shard's part of an entry may depend on another shard. The leader therefore logs the outcome of
+/// such a command instead of the command.
+///
+/// SAFETY: `keys` are views into the decoded bytes.
+package struct LoggedRows {
+    private enum Kind: UInt8 { case keyRemoved, keyWritten, pageRemoved, pageWritten }
+
+    package private(set) var changes = RowChanges()
+    /// The keys of `changes`.
+    package private(set) var keys: [UnsafeRawBufferPointer] = []
+    /// The highest id that the command gave to a collection; 0 if it gave none.
+    let lastID: UInt64
+
+    package init(_ fields: UnsafeRawBufferPointer, in slot: Slot) throws(DecodingError) {
+        var reader = ByteReader(fields)
+        lastID = try reader.readVarint()
+        changes.events = try KeyEvents(decoding: try reader.readLengthPrefixed())
+        while !reader.isAtEnd {
+            let number = try reader.readByte()
+            guard let kind = Kind(rawValue: number) else {
+                throw .invalid(offset: reader.offset - 1, what: "row kind \(number)")
+            }
+            if kind == .keyRemoved || kind == .keyWritten {
+                let key = try reader.readLengthPrefixed()
+                let stored = kind == .keyWritten ? try StoredValue(try reader.readLengthPrefixed()) : nil
+                keys.append(key)
+                changes.keys.append(
+                    (Bytes(key), stored.map { KeyRow(kind: $0.kind, expiresAt: $0.expiresAt, bytes: Array($0.bytes)) })
+                )
+            } else {
+                let id: UInt64 = try reader.readLittleEndian()
+                guard let part = PageKey.Part(rawValue: try reader.readByte()) else {
+                    throw .invalid(offset: reader.offset - 1, what: "an unknown part of a collection")
+                }
+                let key = PageKey(slot: slot, id: id, part: part, number: try reader.readVarint())
+                changes.pages.set(key, to: kind == .pageWritten ? Array(try reader.readLengthPrefixed()) : nil)
+            }
+        }
+    }
+
+    /// One encoded request for each slot that has changes; ids were taken from the numbers after `revision`.
+    static func requests(for changes: RowChanges, revision: UInt64) -> [[UInt8]] {
+        let slots = changes.keys.map { $0.key.withUnsafeBytes { Slot(key: $0) } }
+        return Set(slots).sorted().map { slot in
+            var events = KeyEvents()
+            changes.events.visit { event, key in if Slot(key: key) == slot { events.append(event, key) } }
+            var request: [UInt8] = [Operation.rows.rawValue, 0]
+            request.append(littleEndian: slot.rawValue)
+            request.append(varint: 0)
+            request.append(varint: changes.idsUsed == 0 ? 0 : revision + changes.idsUsed)
+            request.append(lengthPrefixed: events.bytes)
+            for (change, home) in zip(changes.keys, slots) where home == slot {
+                append(change.key, change.row, to: &request)
+            }
+            for change in changes.pages where change.key.slot == slot { append(change.key, change.page, to: &request) }
+            return request
+        }
+    }
+
+    private static func append(_ key: Bytes, _ row: KeyRow?, to request: inout [UInt8]) {
+        request.append((row == nil ? Kind.keyRemoved : .keyWritten).rawValue)
+        key.withUnsafeBytes { request.append(lengthPrefixed: $0) }
+        guard let row else { return }
+        withUnsafeTemporaryAllocation(byteCount: TabletRows.headerBytesMax, alignment: 1) { header in
+            let count = TabletRows.writeHeader(version: 0, expiresAt: row.expiresAt, kind: row.kind, to: header)
+            request.append(varint: UInt64(count + row.bytes.count))
+            request.append(contentsOf: header[..<count])
+        }
+        request += row.bytes
+    }
+
+    private static func append(_ key: PageKey, _ page: [UInt8]?, to request: inout [UInt8]) {
+        request.append((page == nil ? Kind.pageRemoved : .pageWritten).rawValue)
+        request.append(littleEndian: key.id)
+        request.append(key.part.rawValue)
+        request.append(varint: key.number)
+        if let page { request.append(lengthPrefixed: page) }
+    }
+}
+
+extension ShardStateMachine {
+    /// Stages the rows that the leader computed.
+    func store(_ fields: UnsafeRawBufferPointer, in slot: Slot) throws(ApplyError) -> StagedReply {
+        let rows: LoggedRows
+        do { rows = try LoggedRows(fields, in: slot) } catch {
+            throw .unreadableEntry(index: staged.appliedIndex, error)
+        }
+        var changes = rows.changes
+        if plantedBugs.contains(.pushWakesNobody) { changes.events = KeyEvents() }
+        // The revision moves past the new ids, so that this shard never gives them out again.
+        changes.idsUsed = max(rows.lastID, staged.revision) - staged.revision
+        return stage(changes) ? StagedReply(outcome: .done) : failed(Self.entryIsFull(shard))
+    }
+}

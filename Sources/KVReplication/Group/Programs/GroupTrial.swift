@@ -1,0 +1,171 @@
+package import KVBase
+import KVCollections
+import KVService
+
+/// The shards of a group as a round of the lane sees them: requests take effect on twins, and those that change something are noted.
+///
+/// SAFETY: the twins keep views into `copies`, which are freed only with the trial.
+final class GroupTrial<Store: RowStore> {
+    /// A request for the round's entry.
+    struct Write {
+        let request: UnsafeRawBufferPointer
+        let shard: ShardID
+        let epoch: Epoch
+    }
+
+    /// The state to which a part of the work goes back if it fails.
+    private struct Scope {
+        var savepoints: [(twin: ShardStateMachine<Store>, point: ShardStateMachine<Store>.Savepoint)] = []
+        let writeCount: Int
+        let writtenBytes: Int
+    }
+
+    /// How many bytes one job's commands may read together.
+    private static var workBytesMax: Int { 256 << 20 }
+
+    let stamp: EntryStamp
+    private(set) var writes: [Write] = []
+    private(set) var writtenBytes = 0
+    /// Why the running job cannot take effect.
+    private(set) var failure: ServiceError?
+    /// Whether the running job has used several slots.
+    private(set) var spansSlots = false
+    private(set) var workBytesLeft = 0
+    let group: GroupID
+    let locate: ShardLocator
+    private let seeds: [ShardID: ShardStateMachine<Store>.Seed]
+    private var twins: [ShardID: ShardStateMachine<Store>] = [:]
+    private var scopes: [Scope] = []
+    private var copies: [UnsafeMutableRawBufferPointer] = []
+    private var writtenEnd = 0
+    /// The running job's first key, for the message about keys that are apart.
+    private var first: (slot: Slot, key: [UInt8])?
+
+    init(
+        _ group: GroupID,
+        _ seeds: [ShardID: ShardStateMachine<Store>.Seed],
+        _ locate: @escaping ShardLocator,
+        _ stamp: EntryStamp
+    ) {
+        (self.group, self.seeds, self.locate, self.stamp) = (group, seeds, locate, stamp)
+    }
+
+    deinit { for copy in copies { copy.deallocate() } }
+
+    // MARK: Jobs
+
+    /// Starts on a client's request, with limits of its own.
+    func beginJob() {
+        (workBytesLeft, writtenEnd) = (Self.workBytesMax, writtenBytes + Limits.batchBytesMax)
+        (failure, spansSlots, first) = (nil, false, nil)
+    }
+
+    /// Ends the running job; the first reason counts.
+    func fail(_ error: ServiceError) { if failure == nil { failure = error } }
+
+    /// Undoes the requests of `body` if it returns false, or if the job fails.
+    func attempt(_ body: () -> Bool) {
+        scopes.append(Scope(writeCount: writes.count, writtenBytes: writtenBytes))
+        let isKept = body() && failure == nil
+        let scope = scopes.removeLast()
+        guard !isKept else { return }
+        for (twin, point) in scope.savepoints { twin.goBack(to: point) }
+        writes.removeLast(writes.count - scope.writeCount)
+        writtenBytes = scope.writtenBytes
+    }
+
+    func spend(_ bytes: Int) {
+        workBytesLeft -= bytes
+        if workBytesLeft < 0 { fail(Self.tooMuchWork) }
+    }
+
+    static var tooMuchWork: ServiceError {
+        ServiceError(.tooLarge, "the commands read over \(workBytesMax >> 20) MiB together, so nothing was done")
+    }
+
+    // MARK: Shards
+
+    /// The twin that has a slot; if this group does not serve the slot, the job fails.
+    func twin(for slot: Slot, key: UnsafeRawBufferPointer) throws(ServiceError) -> ShardStateMachine<Store> {
+        if let failure { throw failure }
+        if first == nil || (first?.key.isEmpty == true && first?.slot == slot) { first = (slot, Array(key)) }
+        if first?.slot != slot { spansSlots = true }
+        let (shard, owner, epoch) = locate(slot)
+        if let twin = twins[shard] { return twin }
+        guard owner == group, let seed = seeds[shard], seed.mark.epoch == epoch else {
+            let error =
+                owner == group
+                ? ServiceError(.moving, "shard \(shard) is moving to another group; try again") : apart(key, owner)
+            fail(error)
+            throw error
+        }
+        let twin = ShardStateMachine(twinOf: seed)
+        twin.beginTrials(stamp)
+        twins[shard] = twin
+        return twin
+    }
+
+    private func apart(_ key: UnsafeRawBufferPointer, _ owner: GroupID) -> ServiceError {
+        func shown(_ key: [UInt8]) -> String {
+            key.isEmpty ? "a key" : "'\(String(decoding: Database.name(of: key).prefix(128), as: UTF8.self))'"
+        }
+        let other = first?.key == Array(key) ? "the request's first key" : shown(first?.key ?? [])
+        return ServiceError(
+            .badRequest,
+            "\(other) is in group \(group) and \(shown(Array(key))) is in group \(owner), so they cannot be used atomically:"
+                + " give them a common {tag}, which keeps keys together"
+        )
+    }
+
+    // MARK: Requests
+
+    /// Runs a request on keys of one slot, and returns whether it changed anything.
+    @discardableResult
+    func run(_ encoded: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) -> Bool {
+        let bytes = keep(encoded)
+        do {
+            let request = try Request(bytes, from: .logged)
+            let twin = try twin(for: request.slot, key: request.key)
+            if request.operation.isWrite, request.operation != .check { protect(twin) }
+            let before = twin.trialWork
+            let isChanged = try twin.trial(request, workEnd: before + workBytesLeft) { reply in
+                // The entry is full, so only a part of the job would fit.
+                if let error = reply.error, error.code == .overloaded { fail(error) }
+                body(reply)
+            }
+            guard let isChanged else { throw Self.tooMuchWork }
+            spend(twin.trialWork - before)
+            if isChanged { note(bytes, for: twin) }
+            return isChanged
+        } catch {
+            let error = error as? ServiceError ?? ServiceError(.corruption, "a key cannot be read: \(error)")
+            fail(error)
+            body(.failed(error))
+            return false
+        }
+    }
+
+    private func protect(_ twin: ShardStateMachine<Store>) {
+        for index in scopes.indices where !scopes[index].savepoints.contains(where: { $0.twin === twin }) {
+            scopes[index].savepoints.append((twin, twin.savepoint()))
+        }
+    }
+
+    private func note(_ request: UnsafeRawBufferPointer, for twin: ShardStateMachine<Store>) {
+        writes.append(Write(request: request, shard: twin.shard, epoch: twin.mark.epoch))
+        writtenBytes += request.count + EntryFormat.overheadBytesMax
+        guard writtenBytes > writtenEnd else { return }
+        let advice = spansSlots ? ", or give the keys a common {tag}" : ""
+        fail(ServiceError(.tooLarge, RequestBatch.outgrownError(bytes: writtenBytes).message + advice))
+    }
+
+    private func keep(_ request: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
+        let copy = UnsafeMutableRawBufferPointer.allocate(byteCount: request.count, alignment: 1)
+        copy.copyMemory(from: request)
+        copies.append(copy)
+        return UnsafeRawBufferPointer(copy)
+    }
+}
+
+/// Finds the shard of a slot and its owner, by one state of the shard map; for any thread.
+package typealias ShardLocator = @Sendable (Slot) -> (shard: ShardID, group: GroupID, epoch: Epoch)

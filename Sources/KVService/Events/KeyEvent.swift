@@ -1,0 +1,90 @@
+package import KVBase
+
+// These numbers are logged and sent, so a number keeps its meaning forever.
+
+/// A change to a key, by the name that Redis's keyspace notifications give it.
+package enum KeyEvent: UInt8, Sendable, CaseIterable {
+    case del = 1
+    case expire, persist, renameFrom, renameTo, moveFrom, moveTo, copyTo, restore
+    case expired = 16
+    case new = 17
+    /// All keys of some databases are gone; the key is a `DatabaseSet`, little-endian. Each shard reports it.
+    case flush = 18
+    case set = 32
+    case setrange, incrby, incrbyfloat, append, setbit, pfadd
+    case lpush = 48
+    case rpush, lpop, rpop, linsert, lset, lrem, ltrim, sortstore
+    case sadd = 64
+    case srem, spop, sinterstore, sunionstore, sdiffstore
+    case hset = 80
+    case hdel, hincrby, hincrbyfloat, hexpire, hpersist, hexpired
+    case zadd = 96
+    case zincr, zrem, zremrangebyscore, zremrangebyrank, zremrangebylex, zpopmin, zpopmax
+    case zrangestore, zinterstore, zunionstore, zdiffstore, georadiusstore, geosearchstore
+    case xadd = 112
+    case xtrim, xdel, xsetid, xgroupCreate, xgroupSetid, xgroupDestroy, xgroupCreateconsumer
+    case xgroupDelconsumer
+
+    /// The name in notifications.
+    package var name: String {
+        let separator = eventClass == "t" ? "-" : "_"
+        return "\(self)".map { $0.isUppercase ? separator + $0.lowercased() : String($0) }.joined()
+    }
+
+    /// The letter that turns it on in `notify-keyspace-events`; nil if Redis has no such notification.
+    package var eventClass: Character? {
+        switch self {
+        case .expired: "x"
+        case .new: "n"
+        case .flush: nil
+        default: Array("g $lshzt")[Int(rawValue / 16)]
+        }
+    }
+}
+
+/// Events in the order in which they happened, each with its stored key.
+///
+/// The bytes are `repeated: u8 event · varint length · key`.
+package struct KeyEvents: Sendable, Equatable {
+    package private(set) var bytes: [UInt8] = []
+
+    package init() {}
+
+    /// Takes encoded events, and checks them.
+    package init(decoding encoded: UnsafeRawBufferPointer) throws(DecodingError) {
+        try Self.read(encoded) { _, _ in }
+        bytes = Array(encoded)
+    }
+
+    package var isEmpty: Bool { bytes.isEmpty }
+
+    package mutating func append(_ event: KeyEvent, _ key: UnsafeRawBufferPointer) {
+        bytes.append(event.rawValue)
+        bytes.append(lengthPrefixed: key)
+    }
+
+    package mutating func append(_ other: KeyEvents) { bytes += other.bytes }
+
+    /// Forgets the events that were added since `bytes` had this count.
+    package mutating func rollBack(toByteCount count: Int) { bytes.removeLast(bytes.count - count) }
+
+    /// Visits the events; each key is valid during its call.
+    package func visit(_ body: (KeyEvent, _ key: UnsafeRawBufferPointer) -> Void) {
+        // The bytes were written or checked by this type.
+        try? bytes.withUnsafeBytes { try Self.read($0, body) }
+    }
+
+    private static func read(
+        _ bytes: UnsafeRawBufferPointer,
+        _ body: (KeyEvent, UnsafeRawBufferPointer) -> Void
+    ) throws(DecodingError) {
+        var reader = ByteReader(bytes)
+        while !reader.isAtEnd {
+            let number = try reader.readByte()
+            guard let event = KeyEvent(rawValue: number) else {
+                throw .invalid(offset: reader.offset - 1, what: "key event \(number)")
+            }
+            body(event, try reader.readLengthPrefixed())
+        }
+    }
+}

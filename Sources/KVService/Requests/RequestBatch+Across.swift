@@ -1,0 +1,127 @@
+package import KVBase
+
+// Requests for the leader's lane, and claims.
+
+extension RequestBatch {
+    /// Lets the last request have keys in several slots of one group.
+    ///
+    /// The leader's lane runs it, so it can overtake or trail this client's other writes that are in flight.
+    /// - Precondition: it is a rename, a command on collections or a transaction.
+    package mutating func makeLastSpanSlots() {
+        wrapLast(.across, tag: nil) { _ in }
+        requireForLast(FeatureLevel.applications)
+    }
+
+    /// Makes one transaction of the requests from the item `first` on, whatever their slots are.
+    ///
+    /// It may hold programs, and transactions and requests that span slots themselves.
+    package mutating func joinAcrossSlots(from first: Int, tag: UInt64) {
+        // A program without keys has no slot that says anything about the group.
+        let routed = items[first...].first { $0.operation != .program || bytes[Int($0.offset) + 4] != 0 }
+        join(from: first, in: (routed ?? items[first]).slot, flags: [], tag: tag)
+        makeLastSpanSlots()
+    }
+
+    /// Takes the last request out, as a batch of its own.
+    package mutating func takeLast() -> RequestBatch {
+        var last = RequestBatch()
+        append(items.count - 1..<items.count, to: &last)
+        removeItems(from: items.count - 1)
+        return last
+    }
+
+    /// Makes the last request a claim: it takes effect once, and its reply is kept if it took something.
+    package mutating func claimLast(_ stamp: ClaimStamp) {
+        wrapLast(.claim, tag: nil, stamp.append(to:))
+        requireForLast(FeatureLevel.applications)
+    }
+
+    /// Adds a request that returns the kept reply of a claim, or else keeps `reply` as that claim's.
+    package mutating func settle(_ stamp: ClaimStamp, as reply: borrowing Reply, in slot: Slot, tag: UInt64) {
+        var encoded: [UInt8] = []
+        ReplyFormat.append(reply, tag: 0, to: &encoded)
+        add(.settle, [], .empty, slot, tag: tag) { bytes in
+            stamp.append(to: &bytes)
+            bytes += encoded
+        }
+        requireForLast(FeatureLevel.applications)
+    }
+
+    /// Adds the removal of all keys of some databases from the shard that has `slot`.
+    package mutating func clear(_ databases: DatabaseSet, _ slot: Slot, tag: UInt64) {
+        add(.clearDatabases, [], .empty, slot, tag: tag) { $0.append(littleEndian: databases.rawValue) }
+        requireForLast(FeatureLevel.applications)
+    }
+}
+
+extension Request {
+    /// Reads the request inside `across`; a transaction there may hold one further level of such requests.
+    static func readAcross(
+        _ reader: inout ByteReader,
+        _ slot: Slot,
+        _ origin: Origin
+    ) throws(DecodingError) -> Body {
+        let start = reader.offset
+        let bytes = try reader.readBytes(reader.remaining)
+        guard origin != .logged else { return .across(bytes) }
+        guard let operation = bytes.first.flatMap(Operation.init), operation.maySpanSlots,
+            try Request(bytes, from: origin == .submitted ? .spanning : .nested).slot == slot
+        else { throw .invalid(offset: start, what: "a request that cannot span slots") }
+        return .across(bytes)
+    }
+
+    static func readClaim(_ reader: inout ByteReader, _ slot: Slot, _ origin: Origin) throws(DecodingError) -> Body {
+        let stamp = try ClaimStamp(&reader)
+        let start = reader.offset
+        let bytes = try reader.readBytes(reader.remaining)
+        guard origin != .logged else { return .claim(stamp, bytes) }
+        guard let operation = bytes.first.flatMap(Operation.init),
+            operation == .collectionWrite || operation == .across, try Request(bytes).slot == slot
+        else { throw .invalid(offset: start, what: "a claim that takes no element") }
+        return .claim(stamp, bytes)
+    }
+
+    static func readSettle(_ reader: inout ByteReader) throws(DecodingError) -> Body {
+        let stamp = try ClaimStamp(&reader)
+        let start = reader.offset
+        let reply = try reader.readBytes(reader.remaining)
+        var count = 0
+        try ReplyFormat.decode(reply) { _, _ in count += 1 }
+        guard count == 1 else { throw .invalid(offset: start, what: "\(count) replies to a claim") }
+        return .settle(stamp, reply: reply)
+    }
+
+    /// Whether an encoded request must run in the leader's lane.
+    package static func isForLane(_ bytes: UnsafeRawBufferPointer, _ operation: Operation) -> Bool {
+        guard operation == .claim else { return operation == .program || operation == .across }
+        guard case .claim(_, let inner) = try? Request(bytes, from: .logged).body else { return false }
+        return inner.first == Operation.across.rawValue
+    }
+
+    /// The lowest feature level at which every node can decode it; 0 if all can.
+    var featureLevel: UInt8 {
+        func level(_ bytes: UnsafeRawBufferPointer) -> UInt8 { (try? Request(bytes, from: .logged))?.featureLevel ?? 0 }
+        guard !key.hasDatabasePrefix else { return FeatureLevel.applications }
+        return switch body {
+        case .collection(let collection): collection.command.featureLevel
+        case .expire(_, let rule): rule.featureLevel
+        case .program, .across, .claim, .settle, .clearDatabases: FeatureLevel.applications
+        case .rename(let destination, _): destination.hasDatabasePrefix ? FeatureLevel.applications : 0
+        case .transaction(let inner): (try? Self.requests(ofTransaction: inner))?.map(\.featureLevel).max() ?? 0
+        case .inSession(_, let inner), .once(_, _, let inner): level(inner)
+        default: 0
+        }
+    }
+}
+
+extension Operation {
+    fileprivate var maySpanSlots: Bool {
+        self == .rename || self == .collectionRead || self == .collectionWrite || self == .transaction
+    }
+}
+
+extension UnsafeRawBufferPointer {
+    /// Every request asks this, so the first byte is tested without a call into another module.
+    @inline(__always)
+    var hasDatabasePrefix: Bool { first == 0xff && Database(of: self) != .first }
+}

@@ -1,0 +1,160 @@
+import KVBase
+import KVCollections
+import KVService
+import Testing
+
+@testable import KVReplication
+
+private func words(_ line: String) -> [[UInt8]] { line.split(separator: " ").map { Array($0.utf8) } }
+
+extension RequestBatch {
+    fileprivate mutating func across(_ command: CollectionCommand, _ line: String) {
+        collection(command, words(line), tag: 0)
+        makeLastSpanSlots()
+    }
+}
+
+/// Two shards of group 1 with the slots below 8,192 and from there on; the tags `b` and `a` are in them, in that order.
+private final class LaneBench {
+    let stores = [MemoryRowStore(), MemoryRowStore()]
+    let bench: ApplyBench<MemoryRowStore>
+    /// The owner of the second shard, by the shard map.
+    var owner = (group: GroupID(1), epoch: Epoch(1))
+
+    init() { bench = ApplyBench(stores) }
+
+    static func shard(_ slot: Slot) -> ShardID { ShardID(UInt32(slot.rawValue / 8_192)) }
+
+    /// Runs one request in the lane; returns its answer and the payload of its writes, which is not applied yet.
+    func decide(_ fill: (inout RequestBatch) -> Void) -> (answer: Result<OwnedReply, ServiceError>, payload: [UInt8]) {
+        var (batch, entry) = (RequestBatch(), EntryBuilder())
+        fill(&batch)
+        let seeds = Dictionary(uniqueKeysWithValues: bench.applier.shards.map { ($0.shard, $0.seed) })
+        let locate: ShardLocator = { [owner] slot in
+            Self.shard(slot) == ShardID(0) ? (ShardID(0), GroupID(1), Epoch(1)) : (ShardID(1), owner.group, owner.epoch)
+        }
+        let trial = GroupTrial(GroupID(1), seeds, locate, EntryStamp(index: bench.index + 1, term: 3, time: bench.time))
+        let answer = batch.bytes.withUnsafeBytes(LaneJob(trial, nil, millisecondsAhead: 0).run)
+        for write in trial.writes { entry.append(write.request, shard: write.shard, epoch: write.epoch) }
+        return (answer, entry.take())
+    }
+
+    @discardableResult
+    func run(_ fill: (inout RequestBatch) -> Void) throws -> OwnedReply {
+        let (answer, payload) = decide(fill)
+        try bench.apply(payload)
+        return try answer.get()
+    }
+
+    @discardableResult
+    func call(_ command: CollectionCommand, _ line: String) throws -> CollectionResult {
+        try CollectionResult(try run { $0.collection(command, words(line), tag: 0) })
+    }
+}
+
+@Suite struct `the lane` {
+    private let lane = LaneBench()
+    private let many = (0..<300).map { "m\($0)" }.joined(separator: " ")
+
+    @Test func `a shard that recovers from further back repeats its part without the other shard`() throws {
+        try lane.call(.sadd, "{a}set \(many)")
+        lane.stores[0].flush()
+        let payload = lane.decide { $0.across(.sunionstore, "{b}copy {a}set") }.payload
+        try lane.bench.apply(payload)
+        let index = lane.bench.index
+        try lane.call(.spop, "{a}set 300")
+        let recovered = [lane.stores[0].reopened(), lane.stores[1]]
+        try ApplyBench(recovered).apply(payload, at: index)
+        #expect(recovered[0].rows == lane.stores[0].rows && recovered[0].mark == lane.stores[0].mark)
+        #expect(try lane.call(.scard, "{b}copy") == .integer(300))
+    }
+
+    @Test func `a collection from another shard never shares its id with a later one`() throws {
+        for round in 0..<5 { try lane.call(.rpush, "{a}list \(round)") }
+        try lane.call(.sadd, "{a}set \(many)")
+        try lane.run { $0.across(.sunionstore, "{b}copy {a}set") }
+        for round in 0..<12 { try lane.call(.sadd, "{b}other\(round) \(many) own") }
+        #expect(lane.stores[0].rows.keys.count { $0[0] == CollectionFormat.headPrefix } == 13)
+        #expect(try lane.call(.sismember, "{b}copy own") == .integer(0))
+    }
+
+    @Test(arguments: [3, 300]) func `RENAME takes a collection and its expiry to another shard`(count: Int) throws {
+        try lane.call(.rpush, "{a}list " + (0..<count).map(String.init).joined(separator: " "))
+        try lane.run { $0.expire("{a}list", .at(milliseconds: 9_000)) }
+        let before = try lane.call(.lrange, "{a}list 0 -1")
+        try lane.run {
+            $0.rename("{a}list", "{b}list", [])
+            $0.makeLastSpanSlots()
+        }
+        #expect(try lane.call(.lrange, "{b}list 0 -1") == before && lane.call(.llen, "{a}list") == .integer(0))
+        #expect(try lane.run { $0.collection(.llen, words("{b}list"), tag: 0) }.expiresAt == 9_000)
+    }
+
+    private func transfer(_ batch: inout RequestBatch, if condition: Condition) {
+        Array("{a}guard".utf8).withUnsafeBytes { batch.check($0, condition, tag: 0) }
+        batch.increment("{b}to")
+        batch.increment("{a}from", -1)
+        batch.joinAcrossSlots(from: 0, tag: 0)
+    }
+
+    @Test func `a condition on one shard decides the writes to both`() throws {
+        let refused = lane.decide { transfer(&$0, if: .present) }
+        #expect(try refused.answer.get().outcome == .conditionFailed && refused.payload.isEmpty)
+        try lane.run { transfer(&$0, if: .absent) }
+        #expect(try lane.bench.get("{b}to")?.value == Array("1".utf8))
+        #expect(try lane.bench.get("{a}from", shard: 1)?.value == Array("-1".utf8))
+    }
+
+    @Test(arguments: [
+        (GroupID(2), Epoch(1), "'{b}to' is in group 1 and '{a}from' is in group 2"), (GroupID(1), Epoch(2), "moving"),
+    ])
+    func `a key that the group does not serve undoes the earlier writes`(group: GroupID, epoch: Epoch, text: String) {
+        lane.owner = (group, epoch)
+        let (answer, payload) = lane.decide {
+            $0.increment("{b}to")
+            $0.increment("{a}from")
+            $0.joinAcrossSlots(from: 0, tag: 0)
+        }
+        #expect(#expect(throws: ServiceError.self) { try answer.get() }?.message.contains(text) == true)
+        #expect(payload.isEmpty)
+    }
+
+    @Test(arguments: ["{a}to", "{b}to"]) func `a claim takes one element, however often it is sent`(
+        destination: String
+    ) throws {
+        func claim(_ sequence: UInt64) throws -> OwnedReply {
+            try lane.run {
+                $0.collection(.lmove, words("{a}from \(destination) LEFT RIGHT"), tag: 0)
+                if destination == "{b}to" { $0.makeLastSpanSlots() }
+                $0.claimLast(ClaimStamp(client: 7, sequence: sequence))
+            }
+        }
+        func settle(_ sequence: UInt64) throws -> OwnedReply {
+            try lane.run {
+                $0.settle(
+                    ClaimStamp(client: 7, sequence: sequence),
+                    as: Reply(.absent),
+                    in: Slot(key: words("a")[0]),
+                    tag: 0
+                )
+            }
+        }
+        #expect(try claim(1).isEmptyHanded)
+        try lane.call(.rpush, "{a}from x y z")
+        for reply in [try claim(1), try claim(1), try settle(1)] {
+            #expect(try CollectionResult(reply) == .bytes(words("x")[0]))
+        }
+        #expect(try [settle(2), claim(2), claim(1)].map(\.outcome) == [.absent, .absent, .absent])
+        #expect(try CollectionResult(claim(3)) == .bytes(words("y")[0]))
+        #expect(try lane.call(.llen, "{a}from") == .integer(1) && lane.call(.llen, destination) == .integer(2))
+    }
+
+    @Test func `requests that span slots nest only two levels deep`() {
+        var batch = RequestBatch()
+        batch.across(.sinter, "a b")
+        for isValid in [true, false] {
+            batch.joinAcrossSlots(from: 0, tag: 0)
+            #expect(batch.bytes.withUnsafeBytes { (try? Request($0)) != nil } == isValid)
+        }
+    }
+}
