@@ -31,6 +31,11 @@ extension Metric {
         "kv_leader_scripts_total",
         .counter,
         labels: [.group],
-        help: "Scripts that this node ran as the group's leader, while other writes to the group waited."
+        help: "Scripts and requests over several slots that this node ran as the group's leader, while other writes waited."
+    )
+    package static let blockedClients = Metric(
+        "kv_blocked_clients",
+        .gauge,
+        help: "Clients of this node that wait in a blocking command."
     )
 }

@@ -134,8 +134,8 @@ import Testing
         ("CLUSTER COUNTKEYSINSLOT 16384", "-ERR Invalid or out of range slot\r\n"),
         ("COMMAND GETKEYS mset a 1 b 2", "*2\r\n$1\r\na\r\n$1\r\nb\r\n"),
         (
-            "BLPOP a 0",
-            "-ERR 'blpop' is not supported: this server has no blocking commands; see COMMAND LIST\r\n"
+            "VADD a",
+            "-ERR 'vadd' is not supported: this server has no vector sets; see COMMAND LIST\r\n"
         ),
         ("CLIENT PAUSE 5 READ", "-ERR CLIENT PAUSE mode must be WRITE or ALL\r\n"),
         ("CLUSTER MEET a 1", "-ERR 'cluster|meet' is refused: use kvctl member to change the membership\r\n"),

@@ -34,11 +34,12 @@ extension Node {
             return refuse(ServiceError(.unavailable, "node \(node) \(reason)"))
         }
         guard payload.count <= Self.callBytesMax else { return refuse(Self.oversized(payload)) }
-        guard let id = remote.calls.makeID(for: node) else {
+        guard let id = remote.calls.makeID(for: node, isWait: topic == .wait) else {
             let text = "\(OpenCalls.perNodeMax) calls are already waiting for node \(node); reduce the load"
             return refuse(ServiceError(.overloaded, text))
         }
-        expect(id, from: node, within: timeoutNanoseconds ?? settings.group.requestTimeoutNanoseconds, completion)
+        let patience = timeoutNanoseconds ?? settings.group.requestTimeoutNanoseconds
+        expect(id, from: node, within: patience, isWait: topic == .wait, completion)
         send(PeerCall(.question, id: id, topic: topic.rawValue, payload: payload), to: node)
     }
 
@@ -67,7 +68,7 @@ extension Node {
         case .pending:
             guard let open = remote.calls.take(id, to: node) else { return }
             open.timeout.cancel()
-            expect(id, from: node, within: open.timeoutNanoseconds, open.completion)
+            expect(id, from: node, within: open.timeoutNanoseconds, isWait: open.isWait, open.completion)
         case .answer: endCall(id, to: node, .success(call.payload))
         case .failure: endCall(id, to: node, .failure(Self.error(in: call.payload, from: node)))
         }
@@ -79,12 +80,24 @@ extension Node {
         for id in remote.calls.ids(to: node) { endCall(id, to: node, .failure(error)) }
     }
 
-    private func expect(_ id: UInt64, from node: NodeID, within nanoseconds: UInt64, _ then: @escaping CallCompletion) {
+    private func expect(
+        _ id: UInt64,
+        from node: NodeID,
+        within nanoseconds: UInt64,
+        isWait: Bool,
+        _ then: @escaping CallCompletion
+    ) {
         let timeout = home.schedule(afterNanoseconds: nanoseconds) { [weak self] in
             let error = ServiceError(.timeout, "node \(node) did not answer in time; try again")
             self?.endCall(id, to: node, .failure(error))
         }
-        let call = OpenCalls.Call(target: node, timeoutNanoseconds: nanoseconds, timeout: timeout, completion: then)
+        let call = OpenCalls.Call(
+            target: node,
+            isWait: isWait,
+            timeoutNanoseconds: nanoseconds,
+            timeout: timeout,
+            completion: then
+        )
         remote.calls.add(call, id: id)
     }
 

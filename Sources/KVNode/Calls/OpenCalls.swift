@@ -5,6 +5,8 @@ import KVEnvironment
 struct OpenCalls {
     struct Call {
         let target: NodeID
+        /// Whether it stands for a blocked client; the connection limits bound those.
+        var isWait = false
         let timeoutNanoseconds: UInt64
         let timeout: any ScheduledJob
         let completion: CallCompletion
@@ -14,22 +16,30 @@ struct OpenCalls {
     static let perNodeMax = 4_096
 
     private var calls: [NodeID: [UInt64: Call]] = [:]
+    private var waitCounts: [NodeID: Int] = [:]
     private var lastID: UInt64
 
     /// `firstID` is random, so that an answer to an earlier process matches no call.
     init(firstID: UInt64) { lastID = firstID }
 
     /// The number for another call to a node; nil if too many are open.
-    mutating func makeID(for node: NodeID) -> UInt64? {
-        guard calls[node]?.count ?? 0 < Self.perNodeMax else { return nil }
+    mutating func makeID(for node: NodeID, isWait: Bool = false) -> UInt64? {
+        guard isWait || (calls[node]?.count ?? 0) - waitCounts[node, default: 0] < Self.perNodeMax else { return nil }
         lastID &+= 1
         return lastID
     }
 
-    mutating func add(_ call: Call, id: UInt64) { calls[call.target, default: [:]][id] = call }
+    mutating func add(_ call: Call, id: UInt64) {
+        calls[call.target, default: [:]][id] = call
+        if call.isWait { waitCounts[call.target, default: 0] += 1 }
+    }
 
     /// Removes a call; nil if it has already ended.
-    mutating func take(_ id: UInt64, to node: NodeID) -> Call? { calls[node]?.removeValue(forKey: id) }
+    mutating func take(_ id: UInt64, to node: NodeID) -> Call? {
+        let call = calls[node]?.removeValue(forKey: id)
+        if call?.isWait == true { waitCounts[node, default: 0] -= 1 }
+        return call
+    }
 
     /// The open calls to a node, in a repeatable order.
     func ids(to node: NodeID) -> [UInt64] { calls[node]?.keys.sorted() ?? [] }

@@ -45,6 +45,8 @@ extension Node {
             for (batch, sink, _) in exchange(&gate.waiting, with: []) {
                 for item in batch.items { sink.complete(item.tag, .failed(stoppingError)) }
             }
+            for client in blockedClients { client.abandon(because: stoppingError) }
+            dismissMisplacedWaiters()
             drain(until: clock.monotonicNanoseconds + Self.drainNanosecondsMax, completion)
         }
     }

@@ -29,6 +29,8 @@ struct CommandKeys: Sendable {
     var readingOption: StaticString?
     /// The command that finds the keys, if their positions depend on the arguments.
     var movable: CollectionCommand?
+    /// How many arguments come before those of that command.
+    var movableOffset = 0
 
     static let none = CommandKeys(first: 0, last: 0, step: 0, uses: [])
 

@@ -1,0 +1,286 @@
+import KVBase
+import KVEnvironment
+import KVReplication
+package import KVService
+
+/// One blocking command at its client's node: asks leaders until one serves it, and finds out what a lost leader did.
+///
+/// At most one order that can take an element is open. If its outcome is unknown, its claim is settled in the shards of all its keys
+/// before the next order is sent. An element is therefore neither lost nor taken twice.
+///
+/// SENDABLE: touched on the home scheduler only.
+final class BlockedClient: @unchecked Sendable {
+    typealias Completion = @Sendable (Result<OwnedReply?, ServiceError>) -> Void
+    private typealias Part = (group: GroupID, sources: [BlockingRequest.Source])
+
+    private static let retryNanoseconds: UInt64 = 50_000_000
+
+    private let node: Node
+    private let request: BlockingRequest
+    private var completion: Completion?
+    private let since: UInt64
+    /// In monotonic nanoseconds.
+    private let deadline: UInt64
+    /// The stamp of the latest order.
+    private var claim: ClaimStamp
+    /// The orders that are open, or whose places a leader may still keep.
+    private var asked: [GroupID: (leader: NodeID, isOpen: Bool)] = [:]
+    /// The keys from which the open order may take an element.
+    private var atRisk: [BlockingRequest.Source] = []
+    /// Grows with each step, so that late answers to earlier steps are ignored.
+    private var step: UInt64 = 0
+    private var hasWaited = false
+    private var isWithdrawn = false
+    /// Since when no leader has taken an order, in monotonic nanoseconds.
+    private var failingSince: UInt64?
+
+    init(_ request: BlockingRequest, at node: Node, since: UInt64, _ completion: @escaping Completion) {
+        (self.request, self.node, self.since, self.completion, claim) = (
+            request, node, since, completion, request.claim
+        )
+        let now = node.clock.monotonicNanoseconds
+        deadline = request.timeoutMilliseconds.map { now + min($0, 1 << 42) * 1_000_000 } ?? .max
+    }
+
+    private var now: UInt64 { node.clock.monotonicNanoseconds }
+
+    func begin() {
+        // Settling is a write of the new level, so it raises the level or says why it cannot.
+        if node.featureLevel < FeatureLevel.applications {
+            settle(Array(request.sources.prefix(1)), since: now)
+        } else {
+            sweep()
+        }
+    }
+
+    /// Ends the wait as soon as it is known that no element is on its way.
+    func withdraw() {
+        isWithdrawn = true
+        if atRisk.isEmpty { finish(.success(nil)) } else { recall() }
+    }
+
+    /// Stops waiting for a node that another has replaced as the leader; it may be paused or cut off.
+    func leadersChanged() {
+        guard
+            asked.contains(where: { $0.value.isOpen && (node.leader(of: $0.key) ?? $0.value.leader) != $0.value.leader }
+            )
+        else { return }
+        // A former leader that is alive answers by itself, which saves the settling.
+        later { $0.recover() }
+    }
+
+    // MARK: Asking
+
+    /// Asks the groups in the order of the keys; with a single group, that order also waits there.
+    private func sweep() {
+        guard !isWithdrawn else { return finish(.success(nil)) }
+        if let retirement = node.retirement { return finish(.failure(retirement)) }
+        var runs: [Part] = []
+        for source in request.sources {
+            let group = node.group(of: source.key)
+            if runs.last?.group == group {
+                runs[runs.count - 1].sources.append(source)
+            } else {
+                runs.append((group, [source]))
+            }
+        }
+        guard runs.count > 1 else {
+            return take(from: runs[0], waits: true) { $0.now >= $0.deadline ? $0.finish(.success(nil)) : $0.sweep() }
+        }
+        sweep(runs[...])
+    }
+
+    private func sweep(_ runs: ArraySlice<Part>) {
+        guard let run = runs.first else { return awaitSignal() }
+        take(from: run, waits: false) { $0.sweep(runs.dropFirst()) }
+    }
+
+    /// Waits at several groups, none of which may take an element by itself.
+    private func awaitSignal() {
+        guard !isWithdrawn, now < deadline else { return finish(.success(nil)) }
+        step += 1
+        let parts = Dictionary(grouping: request.sources) { node.group(of: $0.key) }.sorted { $0.key < $1.key }
+        let step = step
+        for (group, sources) in parts where self.step == step {
+            ask((group, sources), flags: .signals, waits: true) { client, isSignal in
+                guard isSignal else { return client.awaitSignal() }
+                client.take(from: (group, sources), waits: false) { $0.awaitSignal() }
+            }
+        }
+        hasWaited = true
+    }
+
+    private func take(from part: Part, waits: Bool, otherwise: @escaping @Sendable (BlockedClient) -> Void) {
+        guard !isWithdrawn else { return finish(.success(nil)) }
+        step += 1
+        ask(part, flags: [], waits: waits) { client, _ in otherwise(client) }
+        if waits { hasWaited = true }
+    }
+
+    /// Sends an order; `next` continues if the leader has taken nothing.
+    private func ask(
+        _ part: Part,
+        flags: WaitOrder.Flags,
+        waits: Bool,
+        _ next: @escaping @Sendable (BlockedClient, _ isSignal: Bool) -> Void
+    ) {
+        guard let leader = node.reachableLeader(of: part.group) else {
+            return retry(node.noLeaderError(of: part.group))
+        }
+        guard claim.sequence + 1 < request.claim.sequence + ClaimStamp.attemptsMax else { return finish(.success(nil)) }
+        claim.sequence += 1
+        let left = waits ? (deadline - min(deadline, now)) / 1_000_000 + 1 : 0
+        let hold = min(left, WaitOrder.holdMillisecondsMax)
+        var order = WaitOrder(
+            group: part.group,
+            claim: claim,
+            since: since,
+            holdMilliseconds: hold,
+            flags: flags,
+            sources: part.sources
+        )
+        if left > hold { order.flags.insert(.isRenewed) }
+        if !hasWaited { order.flags.insert(.isFirst) }
+        if request.endsWithProbeError { order.flags.insert(.endsWithProbeError) }
+        asked[part.group] = (leader, true)
+        atRisk = flags.contains(.signals) ? [] : part.sources.filter(\.consumes)
+        let patience = hold * 1_000_000 + 2 * node.settings.group.requestTimeoutNanoseconds
+        let keepsPlace = !order.flags.isDisjoint(with: [.signals, .isRenewed])
+        node.call(leader, .wait, order.encoded, timeoutNanoseconds: patience) {
+            [self, step, group = part.group] result in
+            guard step == self.step else { return }
+            guard case .success(let payload) = result, let answer = try? WaitAnswer(decoding: payload) else {
+                return recover()
+            }
+            asked[group] = keepsPlace && (answer == .nothing || answer == .signal) ? (leader, false) : nil
+            atRisk = []
+            switch answer {
+            case .reply(let reply): finish(reply.map { $0 })
+            case .elsewhere:
+                retry(ServiceError(.moving, "no leader of group \(group) took the command in time; try again"))
+            case .nothing, .signal:
+                failingSince = nil
+                next(self, answer == .signal)
+            }
+        }
+    }
+
+    // MARK: Failures
+
+    /// Tries again soon; a client with a time limit hears the error if no leader is found.
+    private func retry(_ error: ServiceError) {
+        step += 1
+        let began = failingSince ?? now
+        failingSince = began
+        guard now < deadline || now - began < node.settings.leaderWaitNanoseconds else {
+            return finish(.failure(error))
+        }
+        later { $0.sweep() }
+    }
+
+    /// Continues after an order whose outcome is unknown.
+    private func recover() {
+        recall()
+        asked = [:]
+        failingSince = nil
+        if atRisk.isEmpty {
+            step += 1
+            later { $0.sweep() }
+        } else {
+            settle(node.settings.plantedBugs.contains(.retryPopsSecondKey) ? [atRisk[0]] : atRisk, since: now)
+        }
+    }
+
+    /// Voids the latest claim in the shards of these keys, unless it has taken an element.
+    private func settle(_ sources: [BlockingRequest.Source], since began: UInt64) {
+        step += 1
+        var (batch, shards) = (RequestBatch(), Set<ShardID>())
+        for slot in sources.map({ Slot(key: $0.key) }) where shards.insert(node.shardMap.shard(of: slot)).inserted {
+            batch.settle(claim, as: Reply(.absent), in: slot, tag: UInt64(batch.items.count))
+        }
+        let sink = GatheringSink(count: batch.items.count) { [self, step] results in
+            node.onHome { [self] in if step == self.step { settled(results, sources, since: began) } }
+        }
+        node.submit(batch, to: sink)
+    }
+
+    private func settled(
+        _ results: [Result<OwnedReply, ServiceError>],
+        _ sources: [BlockingRequest.Source],
+        since began: UInt64
+    ) {
+        var failure: ServiceError?
+        for result in results {
+            switch result {
+            case .success(let reply): if reply.outcome == .result { return finish(.success(reply)) }
+            case .failure(let error): failure = error
+            }
+        }
+        guard let failure else {
+            atRisk = []
+            return sweep()
+        }
+        guard !atRisk.isEmpty else { return finish(.failure(failure)) }
+        // Later, a shard may have forgotten the claim.
+        let isTooLate = now - began > ClaimStamp.keptMilliseconds / 2 * 1_000_000
+        guard failure.isPassing, !isTooLate, node.retirement == nil,
+            !isWithdrawn || now - began < node.settings.leaderWaitNanoseconds
+        else { return abandon(because: failure) }
+        later { $0.settle(sources, since: began) }
+    }
+
+    /// Ends the wait without finding out how the open order ended.
+    func abandon(because error: ServiceError) {
+        let unknown = ServiceError(.unknownOutcome, "an element may have been taken for this command: \(error.message)")
+        finish(.failure(atRisk.isEmpty ? error : unknown))
+    }
+
+    /// Tells the leaders that their orders are void.
+    private func recall() {
+        for (group, order) in asked.sorted(by: { $0.key < $1.key }) {
+            var payload: [UInt8] = []
+            payload.append(varint: UInt64(group.rawValue))
+            claim.append(to: &payload)
+            node.tell(order.leader, .withdraw, payload)
+        }
+    }
+
+    private func later(_ body: @escaping @Sendable (BlockedClient) -> Void) {
+        _ = node.home.schedule(afterNanoseconds: Self.retryNanoseconds) { [self, step] in
+            if step == self.step { body(self) }
+        }
+    }
+
+    private func finish(_ result: Result<OwnedReply?, ServiceError>) {
+        guard let completion = completion.take() else { return }
+        step += 1
+        recall()
+        node.waits.clients[claim.client] = nil
+        completion(result)
+    }
+}
+
+extension Node {
+    package func block(
+        _ request: BlockingRequest,
+        completion: @escaping @Sendable (Result<OwnedReply?, ServiceError>) -> Void
+    ) {
+        onHome { [self] in
+            guard (1...BlockingRequest.sourcesMax).contains(request.sources.count),
+                waits.clients[request.claim.client] == nil
+            else {
+                let text = "a client can wait for one command with 1 to \(BlockingRequest.sourcesMax) keys"
+                return completion(.failure(ServiceError(.badRequest, text)))
+            }
+            waits.latestSince = max(waits.latestSince + 1, host.clock.wallMilliseconds * 1_000)
+            let client = BlockedClient(request, at: self, since: waits.latestSince, completion)
+            waits.clients[request.claim.client] = client
+            client.begin()
+        }
+    }
+
+    package func withdraw(_ client: UInt64) { onHome { [self] in waits.clients[client]?.withdraw() } }
+
+    /// This node's blocked clients, in a repeatable order.
+    var blockedClients: [BlockedClient] { waits.clients.sorted { $0.key < $1.key }.map(\.value) }
+}

@@ -1,0 +1,149 @@
+import KVBase
+import KVEnvironment
+import KVReplication
+import KVService
+
+// A leader's side of blocking commands: carries out what `WaitQueues` decides. docs/design-applications.md
+
+/// The state of blocking commands on one node.
+struct Waits {
+    /// This node's own blocked clients.
+    var clients: [UInt64: BlockedClient] = [:]
+    /// When the latest of them began to wait, in microseconds since 1970.
+    var latestSince: UInt64 = 0
+    var queues = WaitQueues()
+    /// The questions that wait for their answers, with the timers that end them.
+    var open: [WaitQueues.Ticket: (reply: CallCompletion, timer: any ScheduledJob)] = [:]
+    /// New waiters are not served before this moment, in monotonic nanoseconds.
+    var gatheredAt: UInt64 = 0
+    var isCarryingOut = false
+}
+
+extension Node {
+    /// A new leader lets the waiters of its predecessor come back for this long, so that the oldest is served first.
+    private static let gatheringNanoseconds: UInt64 = 250_000_000
+
+    func takeWait(_ order: WaitOrder, from node: NodeID, reply: @escaping CallCompletion) {
+        guard leadsKeys(of: order), !waits.queues.isOutdated(order) else {
+            return reply(.success(WaitAnswer.elsewhere.encoded))
+        }
+        waits.queues.plantedBugs = settings.plantedBugs
+        let ticket = waits.queues.add(order, from: node)
+        let timer = home.schedule(afterNanoseconds: order.holdMilliseconds * 1_000_000) { [weak self] in
+            self?.changeWaits { $0.end(ticket, with: .nothing, isTimeUp: true) }
+        }
+        waits.open[ticket] = (reply, timer)
+        carryOutWaits()
+    }
+
+    func withdrawWait(_ payload: [UInt8]) throws(DecodingError) {
+        let (group, claim) = try ByteReader.decode(payload) { reader throws(DecodingError) in
+            (GroupID(try reader.readVarint(as: UInt32.self)), try ClaimStamp(&reader))
+        }
+        guard let ticket = waits.queues.ticket(WaiterID(client: claim.client, group: group), through: claim.sequence)
+        else { return }
+        changeWaits { $0.end(ticket, with: .nothing) }
+    }
+
+    func wakeWaiters(after events: KeyEvents) {
+        guard !waits.queues.isEmpty else { return }
+        changeWaits { queues in
+            events.visit { event, key in
+                if event == .flush { queues.allKeysChanged() } else { queues.keyChanged(Array(key)) }
+            }
+        }
+    }
+
+    /// Notes that this node has begun or ceased to lead a group.
+    func waitersFollow(_ group: GroupReplica) {
+        if group.isLeader, group.id != .controller {
+            waits.gatheredAt = clock.monotonicNanoseconds + Self.gatheringNanoseconds
+        }
+        dismissMisplacedWaiters()
+    }
+
+    /// Sends away the waiters whose keys this node no longer leads.
+    func dismissMisplacedWaiters() { dismissWaiters { order, _ in !leadsKeys(of: order) } }
+
+    func dismissWaiters(where isDismissed: (WaitOrder, NodeID) -> Bool) {
+        let tickets = waits.queues.tickets(where: isDismissed)
+        changeWaits { for ticket in tickets { $0.end(ticket, with: .elsewhere) } }
+    }
+
+    private func leadsKeys(of order: WaitOrder) -> Bool {
+        guard !isStopping, let group = groups[order.group], group.isLeader, group.stopReason == nil else {
+            return false
+        }
+        return order.sources.allSatisfy { self.group(of: $0.key) == order.group }
+    }
+
+    func group(of key: [UInt8]) -> GroupID { shardMap.owner(of: shardMap.shard(of: Slot(key: key))).group }
+
+    // MARK: Effects
+
+    private func changeWaits(_ body: (inout WaitQueues) -> Void) {
+        body(&waits.queues)
+        carryOutWaits()
+    }
+
+    /// Replies can arrive while their requests are submitted; their effects wait for this loop, which keeps the order.
+    private func carryOutWaits() {
+        guard !waits.isCarryingOut else { return }
+        waits.isCarryingOut = true
+        defer { waits.isCarryingOut = false }
+        while case let effects = waits.queues.takeEffects(), !effects.isEmpty {
+            for effect in effects { carryOut(effect) }
+        }
+    }
+
+    private func carryOut(_ effect: WaitQueues.Effect) {
+        switch effect {
+        case .look(let ticket, let probes):
+            let look: @Sendable () -> Void = { [weak self] in
+                self?.run(probes, .linearizable) { queues, results in queues.looked(ticket, results.map(Self.count)) }
+            }
+            let now = clock.monotonicNanoseconds
+            if now < waits.gatheredAt {
+                _ = home.schedule(afterNanoseconds: waits.gatheredAt - now, look)
+            } else {
+                look()
+            }
+        case .probe(let id):
+            run([id.probe], .stale) { queues, results in queues.probed(id, Self.count(results[0])) }
+        case .take(let ticket, let request, let claim):
+            run([request], .linearizable, as: claim) { queues, results in queues.taken(ticket, results[0]) }
+        case .answer(let ticket, let answer):
+            guard let open = waits.open.removeValue(forKey: ticket) else { return }
+            open.timer.cancel()
+            open.reply(answer.map(\.encoded))
+        case .keepPlace(let ticket):
+            _ = home.schedule(afterNanoseconds: WaitQueues.placeNanoseconds) { [weak self] in
+                self?.changeWaits { $0.end(ticket, with: .nothing) }
+            }
+        }
+    }
+
+    private func run(
+        _ requests: [[UInt8]],
+        _ consistency: Consistency,
+        as claim: ClaimStamp? = nil,
+        then: @escaping @Sendable (inout WaitQueues, [Result<OwnedReply, ServiceError>]) -> Void
+    ) {
+        var batch = RequestBatch()
+        for (index, request) in requests.enumerated() {
+            // `WaitOrder` has decoded them before.
+            try? request.withUnsafeBytes {
+                try batch.append(encoded: $0, tag: UInt64(index), consistency: consistency, joinsPrevious: false)
+            }
+        }
+        if let claim { batch.claimLast(claim) }
+        let sink = GatheringSink(count: requests.count) { [self] results in
+            onHome { [self] in changeWaits { then(&$0, results) } }
+        }
+        submit(batch, to: sink)
+    }
+
+    private static func count(_ result: Result<OwnedReply, ServiceError>) -> Result<Int, ServiceError> {
+        result.map { Int(clamping: (try? CollectionResult($0))?.integer ?? 0) }
+    }
+}

@@ -1,0 +1,133 @@
+import KVBase
+import KVService
+
+// The questions and answers of the topics `wait` and `withdraw`. docs/formats/peer-call.md
+
+/// A client's wait at one group.
+struct WaiterID: Hashable, Comparable, Sendable {
+    let client: UInt64
+    let group: GroupID
+
+    static func < (a: Self, b: Self) -> Bool { (a.client, a.group) < (b.client, b.group) }
+}
+
+/// Asks a group's leader to serve a blocked client.
+struct WaitOrder: Sendable, Equatable {
+    struct Flags: OptionSet, Sendable {
+        let rawValue: UInt8
+
+        /// The leader only says that the client's turn has come, because the client also waits at other groups.
+        static let signals = Flags(rawValue: 1)
+        static let endsWithProbeError = Flags(rawValue: 2)
+        /// Another order follows if this one's time runs out, so the client's place is kept for a moment.
+        static let isRenewed = Flags(rawValue: 4)
+        /// The client has not waited before, so it goes to the end of its queues whatever its node's clock says.
+        static let isFirst = Flags(rawValue: 8)
+        static let known: Flags = [.signals, .endsWithProbeError, .isRenewed, .isFirst]
+    }
+
+    /// The longest time for which a leader holds an order.
+    static let holdMillisecondsMax: UInt64 = 60_000
+
+    var group: GroupID
+    var claim: ClaimStamp
+    /// When the client began to wait, in microseconds since 1970.
+    var since: UInt64
+    var holdMilliseconds: UInt64
+    var flags: Flags
+    var sources: [BlockingRequest.Source]
+
+    var id: WaiterID { WaiterID(client: claim.client, group: group) }
+}
+
+/// A leader's answer to a `WaitOrder`; after a failed call, an element may have been taken.
+enum WaitAnswer: Sendable, Equatable {
+    /// Nothing was taken.
+    case nothing
+    /// Nothing was taken, and this node does not lead all the keys.
+    case elsewhere
+    /// One of the keys has an element for the client.
+    case signal
+    /// The command's own reply.
+    case reply(Result<OwnedReply, ServiceError>)
+}
+
+extension WaitOrder {
+    var encoded: [UInt8] {
+        var bytes = [flags.rawValue]
+        bytes.append(varint: UInt64(group.rawValue))
+        claim.append(to: &bytes)
+        bytes.append(varint: since)
+        bytes.append(varint: holdMilliseconds)
+        for source in sources {
+            for field in [source.key, source.probe, source.take] { bytes.append(lengthPrefixed: field) }
+        }
+        return bytes
+    }
+
+    init(decoding payload: [UInt8]) throws(DecodingError) { self = try ByteReader.decode(payload, Self.read) }
+
+    private static func read(_ reader: inout ByteReader) throws(DecodingError) -> WaitOrder {
+        let flags = Flags(rawValue: try reader.readByte())
+        var order = WaitOrder(
+            group: GroupID(try reader.readVarint(as: UInt32.self)),
+            claim: try ClaimStamp(&reader),
+            since: try reader.readVarint(),
+            holdMilliseconds: try reader.readVarint(),
+            flags: flags,
+            sources: []
+        )
+        while !reader.isAtEnd, order.sources.count < BlockingRequest.sourcesMax {
+            let (key, probe, take) = (
+                try reader.readLengthPrefixed(), try reader.readLengthPrefixed(), try reader.readLengthPrefixed()
+            )
+            guard try Request(probe).operation == .collectionRead,
+                [.collectionRead, .collectionWrite, .across].contains(try Request(take).operation)
+            else { throw .invalid(offset: reader.offset, what: "a request that cannot wait") }
+            order.sources.append(BlockingRequest.Source(key: Array(key), probe: Array(probe), take: Array(take)))
+        }
+        guard flags.isSubset(of: .known), !order.sources.isEmpty, order.holdMilliseconds <= holdMillisecondsMax,
+            order.since < 1 << 63
+        else { throw .invalid(offset: 0, what: "an impossible wait") }
+        return order
+    }
+}
+
+extension WaitAnswer {
+    var encoded: [UInt8] {
+        switch self {
+        case .nothing: return [0]
+        case .elsewhere: return [1]
+        case .signal: return [2]
+        case .reply(let result):
+            var bytes: [UInt8] = [3]
+            switch result {
+            case .success(let reply): reply.lend { ReplyFormat.append($0, tag: 0, to: &bytes) }
+            case .failure(let error): ReplyFormat.append(.failed(error), tag: 0, to: &bytes)
+            }
+            return bytes
+        }
+    }
+
+    init(decoding payload: [UInt8]) throws(DecodingError) {
+        self = try ByteReader.decode(payload) { reader throws(DecodingError) in
+            let kind = try reader.readByte()
+            guard kind >= 3 else { return [.nothing, .elsewhere, .signal][Int(kind)] }
+            var answer: WaitAnswer?
+            try ReplyFormat.decode(try reader.readBytes(reader.remaining)) { _, reply in
+                if let error = reply.error {
+                    answer = .reply(.failure(error))
+                } else {
+                    answer = .reply(.success(OwnedReply(copying: reply)))
+                }
+            }
+            guard kind == 3, let answer else { throw .invalid(offset: 0, what: "the answer \(kind) to a wait") }
+            return answer
+        }
+    }
+}
+
+extension BlockingRequest.Source {
+    /// Whether the command uses up what it finds, unlike XREAD.
+    var consumes: Bool { take.first != Operation.collectionRead.rawValue }
+}

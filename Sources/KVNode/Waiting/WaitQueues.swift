@@ -1,0 +1,301 @@
+import DequeModule
+import KVBase
+import KVService
+
+/// The blocked clients at this node's leaders, in one queue for each key; decides whose turn it is.
+///
+/// ```
+///         looked                 probed
+/// looking ──────▶ waiting ─────────────────▶ taking ──▶ gone
+///    │               ▲                        │  ▲
+///    │               └──── found nothing ─────┘  │
+///    └───────────── a key has enough for it ─────┘
+/// ```
+///
+/// A waiter joins its queues before its keys are read, and every later change of a key causes a probe. No push can fall between.
+struct WaitQueues {
+    enum Effect: Equatable {
+        /// Read all probes of a new waiter, linearizably, and call `looked`.
+        case look(Ticket, [[UInt8]])
+        /// Read a queue's probe from the local replica, and call `probed`.
+        case probe(QueueID)
+        /// Run a request, as a claim if there is a stamp, and call `taken`.
+        case take(Ticket, [UInt8], ClaimStamp?)
+        case answer(Ticket, Result<WaitAnswer, ServiceError>)
+        /// Call `end` after `placeNanoseconds`.
+        case keepPlace(Ticket)
+    }
+
+    /// Names one order, so that late results of a replaced order are ignored.
+    struct Ticket: Hashable, Sendable {
+        let id: WaiterID
+        let number: UInt64
+    }
+
+    /// Waiters for one key share a queue if they have the same probe.
+    struct QueueID: Hashable, Sendable {
+        let key: [UInt8]
+        let probe: [UInt8]
+    }
+
+    private enum State: Equatable {
+        case looking, waiting
+        case taking(source: Int)
+        /// It has its answer, and holds its place until its next order comes.
+        case expected
+    }
+
+    private struct Waiter {
+        let ticket: Ticket
+        let node: NodeID
+        var order: WaitOrder
+        var state = State.looking
+        /// Whether a queue reached it while it was busy, so that its queues must be probed again.
+        var wasPassed = false
+        /// The answer to give instead of waiting on; only `nothing` after its time is up still lets the first look take an element.
+        var ending: (answer: WaitAnswer, isTimeUp: Bool)?
+
+        var place: Place { Place(since: order.since, id: ticket.id) }
+    }
+
+    private struct Place: Comparable {
+        let since: UInt64
+        let id: WaiterID
+
+        static func < (a: Self, b: Self) -> Bool { (a.since, a.id) < (b.since, b.id) }
+    }
+
+    private struct Queue {
+        let probe: [UInt8]
+        var places: Deque<Place> = []
+        var isProbing = false
+        /// Whether the key has changed since the running probe began.
+        var isStale = false
+
+        /// The first index whose place is not before this one.
+        func index(of place: Place) -> Int {
+            var (low, high) = (0, places.count)
+            while low < high {
+                if places[(low + high) / 2] < place { low = (low + high) / 2 + 1 } else { high = (low + high) / 2 }
+            }
+            return low
+        }
+    }
+
+    static let placeNanoseconds: UInt64 = 200_000_000
+
+    var plantedBugs: PlantedBugs = []
+    private var waiters: [WaiterID: Waiter] = [:]
+    private var queues: [[UInt8]: [Queue]] = [:]
+    private var effects: [Effect] = []
+    private var lastNumber: UInt64 = 0
+    private var latestSince: UInt64 = 0
+
+    var isEmpty: Bool { waiters.isEmpty }
+
+    mutating func takeEffects() -> [Effect] { exchange(&effects, with: []) }
+
+    // MARK: Orders
+
+    /// Whether the client has sent a later order, which may be taking an element; a broken connection can deliver an order late.
+    func isOutdated(_ order: WaitOrder) -> Bool {
+        waiters[order.id].map { $0.order.claim.sequence >= order.claim.sequence } ?? false
+    }
+
+    /// Queues an order in place of the client's earlier one at that group.
+    mutating func add(_ order: WaitOrder, from node: NodeID) -> Ticket {
+        var order = order
+        if let earlier = waiters[order.id] {
+            if !order.flags.contains(.isFirst) { order.since = earlier.order.since }
+            // The client's node sends no order while it still waits for an element of an earlier one.
+            remove(earlier, earlier.state == .expected ? nil : .success(.nothing))
+        }
+        if order.flags.contains(.isFirst) { order.since = max(order.since, latestSince + 1) }
+        latestSince = max(latestSince, order.since)
+        lastNumber += 1
+        let waiter = Waiter(ticket: Ticket(id: order.id, number: lastNumber), node: node, order: order)
+        waiters[order.id] = waiter
+        for source in order.sources {
+            if queue(source.queueID) == nil { queues[source.key, default: []].append(Queue(probe: source.probe)) }
+            change(source.queueID) { queue in
+                let index = queue.index(of: waiter.place)
+                if index == queue.places.count || queue.places[index] != waiter.place {
+                    queue.places.insert(waiter.place, at: index)
+                }
+            }
+        }
+        effects.append(.look(waiter.ticket, order.sources.map(\.probe)))
+        return waiter.ticket
+    }
+
+    /// Ends a wait; a waiter that is taking an element is answered afterwards.
+    mutating func end(_ ticket: Ticket, with answer: WaitAnswer, isTimeUp: Bool = false) {
+        guard let waiter = waiter(ticket), !(isTimeUp && waiter.state == .expected) else { return }
+        switch waiter.state {
+        case .expected: remove(waiter, nil)
+        case .waiting where isTimeUp && waiter.order.flags.contains(.isRenewed): expect(waiter, after: answer)
+        case .waiting: remove(waiter, .success(answer))
+        case .looking where !isTimeUp: remove(waiter, .success(answer))
+        case .looking, .taking: waiters[ticket.id]?.ending = (answer, isTimeUp)
+        }
+    }
+
+    /// The ticket of a client's order with this claim or an earlier one.
+    func ticket(_ id: WaiterID, through sequence: UInt64) -> Ticket? {
+        waiters[id].flatMap { $0.order.claim.sequence <= sequence ? $0.ticket : nil }
+    }
+
+    /// In a repeatable order.
+    func tickets(where isWanted: (WaitOrder, NodeID) -> Bool) -> [Ticket] {
+        waiters.values.filter { isWanted($0.order, $0.node) }.map(\.ticket).sorted { $0.id < $1.id }
+    }
+
+    // MARK: Results
+
+    /// Takes the counts of a new waiter's keys.
+    mutating func looked(_ ticket: Ticket, _ counts: [Result<Int, ServiceError>]) {
+        guard let waiter = waiter(ticket), waiter.state == .looking else { return }
+        var wasPassed = waiter.wasPassed
+        for (index, result) in counts.enumerated() {
+            switch result {
+            case .failure(let error):
+                return remove(waiter, error.isPassing ? .success(.elsewhere) : .success(.reply(.failure(error))))
+            case .success(let count):
+                if hasTurn(waiter, source: index, count: count) { return serve(waiter, source: index) }
+                wasPassed = wasPassed || count > 0
+            }
+        }
+        wait(waiter, probes: wasPassed)
+    }
+
+    mutating func keyChanged(_ key: [UInt8]) {
+        for probe in queues[key]?.map(\.probe) ?? [] { probeSoon(QueueID(key: key, probe: probe)) }
+    }
+
+    mutating func allKeysChanged() {
+        for key in queues.keys.sorted(by: { $0.lexicographicallyPrecedes($1) }) { keyChanged(key) }
+    }
+
+    /// Takes the count of a queue's key, and serves that many waiters from the front.
+    mutating func probed(_ id: QueueID, _ result: Result<Int, ServiceError>) {
+        guard let queue = queue(id) else { return }
+        change(id) { ($0.isProbing, $0.isStale) = (false, false) }
+        switch result {
+        case .success(var count):
+            for place in queue.places {
+                guard count > 0 else { break }
+                guard let waiter = waiters[place.id],
+                    let source = waiter.order.sources.firstIndex(where: { $0.queueID == id })
+                else { continue }
+                if holdsElement(waiter, of: id) { count -= 1 }
+                if waiter.state == .waiting {
+                    serve(waiter, source: source)
+                } else {
+                    waiters[place.id]?.wasPassed = true
+                }
+            }
+        case .failure(let error):
+            for waiter in queue.places.compactMap({ waiters[$0.id] })
+            where error.isPassing || waiter.order.flags.contains(.endsWithProbeError) {
+                end(waiter.ticket, with: error.isPassing ? .elsewhere : .reply(.failure(error)))
+            }
+        }
+        if queue.isStale { probeSoon(id) }
+    }
+
+    /// Takes the reply to a waiter's command.
+    mutating func taken(_ ticket: Ticket, _ result: Result<OwnedReply, ServiceError>) {
+        guard let waiter = waiter(ticket), case .taking = waiter.state else { return }
+        switch result {
+        case .failure(let error): remove(waiter, error.isPassing ? .failure(error) : .success(.reply(result)))
+        // The client's node has settled the claim and moved on.
+        case .success(let reply) where reply.outcome == .absent: remove(waiter, .success(.nothing))
+        case .success(let reply) where reply.isEmptyHanded: wait(waiter, probes: true)
+        case .success: remove(waiter, .success(.reply(result)))
+        }
+    }
+
+    // MARK: Turns
+
+    /// Whether a key with `count` elements has one left after the waiters in front.
+    private func hasTurn(_ waiter: Waiter, source: Int, count: Int) -> Bool {
+        let id = waiter.order.sources[source].queueID
+        var left = count
+        for place in queue(id)?.places ?? [] {
+            guard left > 0, place != waiter.place else { break }
+            if let other = waiters[place.id], holdsElement(other, of: id) { left -= 1 }
+        }
+        return left > 0
+    }
+
+    /// Whether one element of a queue's key counts as this waiter's.
+    private func holdsElement(_ waiter: Waiter, of id: QueueID) -> Bool {
+        guard waiter.order.sources[0].consumes else { return false }
+        guard case .taking(let source) = waiter.state else { return true }
+        return waiter.order.sources[source].queueID == id
+    }
+
+    private mutating func serve(_ waiter: Waiter, source index: Int) {
+        guard !waiter.order.flags.contains(.signals) else { return expect(waiter, after: .signal) }
+        let source = waiter.order.sources[index]
+        waiters[waiter.ticket.id]?.state = .taking(source: index)
+        let isClaim = source.consumes && !plantedBugs.contains(.popsWithoutClaim)
+        effects.append(.take(waiter.ticket, source.take, isClaim ? waiter.order.claim : nil))
+    }
+
+    private mutating func wait(_ waiter: Waiter, probes: Bool) {
+        waiters[waiter.ticket.id]?.state = .waiting
+        waiters[waiter.ticket.id]?.wasPassed = false
+        if probes { for source in waiter.order.sources { probeSoon(source.queueID) } }
+        if let ending = waiter.ending { end(waiter.ticket, with: ending.answer, isTimeUp: ending.isTimeUp) }
+    }
+
+    private mutating func expect(_ waiter: Waiter, after answer: WaitAnswer) {
+        waiters[waiter.ticket.id]?.state = .expected
+        effects += [.answer(waiter.ticket, .success(answer)), .keepPlace(waiter.ticket)]
+    }
+
+    /// Removes a waiter; elements that counted as its own go to those behind it.
+    private mutating func remove(_ waiter: Waiter, _ answer: Result<WaitAnswer, ServiceError>?) {
+        waiters[waiter.ticket.id] = nil
+        if let answer { effects.append(.answer(waiter.ticket, answer)) }
+        for source in waiter.order.sources {
+            change(source.queueID) { queue in
+                let index = queue.index(of: waiter.place)
+                if index < queue.places.count, queue.places[index] == waiter.place { queue.places.remove(at: index) }
+            }
+            if queue(source.queueID)?.places.isEmpty == true {
+                queues[source.key]?.removeAll { $0.probe == source.probe }
+                if queues[source.key]?.isEmpty == true { queues[source.key] = nil }
+            } else if waiter.state != .waiting {
+                probeSoon(source.queueID)
+            }
+        }
+    }
+
+    // MARK: Queues
+
+    private mutating func probeSoon(_ id: QueueID) {
+        guard let isProbing = queue(id)?.isProbing else { return }
+        change(id) { ($0.isProbing, $0.isStale) = (true, isProbing) }
+        if !isProbing { effects.append(.probe(id)) }
+    }
+
+    private func waiter(_ ticket: Ticket) -> Waiter? { waiters[ticket.id].flatMap { $0.ticket == ticket ? $0 : nil } }
+
+    private func queue(_ id: QueueID) -> Queue? { queues[id.key]?.first { $0.probe == id.probe } }
+
+    private mutating func change(_ id: QueueID, _ body: (inout Queue) -> Void) {
+        guard let index = queues[id.key]?.firstIndex(where: { $0.probe == id.probe }) else { return }
+        body(&queues[id.key, default: []][index])
+    }
+}
+
+extension BlockingRequest.Source {
+    fileprivate var queueID: WaitQueues.QueueID { WaitQueues.QueueID(key: key, probe: probe) }
+}
+
+extension ServiceError {
+    /// Whether a blocked client waits this error out instead of hearing it.
+    var isPassing: Bool { code == .unknownOutcome || (isRetryable && code != .diskFull) }
+}

@@ -1,0 +1,142 @@
+import KVBase
+import KVService
+import KVTelemetry
+import NIOCore
+import Synchronization
+
+// A client that waits for an element. The node does the waiting; docs/design-applications.md describes how.
+
+/// A connection's state for blocking commands.
+struct Blocking {
+    /// Names this client's claims; drawn when it first blocks.
+    var claim: ClaimStamp?
+    /// The reply slot of the command that waits.
+    var sequence: UInt64?
+    /// Whether the wait was ended early, and with which error instead of a null reply.
+    var isInterrupted = false
+    var errorLine: String?
+}
+
+extension RESPConnection {
+    /// Writes a reply that has an element.
+    typealias ElementWriter = @Sendable (_ reply: OwnedReply, _ output: inout ByteBuffer, _ isRESP3: Bool) -> Void
+
+    static let writeAsResult: ElementWriter = { reply, output, isRESP3 in
+        reply.lend { output.write($0, as: .result, isRESP3: isRESP3, now: { 0 }) }
+    }
+
+    /// Takes the reply slot of a blocking command; `start` runs when the earlier commands are answered.
+    func beginBlocking(_ start: @escaping (_ sequence: UInt64) -> Void) {
+        let sequence = expectCustom(.write)
+        (blocking.sequence, blocking.isInterrupted, blocking.errorLine) = (sequence, false, nil)
+        runAlone(sequence) { start(sequence) }
+    }
+
+    /// Waits until one of the sources has an element.
+    func wait(
+        _ sequence: UInt64,
+        for sources: [BlockingRequest.Source],
+        milliseconds: UInt64,
+        endsWithProbeError: Bool = false,
+        _ write: @escaping ElementWriter
+    ) {
+        if inputHasEnded { interruptBlocking(Self.inputEndedLine) }
+        guard !blocking.isInterrupted else { return endBlocking(sequence, .success(nil), write) }
+        var claim = blocking.claim ?? ClaimStamp(client: .random(in: .min ... .max), sequence: 0)
+        claim.sequence += ClaimStamp.attemptsMax
+        blocking.claim = claim
+        var request = BlockingRequest(
+            claim: claim,
+            sources: sources,
+            timeoutMilliseconds: milliseconds == 0 ? nil : milliseconds
+        )
+        request.endsWithProbeError = endsWithProbeError
+        noteBlocked(true)
+        service.block(request) { [self] result in
+            let end: @Sendable () -> Void = { [self] in
+                noteBlocked(false)
+                endBlocking(sequence, result, write)
+            }
+            if loop.eventLoop.inEventLoop { end() } else { loop.eventLoop.execute(end) }
+        }
+    }
+
+    func endBlocking(_ sequence: UInt64, _ result: Result<OwnedReply?, ServiceError>, _ write: @escaping ElementWriter)
+    {
+        blocking.sequence = nil
+        // The time spent waiting says nothing about the node's speed.
+        if !isClosed, pending.contains(sequence) { pending[sequence].startedAt = loop.turnTime() }
+        switch result {
+        case .failure(let error): fail(sequence, error)
+        case .success(let reply?): finish(sequence) { write(reply, &$0, $1) }
+        case .success(nil):
+            guard let line = blocking.errorLine else {
+                return finish(sequence, .notFound) { $0.writeNullArray(isRESP3: $1) }
+            }
+            finish(sequence, .failed) { output, _ in output.writeError(line) }
+        }
+    }
+
+    static let inputEndedLine = "UNBLOCKED the client has closed its side of the connection"
+
+    /// Ends the wait, with an error or else as if its time were up; returns whether the client was blocked.
+    @discardableResult
+    func interruptBlocking(_ errorLine: String?) -> Bool {
+        guard blocking.sequence != nil, !blocking.isInterrupted else { return false }
+        (blocking.isInterrupted, blocking.errorLine) = (true, errorLine)
+        if let claim = blocking.claim { service.withdraw(claim.client) }
+        return true
+    }
+
+    private func noteBlocked(_ isBlocked: Bool) {
+        info.names.withLock { $0.isBlocked = isBlocked }
+        shared.blockedCount.add(isBlocked ? 1 : -1, ordering: .relaxed)
+        shared.blockedGauge.add(isBlocked ? 1 : -1)
+    }
+
+    /// CLIENT UNBLOCK id [TIMEOUT | ERROR].
+    func unblockClient(_ arguments: Arguments) throws(RESPError) {
+        guard arguments.count <= 4 else { throw .syntax }
+        let isError = arguments.count == 4 && arguments.matches(3, "ERROR")
+        guard arguments.count == 3 || isError || arguments.matches(3, "TIMEOUT") else {
+            throw .line("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR")
+        }
+        let id = try arguments.integer(2)
+        let target = shared.connections.first { $0.info.id == id && $0.info.names.withLock(\.isBlocked) }
+        // A client library may end the waits of its own user.
+        guard service.isAdministrator || target == nil || target?.service.name == service.name else {
+            throw .line("NOPERM only administrators may unblock the connections of other users")
+        }
+        target?.loop.eventLoop.execute {
+            target?.interruptBlocking(isError ? "UNBLOCKED client unblocked via CLIENT UNBLOCK" : nil)
+        }
+        reply { output, _ in output.writeNumber(target == nil ? 0 : 1) }
+    }
+
+    /// Adds a command on collections to a batch, as a request for the lane if its keys are in several slots.
+    func add(
+        _ command: CollectionCommand,
+        _ words: [[UInt8]],
+        to batch: inout RequestBatch,
+        spans: Bool = false,
+        tag: UInt64 = 0
+    ) {
+        batch.collection(command, words, tag: tag, packedElementsMax: shared.packing.elementsMax(for: command))
+        if spans { batch.makeLastSpanSlots() }
+    }
+
+    /// The keys at these positions, checked for their number, their length and their slots.
+    func blockingKeys(
+        _ arguments: Arguments,
+        _ indices: some Collection<Int>
+    ) throws(RESPError) -> (keys: [[UInt8]], spans: Bool) {
+        guard indices.count <= BlockingRequest.sourcesMax else {
+            throw .line("ERR a blocking command may have at most \(BlockingRequest.sourcesMax) keys")
+        }
+        try requireFit(arguments.ranges.dropFirst().lazy.map { 4 * $0.count })
+        let keys = try indices.map { index throws(RESPError) in Array(try key(arguments, index)) }
+        let spans = Set(keys.map { Slot(key: $0) }).count > 1
+        if spans { try requireSpanning() }
+        return (keys, spans)
+    }
+}

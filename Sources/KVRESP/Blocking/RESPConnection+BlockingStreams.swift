@@ -1,0 +1,97 @@
+import KVBase
+import KVService
+import NIOCore
+
+// XREAD and XREADGROUP with BLOCK: the whole command runs once, and only then does the client wait for each stream.
+
+/// A read of several streams, taken apart.
+private struct StreamRead: Sendable {
+    let command: CollectionCommand
+    /// The arguments up to and including STREAMS.
+    let options: [[UInt8]]
+    let keys: [[UInt8]]
+    var ids: [[UInt8]]
+    let spans: Bool
+    let group: [UInt8]?
+    let milliseconds: UInt64
+
+    /// Whether an id stands for the stream's end at the time of the call.
+    func isRelative(_ index: Int) -> Bool {
+        command == .xread && (ids[index] == Array("$".utf8) || ids[index] == Array("+".utf8))
+    }
+}
+
+extension RESPConnection {
+    /// - Precondition: the arguments are valid and have BLOCK.
+    func blockOnStreams(_ command: CollectionCommand, _ arguments: Arguments) throws(RESPError) {
+        guard let options = try? StreamReadOptions(command, count: arguments.count - 1, { arguments[$0 + 1] }) else {
+            throw .syntax
+        }
+        let words = (1..<arguments.count).map { Array(arguments[$0]) }
+        let (keys, spans) = try blockingKeys(arguments, options.keys.map { $0 + 1 })
+        let read = StreamRead(
+            command: command,
+            options: Array(words[..<options.keys.lowerBound]),
+            keys: keys,
+            ids: Array(words[options.keys.upperBound...]),
+            spans: spans,
+            group: options.group.map { words[$0] },
+            milliseconds: UInt64(options.blockMilliseconds ?? 0)
+        )
+        beginBlocking { [unowned self] sequence in findEnds(for: read, sequence) }
+    }
+
+    /// Reads the last ids that `$` and `+` stand for.
+    private func findEnds(for read: StreamRead, _ sequence: UInt64) {
+        let relative = read.keys.indices.filter(read.isRelative)
+        guard !relative.isEmpty else { return attempt(read, then: read, sequence) }
+        var batch = RequestBatch()
+        for (tag, index) in relative.enumerated() { add(.xlast, [read.keys[index]], to: &batch, tag: UInt64(tag)) }
+        submit(batch, for: sequence) { [self] replies in
+            var (first, later) = (read, read)
+            for (index, reply) in zip(relative, replies) {
+                later.ids[index] = (try? CollectionResult(reply))?.bytes ?? []
+                if read.ids[index] == Array("$".utf8) { first.ids[index] = later.ids[index] }
+            }
+            attempt(first, then: later, sequence)
+        }
+    }
+
+    private func attempt(_ first: StreamRead, then later: StreamRead, _ sequence: UInt64) {
+        var batch = RequestBatch()
+        add(first.command, first.options + first.keys + first.ids, to: &batch, spans: first.spans)
+        submit(batch, for: sequence) { [self] replies in
+            guard replies[0].isEmptyHanded else {
+                return endBlocking(sequence, .success(replies[0]), Self.writeAsResult)
+            }
+            let sources = zip(later.keys, later.ids).map { key, id in
+                var batch = RequestBatch()
+                add(.xready, [key, id] + (later.group.map { [$0] } ?? []), to: &batch)
+                add(later.command, later.options + [key, id], to: &batch)
+                return BlockingRequest.Source(key: key, batch)
+            }
+            wait(
+                sequence,
+                for: sources,
+                milliseconds: later.milliseconds,
+                endsWithProbeError: later.group != nil,
+                Self.writeAsResult
+            )
+        }
+    }
+
+    /// Continues on the event loop with the replies; the first failure ends the command.
+    private func submit(_ batch: RequestBatch, for sequence: UInt64, _ next: @escaping @Sendable ([OwnedReply]) -> Void)
+    {
+        let sink = GatheringSink(count: batch.items.count) { [self] results in
+            loop.eventLoop.execute { [self] in
+                do throws(ServiceError) {
+                    next(try results.map { result throws(ServiceError) in try result.get() })
+                } catch {
+                    endBlocking(sequence, .failure(error), Self.writeAsResult)
+                }
+            }
+        }
+        service.submit(batch, to: sink)
+    }
+}

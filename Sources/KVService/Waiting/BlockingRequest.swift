@@ -1,0 +1,85 @@
+package import KVBase
+
+/// A command that waits until one of its keys has something for it, such as BLPOP.
+package struct BlockingRequest: Sendable, Equatable {
+    /// One key, with the two encoded requests that serve the command from it.
+    package struct Source: Sendable, Equatable {
+        package var key: [UInt8]
+        /// A read whose result is an integer: how many waiting clients the key can serve.
+        package var probe: [UInt8]
+        /// The command without waiting; a null result means that the key had nothing.
+        package var take: [UInt8]
+
+        /// Takes both requests from a batch that has the probe and then the command.
+        package init(key: [UInt8], _ batch: borrowing RequestBatch) {
+            let split = Int(batch.items[1].offset)
+            self.init(key: key, probe: Array(batch.bytes[..<split]), take: Array(batch.bytes[split...]))
+        }
+
+        package init(key: [UInt8], probe: [UInt8], take: [UInt8]) {
+            (self.key, self.probe, self.take) = (key, probe, take)
+        }
+    }
+
+    /// The most keys that one command may wait for.
+    package static let sourcesMax = 1_024
+
+    /// The claim of the command's first attempt; it may use the following `ClaimStamp.attemptsMax` numbers.
+    package var claim: ClaimStamp
+    /// In the order of preference.
+    package var sources: [Source]
+    /// Nil waits without a limit.
+    package var timeoutMilliseconds: UInt64?
+    /// Whether a probe that fails ends a wait that has begun; otherwise the key counts as empty.
+    package var endsWithProbeError = false
+
+    package init(claim: ClaimStamp, sources: [Source], timeoutMilliseconds: UInt64?) {
+        (self.claim, self.sources, self.timeoutMilliseconds) = (claim, sources, timeoutMilliseconds)
+    }
+}
+
+/// Names one attempt of a client to take an element, so that its outcome can be found after a failure.
+///
+/// A shard remembers only each client's latest attempt that took something, and refuses earlier ones.
+package struct ClaimStamp: Sendable, Hashable {
+    /// How many numbers each command of a client reserves.
+    package static let attemptsMax: UInt64 = 1 << 24
+    /// How long a shard remembers an attempt.
+    package static let keptMilliseconds: UInt64 = 600_000
+
+    /// Drawn at random for each client.
+    package var client: UInt64
+    /// Grows with each attempt.
+    package var sequence: UInt64
+
+    package init(client: UInt64, sequence: UInt64) { (self.client, self.sequence) = (client, sequence) }
+
+    package init(_ reader: inout ByteReader) throws(DecodingError) {
+        self.init(client: try reader.readLittleEndian(), sequence: try reader.readVarint())
+    }
+
+    package func append(to bytes: inout [UInt8]) {
+        bytes.append(littleEndian: client)
+        bytes.append(varint: sequence)
+    }
+}
+
+extension Reply {
+    /// Whether this reply to a `BlockingRequest.Source.take` says that there was nothing to take.
+    package var isEmptyHanded: Bool {
+        guard outcome == .result, let value else { return outcome == .absent }
+        var reader = ByteReader(value)
+        return switch try? reader.readToken() {
+        case .null, .nullArray: true
+        default: false
+        }
+    }
+}
+
+extension OwnedReply {
+    package var isEmptyHanded: Bool {
+        var isEmpty = false
+        lend { isEmpty = $0.isEmptyHanded }
+        return isEmpty
+    }
+}

@@ -1,0 +1,52 @@
+import Testing
+
+// The fake service never waits, so these tests cover arguments and replies. The waiting is tested in KVNodeTests and end to end.
+
+@Suite struct `blocking commands at the edge` {
+    private func run(_ lines: [String], isRedirecting: Bool = false) throws -> String {
+        let harness = try RESPHarness { $0.isRedirecting = isRedirecting }
+        for line in ["RPUSH list x y", "ZADD zset 1.5 m", "SET text t"] { _ = try harness.send(encode(line: line)) }
+        return try lines.map { try harness.send(encode(line: $0)) }.last?.split(separator: "\r\n").joined(
+            separator: " "
+        ) ?? ""
+    }
+
+    @Test(arguments: [
+        ("BLPOP none list 0", "*2 $4 list $1 x"), ("BRPOP list 0.1", "*2 $4 list $1 y"),
+        ("BLMPOP 0 2 none list RIGHT COUNT 5", "*2 $4 list *2 $1 y $1 x"), ("BLMOVE list other LEFT RIGHT 0", "$1 x"),
+        ("BRPOPLPUSH list other 0", "$1 y"), ("BZPOPMIN none zset 0", "*3 $4 zset $1 m $3 1.5"),
+        ("BZMPOP 0 1 zset MAX", "*2 $4 zset *1 *2 $1 m $3 1.5"), ("BLPOP none 1", "*-1"),
+        ("BLPOP text 0", "-WRONGTYPE Operation against a key holding the wrong kind of value"),
+        ("BLPOP list -1", "-ERR timeout is negative"), ("BLPOP list x", "-ERR timeout is not a float or out of range"),
+        ("BLPOP list 1e300", "-ERR timeout is out of range"),
+        ("BLMPOP 0 0 list LEFT", "-ERR numkeys should be greater than 0"),
+        ("BLMPOP 0 2 list LEFT", "-ERR syntax error"),
+        ("BZMPOP 0 1 zset MIN COUNT 0", "-ERR count should be greater than 0"),
+    ])
+    func `the reply is the same inside a transaction`(line: String, reply: String) throws {
+        #expect(try run([line]) == reply)
+        #expect(try run(["MULTI", line, "EXEC"]) == "*1 \(reply)")
+    }
+
+    @Test func `a reply names the key as its database knows it`() throws {
+        #expect(try run(["SELECT 3", "RPUSH list z", "BLMPOP 0 2 none list LEFT"]) == "*2 $4 list *1 $1 z")
+    }
+
+    @Test func `the cluster listener refuses keys of several slots, and any listener too many keys`() throws {
+        #expect(try run(["BLPOP a b 0"], isRedirecting: true).hasPrefix("-CROSSSLOT"))
+        #expect(try run(["BLPOP " + String(repeating: "k ", count: 1_025) + "0"]).contains("at most 1024 keys"))
+    }
+
+    @Test func `a command over several slots starts after earlier commands, and later ones wait for it`() throws {
+        let harness = try RESPHarness()
+        harness.service.hold()
+        _ = try harness.send(["SET a 1", "RENAME a b", "SET a 2"].flatMap { encode(line: $0) })
+        var replies = ""
+        for count in 1...3 {
+            #expect(harness.service.counts.requests == count)
+            harness.service.release(keepHolding: true)
+            replies += try harness.received()
+        }
+        #expect(replies == "+OK\r\n+OK\r\n+OK\r\n")
+    }
+}
