@@ -6,7 +6,7 @@ import KVService
 extension Call {
     func load() throws {
         let (key, values) = (arguments[0], arguments.dropFirst(5))
-        guard let type = ValueType(name: arguments[1].text),
+        guard let type = ValueType(name: arguments[1].text), (type == .stream) == (command == .xload),
             let mode = CollectionLoad.Mode(rawValue: arguments[2].text),
             values.count.isMultiple(of: type.valuesPerElement), type != .string || values.count == 1
         else { throw ServiceError.syntax }
@@ -24,6 +24,11 @@ extension Call {
         }
         let collection = mode == .extend ? try editOrCreate(key, type) : replace(key, type)
         if collection.expiresAt != expiresAt { (collection.expiresAt, collection.isChanged) = (expiresAt, true) }
+        guard type != .stream else {
+            let stream = try StoredStream(collection)
+            try stream.load(values)
+            return reply(try stream.itemCount())
+        }
         for index in stride(from: values.startIndex, to: values.endIndex, by: type.valuesPerElement) {
             let element = try loadedElement(type, at: index)
             if element.expiresAt != 0, element.expiresAt <= workspace.context.time {
@@ -79,9 +84,9 @@ extension Call {
         }
         let collection = try StoredCollection(arguments[0], row, workspace)
         let type = collection.type
-        var count = 0
+        var (count, total) = (0, collection.count)
         func emit(_ element: Element) throws {
-            try reply(element, type == .hash ? .membersAndValues : .members)
+            try reply(element, type.hasValues ? .membersAndValues : .members)
             if type == .hash { reply(.moment(milliseconds: element.expiresAt)) }
             if type == .sortedSet { reply(.score(element.score)) }
             count += 1
@@ -95,10 +100,18 @@ extension Call {
                     return hasRoom
                 }
                 cursor = first + count < collection.count ? UInt64(first + count) : 0
+            } else if type == .stream {
+                let stream = try StoredStream(collection)
+                total = try stream.itemCount()
+                cursor = try stream.visitItems(from: cursor) { item in
+                    let (member, value) = item.encoded
+                    try emit(Element(member: member[...], value: value[...]))
+                    return hasRoom
+                }
             } else {
                 repeat { cursor = try collection.scan(from: cursor, emit) } while cursor != 0 && hasRoom
             }
-            let numbers = [Int64(collection.count), Int64(cursor)].map(ResultToken.integer)
+            let numbers = [Int64(total), Int64(cursor)].map(ResultToken.integer)
             return [.array(3)] + numbers + [.array(count * type.valuesPerElement)]
         }
     }
@@ -109,6 +122,7 @@ extension Call {
         let name =
             switch (row.kind.type, row.kind.isSpread) {
             case (.string, _): row.bytes.withUnsafeBytes(StoredValue.encodingName(ofString:))
+            case (.stream, _): "stream"
             case (.list, true): "quicklist"
             case (.sortedSet, true): "skiplist"
             case (_, true): "hashtable"

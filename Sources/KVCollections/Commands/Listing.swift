@@ -8,6 +8,8 @@ package struct Listing: Sendable {
         case members, values, membersAndValues
         /// Each member with its score, as a pair.
         case scores
+        /// The entries of a stream.
+        case entries
     }
 
     let key: Bytes
@@ -23,6 +25,7 @@ package struct Listing: Sendable {
 
 extension Call {
     func reply(_ element: Element, _ columns: Listing.Columns) throws {
+        guard columns != .entries else { return try reply(entry: StreamEntry(record: element.member)) }
         if columns == .scores { reply(.pair) }
         if columns != .values { try reply(element.member) }
         if columns == .values || columns == .membersAndValues { try reply(element.value) }

@@ -14,6 +14,9 @@ extension StoredCollection {
         case .list: try insert(element.member, at: count)
         case .set: try addMember(element.member)
         case .sortedSet: try setScore(of: element.member, to: element.score, from: try score(of: element.member))
+        case .stream:
+            try tree.insert(element.member, at: .element(element.member), &space)
+            try changed()
         case .string: throw ServiceError.wrongType
         }
     }

@@ -11,6 +11,8 @@ extension StoredCollection {
             if tree.isOrdered {
                 try require(previous.map { $0.compared(to: entry) < 0 } ?? true, "entries out of order")
                 try require(tree.rank(of: entry, space) == entries, "wrong separators")
+            }
+            if type == .hash || type == .sortedSet {
                 let name = entry.dropFirst(8)
                 let stored =
                     type == .hash ? try field(name)?.expiresAt : try score(of: name).map { SortableScore($0).bits }
@@ -20,6 +22,7 @@ extension StoredCollection {
             return true
         }
         try require(entries == tree.count, "\(entries) entries instead of \(tree.count)")
+        if type == .stream { return try StoredStream(self).verify() }
         guard type != .list, space.isSpread || !isRanked else { return }
         var (members, ordered, position): (Int, Int, UInt64) = (0, 0, 0)
         repeat {

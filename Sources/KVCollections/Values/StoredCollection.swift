@@ -11,7 +11,7 @@ struct Element {
     var expiresAt: UInt64 = 0
 }
 
-/// A hash, list, set or sorted set, opened for one command.
+/// A hash, list, set, sorted set or stream, opened for one command.
 ///
 /// | type       | table                     | tree                                     |
 /// |------------|---------------------------|------------------------------------------|
@@ -19,6 +19,7 @@ struct Element {
 /// | list       |                           | the elements                             |
 /// | set        | member                    |                                          |
 /// | sorted set | member → score, if spread | score and member                         |
+/// | stream     |                           | records; see `StoredStream`              |
 ///
 /// A collection starts *packed* in its key's row. Once it outgrows that row it is *spread* over pages, and it stays spread.
 final class StoredCollection {
@@ -41,7 +42,7 @@ final class StoredCollection {
     init(_ key: Bytes, _ type: ValueType, _ workspace: Workspace) {
         self.key = key
         self.type = type
-        space = PageSpace(workspace: workspace)
+        space = PageSpace(workspace: workspace, of: key)
         tree = CountedTree(isOrdered: type != .list)
     }
 
@@ -63,7 +64,7 @@ final class StoredCollection {
     }
 
     /// Whether the elements have an order, and so a rank.
-    var isRanked: Bool { type == .list || type == .sortedSet }
+    var isRanked: Bool { type == .list || type == .sortedSet || type == .stream }
     /// The number of elements that clients see.
     var count: Int { isRanked ? tree.count : table.count - expiredCount }
     var time: UInt64 { space.workspace.context.time }
@@ -136,7 +137,7 @@ final class StoredCollection {
 
     /// Drops all elements in constant time; the collector removes their pages later.
     func removeAll() {
-        space = PageSpace(workspace: space.workspace)
+        space = PageSpace(workspace: space.workspace, of: key)
         table = MemberTable()
         tree = CountedTree(isOrdered: tree.isOrdered)
         expiredCount = 0
@@ -156,7 +157,7 @@ final class StoredCollection {
         let packed = isRanked ? tree.root : table.packed
         var draws = Draws(seed: workspace.context.secret, ~space.id)
         table = MemberTable(seed: draws.next(), bucketCount: 1)
-        for cell in type == .list ? [] : try packed.cells() {
+        for cell in type == .list || type == .stream ? [] : try packed.cells() {
             let (key, value) = (packed.key(of: cell), packed.value(of: cell))
             switch type {
             case .hash: try store(key, field: try Field(value))

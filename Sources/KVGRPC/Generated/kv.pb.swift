@@ -86,6 +86,9 @@ nonisolated enum Kv_V1_ValueType: SwiftProtobuf.Enum, Swift.CaseIterable {
 
   /// A sorted set.
   case zset // = 4
+
+  /// A stream can be read in pages here, but only the Redis protocol changes it.
+  case stream // = 5
   case UNRECOGNIZED(Int)
 
   init() {
@@ -99,6 +102,7 @@ nonisolated enum Kv_V1_ValueType: SwiftProtobuf.Enum, Swift.CaseIterable {
     case 2: self = .list
     case 3: self = .set
     case 4: self = .zset
+    case 5: self = .stream
     default: self = .UNRECOGNIZED(rawValue)
     }
   }
@@ -110,6 +114,7 @@ nonisolated enum Kv_V1_ValueType: SwiftProtobuf.Enum, Swift.CaseIterable {
     case .list: return 2
     case .set: return 3
     case .zset: return 4
+    case .stream: return 5
     case .UNRECOGNIZED(let i): return i
     }
   }
@@ -121,6 +126,7 @@ nonisolated enum Kv_V1_ValueType: SwiftProtobuf.Enum, Swift.CaseIterable {
     .list,
     .set,
     .zset,
+    .stream,
   ]
 
 }
@@ -1910,7 +1916,7 @@ nonisolated extension Kv_V1_Consistency: SwiftProtobuf._ProtoNameProviding {
 }
 
 nonisolated extension Kv_V1_ValueType: SwiftProtobuf._ProtoNameProviding {
-  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0VALUE_TYPE_STRING\0\u{1}VALUE_TYPE_HASH\0\u{1}VALUE_TYPE_LIST\0\u{1}VALUE_TYPE_SET\0\u{1}VALUE_TYPE_ZSET\0")
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0VALUE_TYPE_STRING\0\u{1}VALUE_TYPE_HASH\0\u{1}VALUE_TYPE_LIST\0\u{1}VALUE_TYPE_SET\0\u{1}VALUE_TYPE_ZSET\0\u{1}VALUE_TYPE_STREAM\0")
 }
 
 nonisolated extension Kv_V1_End: SwiftProtobuf._ProtoNameProviding {

@@ -122,6 +122,7 @@ extension Kv_V1_ValueType {
             case .list: .list
             case .set: .set
             case .sortedSet: .zset
+            case .stream: .stream
             }
     }
 }

@@ -90,7 +90,7 @@ extension JSONText {
         array(elements) { json, element in
             json.object {
                 $0.bytes("member", element.member)
-                if type == .hash { $0.bytes("value", element.value) }
+                if type.hasValues { $0.bytes("value", element.value) }
                 if type == .sortedSet { $0.score("score", element.score) }
                 if element.expiresAt != 0 { $0.field("expiresAt", element.expiresAt) }
             }

@@ -75,7 +75,7 @@ let openAPICollectionReadFields = #"""
 
 /// The properties of a result, in a response or in a batch.
 let openAPICollectionResultFields = #"""
-    "type": {"type": "string", "enum": ["string", "hash", "list", "set", "zset"]},
+    "type": {"type": "string", "enum": ["string", "hash", "list", "set", "zset", "stream"]},
     "count": {"type": "integer", "description": "The number of elements in the whole collection"},
     "elements": {"type": "array", "items": {"$ref": "#/components/schemas/Element"}},
     "hasMore": {"type": "boolean"},

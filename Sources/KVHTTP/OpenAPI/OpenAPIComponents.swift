@@ -176,7 +176,8 @@ let openAPIComponents = #"""
                   "value": {"type": "string"},
                   "valueUtf8": {"type": "string"},
                   "type": {
-                    "$ref": "#/components/schemas/CollectionType",
+                    "type": "string",
+                    "enum": ["hash", "list", "set", "zset", "stream"],
                     "description": "Only for a collection, which is listed without its value"
                   },
                   "version": {"type": "string"},

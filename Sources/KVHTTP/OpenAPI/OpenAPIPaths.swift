@@ -44,7 +44,7 @@ let openAPIKeyPaths = #"""
             "description": "The key exists",
             "headers": {
               "ETag": {"description": "The key's version in quotes", "schema": {"type": "string"}},
-              "Kv-Type": {"schema": {"type": "string", "enum": ["string", "hash", "list", "set", "zset"]}}
+              "Kv-Type": {"schema": {"type": "string", "enum": ["string", "hash", "list", "set", "zset", "stream"]}}
             }
           },
           "304": {"description": "The key's version matches If-None-Match"},

@@ -4,7 +4,7 @@ extension CollectionElement {
     /// The element's JSON fields, named as in `kvctl export`; `bytes` makes the field for a member or a value.
     func fields(as type: ValueType, bytes: (String, [UInt8]) -> (String, JSONValue)) -> [(String, JSONValue)] {
         var fields = [bytes("member", member)]
-        if type == .hash { fields.append(bytes("value", value)) }
+        if type.hasValues { fields.append(bytes("value", value)) }
         if expiresAt != 0 { fields.append(("expiresAt", .number(expiresAt))) }
         if type == .sortedSet { fields.append(("score", .score(score))) }
         return fields
@@ -12,7 +12,7 @@ extension CollectionElement {
 
     func text(as type: ValueType, _ format: KeyFormat) -> String {
         var text = format.show(member)
-        if type == .hash { text += "=" + format.show(value) }
+        if type.hasValues { text += "=" + format.show(value) }
         if expiresAt != 0 { text += " (expires at \(UTCTime.text(expiresAt)))" }
         if type == .sortedSet { text += "=" + ScoreText.write(score) }
         return text

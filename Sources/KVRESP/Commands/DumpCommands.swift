@@ -105,7 +105,7 @@ extension RESPConnection {
                 output.writeError(error.respLine)
             }
         }
-        batch.collection(.load, load.arguments(key: Array(key)), tag: expect(.converted, .write, detail))
+        batch.collection(load.command, load.arguments(key: Array(key)), tag: expect(.converted, .write, detail))
     }
 
     private func restoredExpiry(_ arguments: Arguments, _ options: RestoreOptions) throws(RESPError) -> Expiry {
@@ -123,7 +123,7 @@ extension RESPConnection {
             switch error {
             case .wrongVersionOrChecksum: throw .line("ERR DUMP payload version or checksum are wrong")
             case .badData: throw .line("ERR Bad data format")
-            case .unsupportedType: throw .line("ERR Bad data format: streams and module types are not supported")
+            case .unsupportedType: throw .line("ERR Bad data format: module types are not supported")
             case .tooLarge: throw .line("ERR the value is over the limit of 16 MiB for RESTORE; use kvctl import")
             }
         }
@@ -145,6 +145,7 @@ extension DumpPayload {
             case .list: .list
             case .set: .set
             case .sortedSet: .sortedSet
+            case .stream: .stream
             }
         self.init(
             type,
@@ -162,6 +163,7 @@ extension CollectionLoad {
             case .list: .list
             case .set: .set
             case .sortedSet: .sortedSet
+            case .stream: .stream
             }
         let elements = payload.elements.map {
             CollectionElement($0.member, value: $0.value, score: $0.score, expiresAt: $0.expiresAt)

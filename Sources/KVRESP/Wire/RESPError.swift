@@ -27,6 +27,9 @@ enum RESPError: Error, Equatable, Sendable {
 }
 
 extension ServiceError {
+    /// A refusal of the engine that starts with one of these is a whole error line.
+    private static let ownPrefixes = ["NOGROUP ", "BUSYGROUP ", "WRONGTYPE ", "INVALIDOBJ "]
+
     /// The error line for this failure, without the leading `-`: the one table from codes to RESP.
     var respLine: String {
         switch code {
@@ -46,6 +49,7 @@ extension ServiceError {
         case .unavailable: "LOADING \(message)"
         case .corruption: "ERR stored data is damaged: \(message)"
         case .cursorExpired: "ERR cursor expired, start again at 0"
+        case .badRequest where Self.ownPrefixes.contains(where: message.hasPrefix): message
         case .badRequest, .tooLarge, .notFound, .conflict: "ERR \(message)"
         case .moved: "MOVED \(message)"
         case .unauthenticated: "NOAUTH \(message)"

@@ -4,7 +4,7 @@
 package struct CollectionElement: Equatable, Sendable {
     /// The field of a hash, the member of a set or a sorted set, the element of a list, or the string.
     package var member: [UInt8]
-    /// The value of a hash's field.
+    /// The value of a hash's field; with `member`, also an encoded `StreamItem`.
     package var value: [UInt8]
     /// The score in a sorted set.
     package var score: Double
@@ -21,8 +21,8 @@ package struct CollectionElement: Equatable, Sendable {
 
 /// The result of `CollectionCommand.page`.
 ///
-/// Paging returns every field or member that exists throughout, exactly once. Lists are paged by index, so their pages fit
-/// together only while the key's version stays the same.
+/// Paging returns every field or member that exists throughout, exactly once. Lists and streams are paged by index, so their
+/// pages fit together only while the key's version stays the same.
 package struct CollectionPage: Equatable, Sendable {
     /// A page ends after about this many bytes, unless the count is 0, which asks for the whole value.
     package static let bytesMax = 1 << 20
@@ -50,10 +50,8 @@ package struct CollectionPage: Equatable, Sendable {
         for index in stride(from: 0, to: values.count, by: type.valuesPerElement) {
             var element = CollectionElement(values[index].bytes ?? [])
             if type == .sortedSet { element.score = values[index + 1].score ?? 0 }
-            if type == .hash {
-                element.value = values[index + 1].bytes ?? []
-                element.expiresAt = UInt64(clamping: values[index + 2].integer ?? 0)
-            }
+            if type.hasValues { element.value = values[index + 1].bytes ?? [] }
+            if type == .hash { element.expiresAt = UInt64(clamping: values[index + 2].integer ?? 0) }
             elements.append(element)
         }
     }
@@ -83,6 +81,8 @@ package struct CollectionLoad: Sendable {
         self.expiry = expiry
     }
 
+    package var command: CollectionCommand { type == .stream ? .xload : .load }
+
     package func arguments(key: [UInt8]) -> [[UInt8]] {
         let (kind, milliseconds): (String, UInt64) =
             switch expiry {
@@ -95,18 +95,22 @@ package struct CollectionLoad: Sendable {
         for element in elements {
             arguments.append(element.member)
             if type == .sortedSet { arguments.append(Array(ScoreText.write(element.score).utf8)) }
-            if type == .hash { arguments += [element.value, Array(String(element.expiresAt).utf8)] }
+            if type.hasValues { arguments.append(element.value) }
+            if type == .hash { arguments.append(Array(String(element.expiresAt).utf8)) }
         }
         return arguments
     }
 }
 
 extension ValueType {
+    /// Whether its elements have a value beside their member.
+    package var hasValues: Bool { self == .hash || self == .stream }
+
     /// How many values describe one element in a page or a load.
     package var valuesPerElement: Int {
         switch self {
         case .string, .list, .set: 1
-        case .sortedSet: 2
+        case .sortedSet, .stream: 2
         case .hash: 3
         }
     }

@@ -7,6 +7,7 @@ package enum ValueType: UInt8, Sendable, CaseIterable {
     case list = 2
     case set = 3
     case sortedSet = 4
+    case stream = 5
 
     /// The name in all protocols, which is the one that Redis's TYPE returns.
     package var name: String {
@@ -16,6 +17,7 @@ package enum ValueType: UInt8, Sendable, CaseIterable {
         case .list: "list"
         case .set: "set"
         case .sortedSet: "zset"
+        case .stream: "stream"
         }
     }
 

@@ -1,0 +1,181 @@
+import KVBase
+import KVService
+
+// XREAD and XREADGROUP never wait here. A reply that would be too long ends early, and the next call continues.
+
+/// One stream of XREAD or XREADGROUP.
+private struct StreamSource {
+    let stream: StoredStream
+    /// Entries after this id are wanted; nil for those that are new to the group.
+    let after: StreamID?
+}
+
+extension Call {
+    /// XREAD and XREADGROUP.
+    func readStreams() throws {
+        let options = try readOptions()
+        let sources = try options.keys.compactMap { try source(at: $0, options) }
+        var (streamCount, entryCount) = (0, 0)
+        try replyWithHeader {
+            for source in sources {
+                let start = result.count
+                reply(.row)
+                try reply(key: source.stream.records.key)
+                var count: Int?
+                try replyWithHeader {
+                    count = try read(source, options, after: entryCount)
+                    return [.array(count ?? 0)]
+                }
+                if let count {
+                    (streamCount, entryCount) = (streamCount + 1, entryCount + count)
+                } else {
+                    result.removeLast(result.count - start)
+                }
+            }
+            return [streamCount == 0 ? .nullArray : .table(streamCount)]
+        }
+    }
+
+    private func readOptions() throws -> StreamReadOptions {
+        let ends = arguments.reduce(into: [0]) { $0.append($0[$0.count - 1] + $1.count) }
+        return try Array(arguments.joined()).withUnsafeBytes { bytes in
+            try StreamReadOptions(command, count: arguments.count) {
+                UnsafeRawBufferPointer(rebasing: bytes[ends[$0]..<ends[$0 + 1]])
+            }
+        }
+    }
+
+    /// Checks a key and its id; nil if XREAD finds no such key.
+    private func source(at index: Int, _ options: StreamReadOptions) throws -> StreamSource? {
+        let (key, text) = (arguments[index], arguments[index + options.keys.count])
+        let stream = try stream(key)
+        guard let group = options.group else {
+            let after = try position(text, in: stream)
+            return stream.map { StreamSource(stream: $0, after: after) }
+        }
+        guard let stream, try stream.group(arguments[group]) != nil else {
+            throw ServiceError.noKeyOrGroup(key, arguments[group], isReading: true)
+        }
+        if text.matches("$") || text.matches("+") {
+            throw ServiceError.refused(
+                "The \(text.text) ID is meaningless in the context of XREADGROUP: you want to read the history of this "
+                    + "consumer by specifying a proper ID, or use the > ID to get new messages. The \(text.text) ID "
+                    + "would just return an empty result set."
+            )
+        }
+        let after = text.matches(">") ? .max : try streamID(text)
+        return StreamSource(stream: stream, after: after == .max ? nil : after)
+    }
+
+    /// The id after which XREAD starts.
+    private func position(_ text: Bytes, in stream: StoredStream?) throws -> StreamID {
+        if text.matches("$") { return stream?.state.lastID ?? .zero }
+        if text.matches("+") { return try stream?.lastEntry()?.id.previous ?? .zero }
+        guard !text.matches(">") else {
+            throw ServiceError.refused(
+                "The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option."
+            )
+        }
+        return try streamID(text)
+    }
+
+    /// Replies with the entries of one stream, and returns their number; nil if the reply must leave the stream out.
+    private func read(_ source: StreamSource, _ options: StreamReadOptions, after earlier: Int) throws -> Int? {
+        let stream = source.stream
+        guard let index = options.group else {
+            let ranks = try stream.entries(after: source.after ?? .max).prefix(options.countMax)
+            let count = try replyWithEntries(ranks, of: stream, after: earlier).count
+            return count > 0 ? count : nil
+        }
+        // Read again, because the same key can be named twice.
+        let current = try StoredStream(stream.records)
+        guard let group = try current.group(arguments[index]) else { return nil }
+        var consumer = try consumer(arguments[index + 1], of: group, in: current)
+        let wanted = min(options.countMax, StreamFormat.deliveriesMax - earlier)
+        let count: Int
+        if let after = source.after {
+            let owned = try current.ranks(consumer.ownedPrefix, from: after.next)
+            guard !owned.isEmpty else { return 0 }
+            count = try deliverAgain(owned.prefix(wanted), of: current, after: earlier)
+        } else {
+            let ranks = try current.entries(after: group.lastID).prefix(wanted)
+            let ids = try replyWithEntries(ranks, of: current, after: earlier)
+            try deliver(ids, of: current, group, to: options.expectsAcknowledgement ? consumer : nil)
+            if options.expectsAcknowledgement { consumer.activeAt = current.now }
+            count = ids.count
+        }
+        // Polling an idle stream must not write rows, so it leaves the consumer's time alone.
+        guard count > 0 else { return nil }
+        consumer.seenAt = current.now
+        try current.put(consumer)
+        return count
+    }
+
+    /// Replies with as many entries as fit, and returns their ids.
+    private func replyWithEntries(_ ranks: Range<Int>, of stream: StoredStream, after earlier: Int) throws -> [StreamID]
+    {
+        var ids: [StreamID] = []
+        try stream.visit(ranks) { (entry: StreamEntry) in
+            guard hasRoom(for: entry, after: earlier + ids.count) else { return false }
+            try reply(entry: entry)
+            ids.append(entry.id)
+            return true
+        }
+        return ids
+    }
+
+    /// Moves the group past new entries, which become pending if there is a consumer.
+    private func deliver(
+        _ ids: [StreamID],
+        of stream: StoredStream,
+        _ old: ConsumerGroup,
+        to consumer: Consumer?
+    ) throws {
+        guard !ids.isEmpty else { return }
+        var group = old
+        let progress = try StreamProgress(stream)
+        for id in ids { progress.advance(&group, to: id) }
+        try stream.put(group)
+        guard let consumer else { return }
+        // New entries are already pending only after XGROUP SETID or a forced claim.
+        let mayBePending = try !stream.ranks(group.pendingPrefix, from: ids[0]).isEmpty
+        for id in ids {
+            let pending = mayBePending ? try stream.pending(id, in: group) : nil
+            try stream.assign(id, to: consumer, at: stream.now, deliveries: 1, old: pending)
+        }
+    }
+
+    /// Replies with as many of a consumer's pending entries as fit, and returns their number.
+    private func deliverAgain(_ ranks: Range<Int>, of stream: StoredStream, after earlier: Int) throws -> Int {
+        var count = 0
+        for owned in try stream.all(ranks, as: OwnedEntry.self) {
+            let entry = try stream.entry(owned.id)
+            guard hasRoom(for: entry, after: earlier + count) else { break }
+            count += 1
+            guard entry != nil else {
+                reply(.array(2))
+                try reply(id: owned.id)
+                reply(.nullArray)
+                continue
+            }
+            try reply(entry: entry)
+            var pending = try stream.pending(owned)
+            (pending.deliveredAt, pending.deliveries) = (stream.now, pending.deliveries.incremented)
+            try stream.put(pending)
+        }
+        return count
+    }
+
+    /// Tells a blocked client whether reading would find anything; see `CollectionCommand.xready`.
+    func countReadyEntries() throws {
+        let stream = try stream(arguments[0])
+        guard arguments.count > 2 else {
+            let id = try streamID(arguments[1])
+            return reply(try stream?.entries(after: id).isEmpty == false)
+        }
+        guard let stream, let group = try stream.group(arguments[2]) else {
+            throw ServiceError.noKeyOrGroup(arguments[0], arguments[2], isReading: true)
+        }
+        reply(try stream.entries(after: group.lastID).count)
+    }
+}

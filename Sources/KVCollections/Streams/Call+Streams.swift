@@ -1,0 +1,221 @@
+import KVBase
+import KVService
+
+// Commands on the entries of streams.
+
+/// The options of XADD and XTRIM.
+private struct TrimOptions {
+    enum Bound {
+        case length(Int)
+        case firstID(StreamID)
+    }
+
+    var bound: Bound?
+    var isApproximate = false
+    /// The most entries to remove; 0 means no limit.
+    var limit: Int?
+    var createsStream = true
+    /// The position of XADD's id.
+    var end = 1
+}
+
+/// The id that XADD asks for.
+private enum NewID {
+    case automatic
+    case nextSequence(milliseconds: UInt64)
+    case exactly(StreamID)
+}
+
+extension Call {
+    /// XADD.
+    func addEntry() throws {
+        let options = try trimOptions()
+        let wanted = options.end < arguments.count ? try newID(arguments[options.end]) : .automatic
+        try validate(options)
+        let fields = arguments.dropFirst(options.end + 1)
+        guard !fields.isEmpty, fields.count.isMultiple(of: 2) else { throw ServiceError.wrongArity(command) }
+        if case .exactly(.zero) = wanted {
+            throw ServiceError.refused("The ID specified in XADD must be greater than 0-0")
+        }
+        guard let stream = try stream(arguments[0]) ?? (options.createsStream ? createStream(arguments[0]) : nil) else {
+            return reply(.null)
+        }
+        let id = try resolve(wanted, after: stream.state.lastID)
+        try stream.changeState { ($0.lastID, $0.addedCount) = (id, $0.addedCount.incremented) }
+        try stream.insert(StreamEntry(id, fields: fields))
+        notice(.xadd, arguments[0])
+        try trim(stream, options)
+        try reply(id: id)
+    }
+
+    private func newID(_ text: Bytes) throws -> NewID {
+        if text.matches("*") { return .automatic }
+        guard text.suffix(2).matches("-*") else { return .exactly(try streamID(text)) }
+        return .nextSequence(milliseconds: try streamID(text.dropLast() + "0".utf8).milliseconds)
+    }
+
+    private func resolve(_ wanted: NewID, after last: StreamID) throws -> StreamID {
+        guard let next = last.next else {
+            throw ServiceError.refused("The stream has exhausted the last possible ID, unable to add more items")
+        }
+        let id =
+            switch wanted {
+            // After an id from the future, the sequence counts on until the time has caught up.
+            case .automatic: max(next, StreamID(workspace.context.time, 0))
+            case .nextSequence(let time): StreamID(time, time == last.milliseconds ? next.sequence : 0)
+            case .exactly(let id): id
+            }
+        guard id > last else {
+            throw ServiceError.refused("The ID specified in XADD is equal or smaller than the target stream top item")
+        }
+        return id
+    }
+
+    /// XTRIM.
+    func trimStream() throws {
+        let options = try trimOptions()
+        try validate(options)
+        reply(try stream(arguments[0]).map { try trim($0, options) } ?? 0)
+    }
+
+    private func trimOptions() throws -> TrimOptions {
+        var (options, index) = (TrimOptions(), 1)
+        func count(_ name: String) throws -> Int {
+            let count = try integer(index)
+            guard count >= 0 else { throw ServiceError.refused("The \(name) argument must be >= 0.") }
+            return count
+        }
+        while index < arguments.count {
+            let isByLength = isOption(index, "MAXLEN", values: 1)
+            if isByLength || isOption(index, "MINID", values: 1) {
+                guard options.bound == nil else {
+                    throw Self.badOptions("MAXLEN and MINID options at the same time are not compatible")
+                }
+                options.isApproximate = isOption(index + 1, "~", values: 1)
+                index += options.isApproximate || isOption(index + 1, "=", values: 1) ? 2 : 1
+                options.bound = isByLength ? .length(try count("MAXLEN")) : .firstID(try streamID(arguments[index]))
+            } else if isOption(index, "LIMIT", values: 1) {
+                index += 1
+                options.limit = try count("LIMIT")
+            } else if command == .xtrim {
+                throw ServiceError.syntax
+            } else if isOption(index, "NOMKSTREAM") {
+                options.createsStream = false
+            } else {
+                break
+            }
+            index += 1
+        }
+        options.end = index
+        return options
+    }
+
+    private func validate(_ options: TrimOptions) throws {
+        if options.bound == nil, options.limit ?? 0 > 0 {
+            throw Self.badOptions("LIMIT cannot be used without specifying a trimming strategy")
+        }
+        if options.bound == nil, command == .xtrim {
+            throw Self.badOptions("XTRIM must be called with a trimming strategy")
+        }
+        if options.limit != nil, !options.isApproximate {
+            throw Self.badOptions("LIMIT cannot be used without the special ~ option")
+        }
+    }
+
+    private static func badOptions(_ reason: String) -> ServiceError { .refused("syntax error, \(reason)") }
+
+    /// Returns how many entries it removed.
+    @discardableResult
+    private func trim(_ stream: StoredStream, _ options: TrimOptions) throws -> Int {
+        guard let bound = options.bound else { return 0 }
+        let entries = try stream.entries()
+        var count =
+            switch bound {
+            case .length(let length): max(0, entries.count - length)
+            case .firstID(let id): try entries.count - stream.ranks(StreamEntry.prefix, from: id).count
+            }
+        if options.isApproximate, count > 0 {
+            count = try wholeBlocks(within: count, of: entries.count, stream, limit: options.limit)
+        }
+        guard count > 0 else { return 0 }
+        try stream.records.remove(entries.prefix(count))
+        notice(.xtrim, arguments[0])
+        return count
+    }
+
+    /// Rounds the number of entries to remove down to the end of a block; blocks count from the first entry ever added.
+    private func wholeBlocks(within count: Int, of length: Int, _ stream: StoredStream, limit: Int?) throws -> Int {
+        let entriesMax =
+            workspace.packedElementsMax > 0 ? workspace.packedElementsMax : StreamFormat.blockEntriesDefault
+        let limit = limit ?? StreamFormat.blocksMax * entriesMax
+        let count = limit > 0 ? min(count, limit) : count
+        guard count < length else { return count }
+        let entryBytes = max(1, try stream.firstEntry()?.encodedFields.count ?? 0)
+        let size = min(entriesMax, max(1, StreamFormat.blockBytesMax / entryBytes))
+        let removedBefore = max(0, Int(stream.state.addedCount) - length)
+        return max(0, count - (removedBefore % size + count) % size)
+    }
+
+    /// XRANGE and XREVRANGE.
+    func listEntries(isReversed: Bool) throws {
+        let first = try bound(isReversed ? 2 : 1, isStart: true)
+        let last = try bound(isReversed ? 1 : 2, isStart: false)
+        var count = Int.max
+        for index in stride(from: 3, to: arguments.count, by: 2) {
+            guard isOption(index, "COUNT", values: 1) else { throw ServiceError.syntax }
+            count = try integer(index + 1)
+        }
+        guard let stream = try stream(arguments[0]) else { return reply(.array(0)) }
+        guard count > 0 else { return reply(.nullArray) }
+        let ranks = try stream.ranks(StreamEntry.prefix, from: first, through: last)
+        let wanted = isReversed ? ranks.suffix(count) : ranks.prefix(count)
+        try list(wanted, of: stream.records, .entries, isReversed: isReversed)
+    }
+
+    /// XDEL.
+    func deleteEntries() throws {
+        guard let stream = try stream(arguments[0]) else { return reply(0) }
+        var (count, largest) = (0, stream.state.lastDeletedID)
+        for id in try arguments.dropFirst().map({ try streamID($0) }) {
+            guard let entry = try stream.entry(id) else { continue }
+            try stream.remove(entry)
+            (count, largest) = (count + 1, max(largest, id))
+        }
+        try stream.changeState { $0.lastDeletedID = largest }
+        if count > 0 { notice(.xdel, arguments[0]) }
+        reply(count)
+    }
+
+    /// XSETID.
+    func setLastID() throws {
+        let id = try streamID(arguments[1])
+        func require(atLeast other: StreamID, _ what: String) throws {
+            guard id >= other else { throw ServiceError.refused("The ID specified in XSETID is smaller than \(what)") }
+        }
+        var (added, deleted): (Int?, StreamID) = (nil, .zero)
+        for index in stride(from: 2, to: arguments.count, by: 2) {
+            if isOption(index, "ENTRIESADDED", values: 1) {
+                added = try integer(index + 1)
+                guard added ?? 0 >= 0 else { throw ServiceError.refused("entries_added must be positive") }
+            } else if isOption(index, "MAXDELETEDID", values: 1) {
+                deleted = try streamID(arguments[index + 1])
+                try require(atLeast: deleted, "the provided max_deleted_entry_id")
+            } else {
+                throw ServiceError.syntax
+            }
+        }
+        guard let stream = try stream(arguments[0]) else { throw ServiceError.noSuchKey }
+        try require(atLeast: stream.state.lastDeletedID, "current max_deleted_entry_id")
+        try require(atLeast: stream.lastEntry()?.id ?? .zero, "the target stream top item")
+        if let added, added < (try stream.entries().count) {
+            throw ServiceError.refused("The entries_added specified in XSETID is smaller than the target stream length")
+        }
+        try stream.changeState { state in
+            state.lastID = id
+            if let added { state.addedCount = Int64(added) }
+            if deleted != .zero { state.lastDeletedID = deleted }
+        }
+        notice(.xsetid, arguments[0])
+        reply(.ok)
+    }
+}

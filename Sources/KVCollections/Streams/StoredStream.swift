@@ -1,0 +1,121 @@
+import KVBase
+import KVService
+
+/// A stream, opened for one command: typed access to the records of its collection.
+///
+/// Every operation on one record, and every count, takes logarithmic time.
+final class StoredStream {
+    let records: StoredCollection
+    private(set) var state = StreamState()
+
+    /// Opens the stream in a collection; an empty collection becomes an empty stream.
+    init(_ records: StoredCollection) throws {
+        self.records = records
+        guard records.count > 0 else {
+            try insert(state)
+            return
+        }
+        guard let stored: StreamState = try find(state.key) else { throw DecodingError.inconsistent("no state") }
+        state = stored
+    }
+
+    var workspace: Workspace { records.space.workspace }
+    /// The logged time in a write; a read sees the leader's clock, so that idle times grow while nothing is logged.
+    var now: Int64 { Int64(clamping: workspace.context.wallTime) }
+
+    func changeState(_ change: (inout StreamState) -> Void) throws {
+        let old = state
+        change(&state)
+        try replace(old.record, with: state.record)
+    }
+
+    // MARK: Single records
+
+    func find<Record: StreamRecord>(_ key: [UInt8]) throws -> Record? { try stored(key).map(Record.init(record:)) }
+
+    /// Adds a record whose key is new.
+    func insert(_ record: some StreamRecord) throws { try records.add(Element(member: record.record)) }
+
+    /// Adds a record, or replaces the one with its key.
+    func put(_ record: some StreamRecord) throws {
+        guard let old = try stored(record.key) else { return try insert(record) }
+        try replace(old, with: record.record)
+    }
+
+    /// Removes a record that is stored exactly like this.
+    func remove(_ record: some StreamRecord) throws {
+        try records.tree.remove(record.record, &records.space)
+        records.isChanged = true
+    }
+
+    private func replace(_ old: Bytes, with new: Bytes) throws {
+        guard old != new else { return }
+        try records.tree.replace(old, with: new, &records.space)
+        try records.changed()
+    }
+
+    private func stored(_ key: [UInt8]) throws -> Bytes? {
+        var page = records.tree.root
+        try workspace.spend(page.size)
+        for _ in 0..<records.tree.height {
+            page = try records.space.node(CountedTree.descend(in: page, to: .element(key[...])).child.number)
+        }
+        let cell = try page.cell(at: CountedTree.locate(.element(key[...]), inLeaf: page).offset)
+        return cell.map(page.key(of:)).flatMap { $0.prefix(key.count).compared(to: key[...]) == 0 ? $0 : nil }
+    }
+
+    // MARK: Ranges
+
+    /// The ranks of the records under a prefix.
+    func ranks(_ prefix: [UInt8]) throws -> Range<Int> { try range(rank(of: prefix), end(of: prefix)) }
+
+    /// The ranks of the records under a prefix that have ids from `first` through `last`; nil is beyond all ids.
+    func ranks(_ prefix: [UInt8], from first: StreamID?, through last: StreamID = .max) throws -> Range<Int> {
+        guard let first, first <= last else { return 0..<0 }
+        return try range(
+            rank(of: prefix.with(first)),
+            last.next.map { try rank(of: prefix.with($0)) } ?? end(of: prefix)
+        )
+    }
+
+    /// Visits records while `body` returns true; `body` must not change the stream.
+    func visit<Record: StreamRecord>(_ ranks: Range<Int>, _ body: (Record) throws -> Bool) throws {
+        try records.visit(ranks) { try body(Record(record: $0.member)) }
+    }
+
+    /// The records in a range, in memory.
+    func all<Record: StreamRecord>(_ ranks: Range<Int>, as type: Record.Type) throws -> [Record] {
+        var found: [Record] = []
+        try records.visit(ranks) { element in
+            try workspace.hold(element.member.count)
+            found.append(try Record(record: element.member))
+            return true
+        }
+        return found
+    }
+
+    private func range(_ start: Int, _ end: Int) throws -> Range<Int> {
+        guard start <= end else { throw DecodingError.inconsistent("records out of order") }
+        return start..<end
+    }
+
+    private func rank(of key: [UInt8]) throws -> Int { try records.tree.rank(of: key[...], records.space) }
+
+    private func end(of prefix: [UInt8]) throws -> Int {
+        guard prefix[0] != StreamSection.entry.rawValue else { return records.count }
+        // A prefix ends with a section or a varint, whose last byte is below 128.
+        return try rank(of: prefix.dropLast() + [prefix[prefix.count - 1] + 1])
+    }
+
+    // MARK: Entries
+
+    func entries() throws -> Range<Int> { try ranks(StreamEntry.prefix) }
+
+    func entries(after id: StreamID) throws -> Range<Int> { try ranks(StreamEntry.prefix, from: id.next) }
+
+    func entry(_ id: StreamID) throws -> StreamEntry? { try find(StreamEntry.prefix.with(id)) }
+
+    func firstEntry() throws -> StreamEntry? { try all(entries().prefix(1), as: StreamEntry.self).first }
+
+    func lastEntry() throws -> StreamEntry? { try all(entries().suffix(1), as: StreamEntry.self).first }
+}

@@ -1,0 +1,280 @@
+import KVBase
+
+// A stream is one ordered tree. Each element is a record: a key, and a value behind it. docs/formats/streams.md
+//
+//   state      0                                    · id last · id last deleted · varint added · varint next number
+//   group      1 · name                             · varint number · id last delivered · varint entries read + 1
+//   consumer   2 · varint group · name              · varint number · varint seen at · varint active at
+//   pending    3 · varint group · id                · varint delivered at · varint deliveries · varint consumer · its name
+//   owned      4 · varint group · varint consumer · id
+//   entry      5 · id                               · repeated: varint length · field or value
+//
+//   id         in keys two big-endian u64, in values two varints
+//   name       in keys its bytes with 0xff after each zero, then two zeros
+//
+// No key is the beginning of another key, so a key alone finds its record in one descent.
+
+/// The numbers that decide what replicas store for streams; changing one takes a new feature level.
+enum StreamFormat {
+    /// A reply of XREAD, XREADGROUP or XAUTOCLAIM takes no further entry that would carry it past this size.
+    static let replyBytesMax = 8 << 20
+    /// The most entries that one XREADGROUP delivers, or that one XAUTOCLAIM examines.
+    static let deliveriesMax = 50_000
+    /// Approximate trimming removes blocks of entries that have about this many bytes at most.
+    static let blockBytesMax = 4_096
+    /// The entries in a block if the request has no limit.
+    static let blockEntriesDefault = 100
+    /// The most blocks that approximate trimming removes without LIMIT.
+    static let blocksMax = 100
+}
+
+/// The first byte of a record.
+enum StreamSection: UInt8 {
+    case state, group, consumer, pending, owned, entry
+
+    /// The beginning of the keys under these numbers of a group and a consumer.
+    func prefix(_ numbers: UInt64...) -> [UInt8] {
+        var prefix = [rawValue]
+        prefix.reserveCapacity(48)
+        for number in numbers { prefix.append(varint: number) }
+        return prefix
+    }
+}
+
+/// An element of a stream's tree.
+protocol StreamRecord {
+    var key: [UInt8] { get }
+    func appendValue(to bytes: inout [UInt8])
+    /// Decodes everything after the first byte.
+    init(_ reader: inout RecordReader) throws
+}
+
+extension StreamRecord {
+    init(record: Bytes) throws {
+        var reader = RecordReader(rest: record.dropFirst())
+        try self.init(&reader)
+    }
+
+    var record: Bytes {
+        var bytes = key
+        appendValue(to: &bytes)
+        return bytes[...]
+    }
+}
+
+/// The facts of a stream that outlast its entries; this record keeps an empty stream in existence.
+struct StreamState: StreamRecord, Equatable {
+    var lastID = StreamID.zero
+    /// The largest id that XDEL has removed.
+    var lastDeletedID = StreamID.zero
+    var addedCount: Int64 = 0
+    /// Groups and consumers have numbers, which keep the keys of pending entries short.
+    var nextNumber: UInt64 = 0
+
+    var key: [UInt8] { StreamSection.state.prefix() }
+
+    func appendValue(to bytes: inout [UInt8]) {
+        bytes.append(value: lastID)
+        bytes.append(value: lastDeletedID)
+        bytes.append(varint: UInt64(addedCount))
+        bytes.append(varint: nextNumber)
+    }
+}
+
+extension StreamState {
+    init(_ reader: inout RecordReader) throws {
+        (lastID, lastDeletedID) = (try reader.valueID(), try reader.valueID())
+        (addedCount, nextNumber) = (try reader.count(), try reader.number())
+    }
+}
+
+struct ConsumerGroup: StreamRecord {
+    let name: Bytes
+    let number: UInt64
+    var lastID = StreamID.zero
+    /// How many entries the stream had ever had up to `lastID`; nil if that is unknown.
+    var readCount: Int64?
+
+    static func key(_ name: Bytes) -> [UInt8] { StreamSection.group.prefix().with(name: name) }
+
+    var key: [UInt8] { Self.key(name) }
+    var consumersPrefix: [UInt8] { StreamSection.consumer.prefix(number) }
+    var pendingPrefix: [UInt8] { StreamSection.pending.prefix(number) }
+
+    func appendValue(to bytes: inout [UInt8]) {
+        bytes.append(varint: number)
+        bytes.append(value: lastID)
+        bytes.append(varint: readCount.map { UInt64($0) + 1 } ?? 0)
+    }
+}
+
+extension ConsumerGroup {
+    init(_ reader: inout RecordReader) throws {
+        (name, number, lastID) = (try reader.name(), try reader.number(), try reader.valueID())
+        let stored = try reader.number()
+        readCount = stored == 0 ? nil : Int64(clamping: stored - 1)
+    }
+}
+
+struct Consumer: StreamRecord {
+    let group: UInt64
+    let name: Bytes
+    let number: UInt64
+    var seenAt: Int64
+    /// When it last got an entry; 0 for never.
+    var activeAt: Int64 = 0
+
+    var key: [UInt8] { StreamSection.consumer.prefix(group).with(name: name) }
+    var ownedPrefix: [UInt8] { StreamSection.owned.prefix(group, number) }
+
+    func appendValue(to bytes: inout [UInt8]) {
+        for number in [number, UInt64(seenAt), UInt64(activeAt)] { bytes.append(varint: number) }
+    }
+}
+
+extension Consumer {
+    init(_ reader: inout RecordReader) throws {
+        (group, name, number) = (try reader.number(), try reader.name(), try reader.number())
+        (seenAt, activeAt) = (try reader.count(), try reader.count())
+    }
+}
+
+/// An entry that was delivered to a consumer and is not acknowledged yet.
+struct PendingEntry: StreamRecord {
+    let group: UInt64
+    let id: StreamID
+    var deliveredAt: Int64
+    var deliveries: Int64
+    let consumer: UInt64
+    let consumerName: Bytes
+
+    var key: [UInt8] { StreamSection.pending.prefix(group).with(id) }
+    var owned: OwnedEntry { OwnedEntry(group: group, consumer: consumer, id: id) }
+
+    func appendValue(to bytes: inout [UInt8]) {
+        for number in [UInt64(deliveredAt), UInt64(deliveries), consumer] { bytes.append(varint: number) }
+        bytes += consumerName
+    }
+}
+
+extension PendingEntry {
+    init(_ reader: inout RecordReader) throws {
+        (group, id) = (try reader.number(), try reader.keyID())
+        (deliveredAt, deliveries, consumer) = (try reader.count(), try reader.count(), try reader.number())
+        consumerName = reader.rest
+    }
+}
+
+/// A pending entry in the index of its consumer.
+struct OwnedEntry: StreamRecord {
+    let group: UInt64
+    let consumer: UInt64
+    let id: StreamID
+
+    var key: [UInt8] { StreamSection.owned.prefix(group, consumer).with(id) }
+
+    func appendValue(to bytes: inout [UInt8]) {}
+}
+
+extension OwnedEntry {
+    init(_ reader: inout RecordReader) throws {
+        (group, consumer, id) = (try reader.number(), try reader.number(), try reader.keyID())
+    }
+}
+
+struct StreamEntry: StreamRecord {
+    let id: StreamID
+    let encodedFields: Bytes
+
+    static var prefix: [UInt8] { StreamSection.entry.prefix() }
+
+    var key: [UInt8] { Self.prefix.with(id) }
+
+    func appendValue(to bytes: inout [UInt8]) { bytes += encodedFields }
+
+    /// Each field, followed by its value.
+    func fields() throws -> [Bytes] {
+        var (reader, fields) = (RecordReader(rest: encodedFields), [Bytes]())
+        while !reader.rest.isEmpty { fields.append(try reader.take(Int(reader.count()))) }
+        return fields
+    }
+}
+
+extension StreamEntry {
+    init(_ reader: inout RecordReader) throws {
+        id = try reader.keyID()
+        encodedFields = reader.rest
+    }
+
+    init(_ id: StreamID, fields: some Sequence<Bytes>) {
+        var bytes: [UInt8] = []
+        for field in fields { field.withUnsafeBytes { bytes.append(lengthPrefixed: $0) } }
+        self.init(id: id, encodedFields: bytes[...])
+    }
+}
+
+/// Reads the parts of a record.
+struct RecordReader {
+    var rest: Bytes
+
+    mutating func take(_ count: Int) throws -> Bytes {
+        guard count <= rest.count else { throw DecodingError.inconsistent("a record that is cut short") }
+        defer { rest = rest.dropFirst(count) }
+        return rest.prefix(count)
+    }
+
+    mutating func number() throws -> UInt64 {
+        let (number, size) = try rest.read { (try $0.readVarint(), $0.offset) }
+        rest = rest.dropFirst(size)
+        return number
+    }
+
+    mutating func count() throws -> Int64 { Int64(clamping: try number()) }
+
+    mutating func valueID() throws -> StreamID { StreamID(try number(), try number()) }
+
+    mutating func keyID() throws -> StreamID {
+        try take(16).read {
+            StreamID(try $0.readLittleEndian(UInt64.self).byteSwapped, try $0.readLittleEndian(UInt64.self).byteSwapped)
+        }
+    }
+
+    mutating func name() throws -> Bytes {
+        var name: Bytes = []
+        while true {
+            name += try take(rest.prefix { $0 != 0 }.count)
+            guard try take(2).last != 0 else { return name }
+            name.append(0)
+        }
+    }
+}
+
+extension [UInt8] {
+    /// The key that continues this prefix with an id.
+    func with(_ id: StreamID) -> [UInt8] {
+        var key = self
+        key.append(littleEndian: id.milliseconds.byteSwapped)
+        key.append(littleEndian: id.sequence.byteSwapped)
+        return key
+    }
+
+    /// The key that continues this prefix with a name; such keys sort like their names.
+    func with(name: Bytes) -> [UInt8] {
+        var key = self
+        for byte in name {
+            key.append(byte)
+            if byte == 0 { key.append(0xff) }
+        }
+        return key + [0, 0]
+    }
+
+    fileprivate mutating func append(value id: StreamID) {
+        append(varint: id.milliseconds)
+        append(varint: id.sequence)
+    }
+}
+
+extension Int64 {
+    /// One more, unless a client has set the counter to its maximum.
+    var incremented: Int64 { self == .max ? self : self + 1 }
+}
