@@ -1,3 +1,5 @@
+import KVBase
+
 /// Reads the elements of one value, in any encoding, one at a time.
 struct ElementReader {
     let type: RedisType
@@ -5,6 +7,7 @@ struct ElementReader {
     /// How many plain elements or packed blocks are still in the input.
     private var unitsLeft: UInt64
     private var block: PackedEntries?
+    private var stream: StreamReader?
     /// The expiries of plain fields count from this moment.
     private var firstExpiry: UInt64 = 0
 
@@ -19,10 +22,12 @@ struct ElementReader {
             unitsLeft = try input.readLength()
         default: unitsLeft = 1
         }
+        if type == .stream { stream = try StreamReader(stored, &input) }
     }
 
     /// The next element; nil after the last one.
     mutating func next(_ input: inout RDBInput) throws(RDBError) -> RedisElement? {
+        if type == .stream { return try stream?.next(&input).map(\.encoded).map { RedisElement($0, value: $1) } }
         while true {
             if let member = try block?.next() { return try packedElement(member, input) }
             block = nil

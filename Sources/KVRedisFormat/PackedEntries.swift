@@ -95,11 +95,12 @@ struct PackedEntries {
         case 0xf4: entry = try integer(bytes: 8)
         default: throw damaged("has an entry with the encoding \(first)")
         }
-        // The entry's size takes 7 bits a byte, but Redis goes to three and four bytes one value early.
-        let size = rest.startIndex - start
-        _ = try take(size < 128 ? 1 : size < 16_383 ? 2 : size < 2_097_151 ? 3 : 4)
+        _ = try take(UInt64(Self.widthOfSize(rest.startIndex - start)))
         return entry
     }
+
+    /// The size of a listpack's entry takes 7 bits a byte, but Redis goes to three and four bytes one value early.
+    static func widthOfSize(_ size: Int) -> Int { size < 128 ? 1 : size < 16_383 ? 2 : size < 2_097_151 ? 3 : 4 }
 
     private mutating func shortOrLongLength() throws(RDBError) -> UInt64 {
         let length = try number(bytes: 1)

@@ -94,7 +94,8 @@ enum RDBValueType: UInt8 {
         case .hash, .hashZipmap, .hashZiplist, .hashListpack, .draftExpiringHash, .draftExpiringHashListpack,
             .expiringHash, .expiringHashListpack:
             .hash
-        case .draftModule, .module, .stream, .stream2, .stream3: nil
+        case .stream, .stream2, .stream3: .stream
+        case .draftModule, .module: nil
         }
     }
 }

@@ -5,6 +5,8 @@ package enum RedisType: Sendable, CaseIterable {
     case list
     case set
     case sortedSet
+    /// Its elements are encoded `StreamItem`s.
+    case stream
 }
 
 /// One element of a collection; a string counts as one element.
@@ -55,7 +57,6 @@ package struct RDBPart: Equatable, Sendable {
 package enum RDBItem: Equatable, Sendable {
     /// The parts of one value follow each other without other items between them.
     case part(RDBPart)
-    case stream(RedisKey)
     /// A value of the module type with this name.
     case moduleValue(RedisKey, type: String)
     /// A key with a string over `RDBFormat.stringBytesMax`; this replaces the remaining parts of its value.

@@ -1,7 +1,8 @@
 /// Reads an RDB file as a series of items, with bounded memory.
 ///
-/// It holds one piece of the input, one packed block and one part of a value. The checksum is at the end of the file,
-/// so damage can be reported after items that it affected. Do not use the reader after it has thrown.
+/// It holds one piece of the input, one packed block, one part of a value, and the pending ids of one consumer group.
+/// The checksum is at the end of the file, so damage can be reported after items that it affected.
+/// Do not use the reader after it has thrown.
 package struct RDBReader {
     private enum Stage {
         case header
@@ -115,13 +116,10 @@ package struct RDBReader {
             open = OpenValue(key: key, elements: try ElementReader(type, stored: stored, &input))
             return nil
         }
-        switch stored {
-        case .draftModule: throw .unsupported("a module value of a Redis 4.0 release candidate", offset: offset)
-        case .module: return .moduleValue(key, type: try input.skipModule())
-        default:
-            try input.skipStream(stored)
-            return .stream(key)
+        guard stored == .module else {
+            throw .unsupported("a module value of a Redis 4.0 release candidate", offset: offset)
         }
+        return .moduleValue(key, type: try input.skipModule())
     }
 
     /// Nil if the value is empty.

@@ -50,16 +50,16 @@ struct CollectionTransferTests {
         )
     }
 
-    @Test(arguments: [KeyType.hash, .list, .set, .sortedSet])
+    @Test(arguments: [KeyType.hash, .list, .set, .sortedSet, .stream])
     func `what is written is read back`(type: KeyType) throws {
         let scores: [Double] = [0.1, -.infinity, 1e300, -3]
         let elements = zip([[], [0xff, 0], bytes("\"\n\\é"), bytes("1")], scores).map { member, score in
-            let value = type == .hash ? member + [0] : []
+            let value = type.hasValues ? member + [0] : []
             return ValueElement(
                 member,
                 value: value,
                 score: type == .sortedSet ? score : 0,
-                expiresAt: UInt64(value.count)
+                expiresAt: type == .hash ? UInt64(value.count) : 0
             )
         }
         let record = try #require(try read(lines(type, elements, key: [0xfe])).first)
@@ -82,7 +82,7 @@ struct CollectionTransferTests {
     }
 
     @Test(arguments: [
-        (#""type":"stream","elements":[]"#, "expected hash, list, set or zset"),
+        (#""type":"graph","elements":[]"#, "expected hash, list, set, zset or stream"),
         (#""type":"list","part":0,"elements":[]"#, "'part' must be"),
         (#""type":"list","part":5,"elements":[]"#, "does not follow its part 4"),
         (#""type":"set","part":4,"elements":[]"#, "does not follow its part 3"),

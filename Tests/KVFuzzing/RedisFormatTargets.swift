@@ -1,3 +1,4 @@
+import KVBase
 import KVRedisFormat
 
 /// Redis's own formats: RDB files, and the payloads of RESTORE.
@@ -10,8 +11,16 @@ enum RedisFormatTargets {
     /// Payloads without their checksums; the corpus has the compact encodings, as Redis wrote them.
     private static var payloadSeeds: [[UInt8]] {
         let element = RedisElement(Array("member".utf8), value: Array("value".utf8), score: 1.5, expiresAt: 9)
+        let (id, name): (StreamID, ArraySlice<UInt8>) = (StreamID(5, 1), [0x61])
+        let items: [StreamItem] = [
+            .entry(id, fields: [name, name]), .group(name, lastID: id, readCount: 1),
+            .consumer(name, group: name, seenAt: 9, activeAt: 9),
+            .pending(id, group: name, consumer: name, deliveredAt: 9, deliveries: 1),
+        ]
+        let stream = items.map(\.encoded).map { RedisElement($0.member, value: $0.value) }
         return RedisType.allCases.map { type in
-            Array(DumpPayload(type, Array(repeating: element, count: type == .string ? 1 : 3)).encoded().dropLast(8))
+            let elements = type == .stream ? stream : Array(repeating: element, count: type == .string ? 1 : 3)
+            return Array(DumpPayload(type, elements).encoded().dropLast(8))
         }
     }
 
@@ -39,6 +48,11 @@ enum RedisFormatTargets {
     /// Adds the checksum, so that changed input reaches the decoder.
     private static func readPayload(_ bytes: UnsafeRawBufferPointer) {
         guard let value = try? DumpPayload(decoding: DumpPayload.withChecksum(Array(bytes))) else { return }
-        require((try? DumpPayload(decoding: value.encoded())) == value, "a value does not read back")
+        let again = try? DumpPayload(decoding: value.encoded())
+        guard value.type == .stream else { return require(again == value, "a value does not read back") }
+        // Only storing a stream merges its groups or consumers of the same name, so its items may change here.
+        for element in value.elements {
+            require(StreamItem(member: element.member[...], value: element.value[...]) != nil, "an item is malformed")
+        }
     }
 }

@@ -35,6 +35,7 @@ struct DumpTests {
     @Test(arguments: [
         ("SET a text", "GET %"), ("HSET a f 1 g 2", "HGETALL %"), ("RPUSH a x y x", "LRANGE % 0 -1"),
         ("SADD a x 7", "SMEMBERS %"), ("ZADD a 0.1 x -inf y", "ZRANGE % 0 -1 WITHSCORES"),
+        ("XADD a 5-1 f 1 g 2", "XINFO STREAM % FULL"), ("XGROUP CREATE a g 3 MKSTREAM", "XINFO STREAM % FULL"),
         ("RPUSH a " + (0..<6_000).map(String.init).joined(separator: " "), "LRANGE % 0 -1"),
     ])
     func `a restored value equals the dumped one`(write: String, read: String) throws {
@@ -74,7 +75,7 @@ struct DumpTests {
 
     @Test func `values that cannot be stored are refused`() throws {
         #expect(try restore("k", "0", DumpPayload.withChecksum([2, 0, 12, 0])) == "-ERR Bad data format\r\n")
-        #expect(try restore("k", "0", DumpPayload.withChecksum([15, 0, 0, 0, 0, 0, 12, 0])).contains("streams"))
+        #expect(try restore("k", "0", DumpPayload.withChecksum([7, 0, 0, 12, 0])).contains("module types"))
         // One literal byte, then 16,000 references of 264 bytes.
         let compressed: [UInt8] = [0, 0x61] + repeatElement([0xe0, 0xff, 0], count: 16_000).joined()
         let lengths: [UInt8] = [0x80, 0, 0, 0xbb, 0x82, 0x80, 0, 0x40, 0x74, 0x01]

@@ -48,7 +48,7 @@ struct DumpPayloadTests {
         for body in ["", "00 0261", "02 00", "63 00"] {
             #expect(throws: DumpPayload.Failure.badData) { try decoded(hex(body)) }
         }
-        #expect(throws: DumpPayload.Failure.unsupportedType) { try decoded(hex("0f 00 000000 00")) }
+        #expect(throws: DumpPayload.Failure.unsupportedType) { try decoded(hex("07 00 00")) }
     }
 
     @Test func `a value may have 16 MiB, with 32 bytes counted for each element`() throws {

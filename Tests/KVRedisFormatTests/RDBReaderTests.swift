@@ -1,3 +1,4 @@
+import KVBase
 import KVRedisFormat
 import Testing
 
@@ -55,8 +56,9 @@ struct RDBReaderTests {
             values[name] = DumpPayload(part.type, part.elements)
         }
         #expect(values.removeValue(forKey: "elsewhere") == DumpPayload(.string, [element("x")]))
+        #expect(values.removeValue(forKey: "events")?.type == .stream)
         #expect(values == Self.savedValues(hasFieldExpiry: version == "7.4"))
-        #expect(others == [.functionLibrary(name: "tools"), .stream(RedisKey(Array("events".utf8)))])
+        #expect(others == [.functionLibrary(name: "tools")])
     }
 
     private static let pairZiplist = "11 11000000 0d000000 0200 00 0161 03 fe07 ff"
@@ -102,16 +104,35 @@ struct RDBReaderTests {
         #expect(read.first?.elements == [RedisElement(member), element("5")])
     }
 
-    @Test func `modules, old streams and empty collections are skipped`() throws {
+    @Test func `modules and empty collections are skipped`() throws {
         // The id spells ReJSON-RL.
         let module = "81 45e25238df912c03  0205 0105 0300000000 040000000000000000 050161 00"
-        let group =
-            "01 0167 0101 01" + repeated("00", 24) + "01 01 0163" + repeated("00", 8) + "01" + repeated("00", 16)
-        let records = ["f7", module, "07 016b", module, "0f 016b 01 0161 0162 010101", group, "f4 010203 02 016b 00"]
+        let records = ["f7", module, "07 016b", module, "f4 010203 02 016b 00"]
         let expected: [RDBItem] = [
-            .moduleData(type: "ReJSON-RL"), .moduleValue(Self.key, type: "ReJSON-RL"), .stream(Self.key),
+            .moduleData(type: "ReJSON-RL"), .moduleValue(Self.key, type: "ReJSON-RL"),
         ]
         #expect(try items(of: file(hex(records.joined()))) == expected)
+    }
+
+    @Test func `a stream of Redis 5 is read with its shared fields and its group, without deleted entries`() throws {
+        let id = repeated("00", 7) + "05" + repeated("00", 8)
+        let header = "0101 0101 0101 816602 0001"
+        let entries = "0201 0001 0001 817602 0401  0301 0101 0001 817702 0401"
+        let group = "01 0167 0500  01 \(id) 0900000000000000 02  01 0163 0800000000000000 01 \(id)"
+        let read = try parts(
+            of: file(hex("0f 016b 01 10 \(id) 28 28000000 0f00 \(header) \(entries) ff 01 0600 \(group)"))
+        )
+        let expected: [StreamItem] = [
+            .entry(StreamID(5, 0), fields: [[0x66], [0x76]]),
+            .state(lastID: StreamID(6, 0), lastDeletedID: .zero, addedCount: 1),
+            .group([0x67], lastID: StreamID(5, 0), readCount: 1),
+            .consumer([0x63], group: [0x67], seenAt: 8, activeAt: 8),
+            .pending(StreamID(5, 0), group: [0x67], consumer: [0x63], deliveredAt: 9, deliveries: 2),
+        ]
+        let elements = read.flatMap(\.elements)
+        #expect(elements.map { StreamItem(member: $0.member[...], value: $0.value[...]) } == expected)
+        let payload = DumpPayload(.stream, elements)
+        #expect(try DumpPayload(decoding: payload.encoded()) == payload)
     }
 
     @Test(arguments: [(5_000, [5_000]), (10_001, [5_000, 5_000, 1])])

@@ -10,7 +10,7 @@ public struct ValuePage: Sendable, Equatable {
     public var version: UInt64
     /// When the key expires, in milliseconds since 1970; 0 for never.
     public var expiresAt: UInt64
-    /// The elements, in order only for a list; a page can be empty although more pages follow.
+    /// The elements, in order only for a list or a stream; a page can be empty although more pages follow.
     public var elements: [ValueElement]
     /// Where the next page starts; nil after the last page.
     public var cursor: String?
@@ -20,8 +20,8 @@ extension KVClient {
     /// One page of a value of any type: the first, or the one that a page's `cursor` leads to; nil if the key is absent.
     ///
     /// A page has about `size` elements (1 to 10,000), and ends after about 1 MiB. The pages together have every field or
-    /// member that exists throughout, exactly once. The pages of a list fit together only if they have the same `version`.
-    /// The request goes over HTTP, so the client needs HTTP endpoints.
+    /// member that exists throughout, exactly once. The pages of a list or a stream fit together only if they have the
+    /// same `version`. The request goes over HTTP, so the client needs HTTP endpoints.
     /// - Throws: `ClientError`.
     public func page(
         of key: some BytesConvertible,

@@ -36,6 +36,7 @@ struct LoadCommands {
         case .list: return [command("RPUSH", elements.map(\.member))]
         case .set: return [command("SADD", elements.map(\.member))]
         case .sortedSet: return [command("ZADD", elements.flatMap { [Array($0.scoreText.utf8), $0.member] })]
+        case .stream: return [command("XLOAD", elements.flatMap { [$0.member, $0.value] })]
         case .hash: return [command("HSET", elements.flatMap { [$0.member, $0.value] })] + expiringFields(elements)
         }
     }

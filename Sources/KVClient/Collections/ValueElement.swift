@@ -12,13 +12,22 @@ public enum KeyType: String, Sendable, CaseIterable {
     case set
     /// Distinct members, ordered by their scores.
     case sortedSet = "zset"
+    /// Entries with ids, and consumer groups.
+    ///
+    /// Each element is an entry or a fact about the stream or a group. Pass them to `load` unchanged to copy the stream.
+    case stream
+
+    /// Whether its elements have a value beside their member.
+    package var hasValues: Bool { self == .hash || self == .stream }
+    /// Whether its pages are cut by index, so that any change can shift their elements.
+    package var isPagedByIndex: Bool { self == .list || self == .stream }
 }
 
 /// One element of a value of any type; a string counts as one element.
 public struct ValueElement: Sendable, Equatable {
     /// The field of a hash, the member of a set or a sorted set, the element of a list, or the string.
     public var member: [UInt8]
-    /// The value of a hash's field.
+    /// The value of a hash's field, or the content of a stream's element.
     public var value: [UInt8]
     /// The score in a sorted set.
     public var score: Double

@@ -39,7 +39,7 @@ package struct CollectionLineWriter {
 
     private static func append(_ element: ValueElement, of type: KeyType, to out: inout [UInt8]) {
         RecordWriter.appendMember("member", element.member, to: &out)
-        if type == .hash {
+        if type.hasValues {
             out += ",".utf8
             RecordWriter.appendMember("value", element.value, to: &out)
             if element.expiresAt != 0 { out += ",\"expiresAt\":\(element.expiresAt)".utf8 }

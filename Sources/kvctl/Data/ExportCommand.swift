@@ -10,7 +10,7 @@ struct ExportCommand: AsyncParsableCommand {
         abstract: "Export keys and values in a format that 'kvctl import' can read.",
         discussion: """
             The jsonl format has one {"key":…,"value":…} object per line and preserves expiry times. Data that is not \
-            UTF-8 is written in base64, as key64 or value64. A hash, list, set or sorted set is written as \
+            UTF-8 is written in base64, as key64 or value64. A collection or a stream is written as \
             {"key":…,"type":…,"part":1,"elements":[…]}, a large one in several lines.
 
             The tsv format has a key column and a value column, and no expiry times. Data that is not plain text is \

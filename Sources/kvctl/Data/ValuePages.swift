@@ -41,8 +41,9 @@ struct ValuePages {
                 isAtEnd = true
                 return .gone
             }
-            // A list is paged by index, so any change can shift its elements.
-            if let previous, previous.type != page.type || (page.type == .list && previous.version != page.version) {
+            if let previous,
+                previous.type != page.type || (page.type.isPagedByIndex && previous.version != page.version)
+            {
                 if restarts < Self.restartsMax {
                     restarts += 1
                     self.previous = nil

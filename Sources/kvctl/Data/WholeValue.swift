@@ -7,7 +7,7 @@ struct WholeValue {
     static let bytesMax = 256 << 20
 
     private(set) var type = KeyType.string
-    /// A list in its order, a sorted set by score, and the other types by member.
+    /// A list or a stream in its order, a sorted set by score, and the other types by member.
     private(set) var elements: [ValueElement] = []
 
     /// Reads a value; nil if the key is absent.
@@ -36,7 +36,7 @@ struct WholeValue {
         guard !pages.isTorn else {
             throw CtlFailure(.error, "changed", "the \(type.rawValue) kept changing while it was read; try again")
         }
-        guard type != .list else { return }
+        guard !type.isPagedByIndex else { return }
         elements.sort { $0.score == $1.score ? $0.member.lexicographicallyPrecedes($1.member) : $0.score < $1.score }
     }
 
@@ -54,7 +54,7 @@ struct WholeValue {
 
     private func line(_ element: ValueElement) -> String {
         switch type {
-        case .hash: "\(shownText(element.member))\t\(shownText(element.value))\n"
+        case .hash, .stream: "\(shownText(element.member))\t\(shownText(element.value))\n"
         case .sortedSet: "\(shownText(element.member))\t\(element.scoreText)\n"
         default: "\(shownText(element.member))\n"
         }
@@ -76,7 +76,7 @@ struct WholeValue {
     private func payload(_ element: ValueElement) -> Payload.Element {
         Payload.Element(
             member: JSONBytes(element.member),
-            value: type == .hash ? JSONBytes(element.value) : nil,
+            value: type.hasValues ? JSONBytes(element.value) : nil,
             score: type == .sortedSet ? element.scoreText : nil,
             expiresAt: element.expiresAt > 0 ? element.expiresAt : nil
         )

@@ -23,7 +23,7 @@ struct CollectionLineReader {
             !members.keys.contains(where: { $0 == "value64" || foldedName(Array($0.utf8)[...]) == "value" })
         else { return nil }
         guard let type = KeyType(rawValue: Self.text(name)), type != .string else {
-            throw Failure(what: "'type' is '\(escapedText(name.bytes))'; expected hash, list, set or zset")
+            throw Failure(what: "'type' is '\(escapedText(name.bytes))'; expected hash, list, set, zset or stream")
         }
         guard let number = members["part"].map({ Int(Self.text($0)) }) ?? 1, number >= 1 else {
             throw Failure(what: "'part' must be a whole number from 1")
@@ -65,8 +65,8 @@ struct CollectionLineReader {
 
     private static func element(_ members: Members, _ type: KeyType) throws(Failure) -> ValueElement {
         var element = ValueElement(try bytes("member", members))
+        if type.hasValues { element.value = try bytes("value", members) }
         if type == .hash {
-            element.value = try bytes("value", members)
             guard let time = members["expiresAt"].map({ UInt64(text($0)) }) ?? 0 else {
                 throw Failure(what: "a field's expiresAt must be a time in milliseconds since 1970")
             }
