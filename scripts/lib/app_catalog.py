@@ -43,14 +43,15 @@ class Framework:
         return [program + [word.format(apps=APPS, url=url) for word in command.split()] for command in self.commands]
 
 
-CELERY_WORKER = "-m celery -A celery_app worker --concurrency 1 --loglevel INFO"
+# After a reconnection, the default pool can stop running the jobs that it receives (see Celery's issue 10096).
+CELERY_WORKER = "-m celery -A celery_app worker --pool solo --concurrency 1 --loglevel INFO"
 # The position in this list is the number of the framework's database.
 FRAMEWORKS = [
     Framework("celery", TESTS, ["-m celery_app", CELERY_WORKER], "broker and results",
               "can lose the job being popped, and repeat the four reserved jobs and the one being sent", 1, 5,
               has_results=True, recovery_seconds=8),
     Framework("rq", TESTS, ["-m rq_app", "-m rq.cli worker --with-scheduler --url {url}"], "queue and results",
-              "keeps an interrupted job, and later lists it as failed", 0, 0, has_results=True),
+              "sets an interrupted job aside, and later lists it as failed", 0, 0, has_results=True),
     Framework("huey", COMMON, ["-m huey_app", "-m huey.bin.huey_consumer huey_app.huey"], "queue and results",
               "can lose the job being popped", 1, 0, has_results=True),
     Framework("dramatiq", COMMON, ["-m dramatiq_app", "-m dramatiq dramatiq_app --processes 1 --threads 1"], "broker and results",
@@ -68,7 +69,7 @@ FRAMEWORKS = [
     Framework("celery-redbeat", COMMON, ["-m redbeat_app", "-m celery -A redbeat_app beat -S redbeat.RedBeatScheduler", CELERY_WORKER],
               "schedule and lock", "can lose the job being sent, in addition to Celery's losses and repeats", 2, 5, recovery_seconds=15),
     Framework("scrapy-redis", COMMON, ["-m scrapy_app", "-m scrapy_app crawl", "-m scrapy_app items"], "requests, seen links and items",
-              "can lose the batch of 32 URLs being popped, and the item being popped", 33, 0, recovery_seconds=12),
+              "can lose the 32 URLs and the item being popped, and repeat the ten items being pushed", 33, 10, recovery_seconds=12),
     Framework("walrus", COMMON, ["-m walrus_app", "-m walrus_app worker"], "consumer group, lock and models",
               "can repeat the entry that it has not acknowledged", 0, 1, has_results=True),
     Framework("django-cacheops", COMMON, ["-m cacheops_app"], "query cache", "never reads a stale row after a successful save", 0, 0),

@@ -10,15 +10,15 @@ enum ForeignClients {
     }()
 
     /// Whether that Python has grpcio and what makes stubs for it.
-    static let hasGRPC: Bool = {
+    static let hasGRPC = canImport("grpc, grpc_tools, grpc_health, grpc_reflection, grpc_status")
+
+    static let hasJobQueues = canImport("celery, rq")
+
+    private static func canImport(_ modules: String) -> Bool {
         guard let python else { return false }
         // One that cannot be asked has none.
-        let command = try? Command.run(
-            python,
-            ["-c", "import grpc, grpc_tools, grpc_health, grpc_reflection, grpc_status"]
-        )
-        return command?.code == 0
-    }()
+        return (try? Command.run(python, ["-c", "import \(modules)"]))?.code == 0
+    }
 
     static let systemPython = Programs.installed("python3")
     static let redisServer = Programs.installed("redis-server")

@@ -7,10 +7,13 @@ import http.server
 import json
 import sys
 import threading
+import time
 
 from redis import Redis
 
 import harness
+
+BATCH_URLS = 32
 
 redis = Redis.from_url(harness.URL)
 
@@ -43,7 +46,7 @@ def crawl():
         "SCHEDULER_PERSIST": True,
         "DUPEFILTER_CLASS": "scrapy_redis.dupefilter.RFPDupeFilter",
         "ITEM_PIPELINES": {"scrapy_redis.pipelines.RedisPipeline": 300},
-        "CONCURRENT_REQUESTS": 32,
+        "CONCURRENT_REQUESTS": BATCH_URLS,
         "HTTPPROXY_ENABLED": False,
         "TELNETCONSOLE_ENABLED": False,
         "LOG_LEVEL": "INFO",
@@ -61,7 +64,14 @@ def read_items():
 def feed():
     site = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Site)
     threading.Thread(target=site.serve_forever, daemon=True).start()
-    harness.produce(lambda job: redis.rpush("pages:start_urls", json.dumps({"url": f"http://127.0.0.1:{site.server_port}/start/{job}"})))
+
+    def send(job):
+        # On a busy machine, the crawler would fall further and further behind.
+        while redis.llen("pages:start_urls") >= BATCH_URLS:
+            time.sleep(0.5)
+        redis.rpush("pages:start_urls", json.dumps({"url": f"http://127.0.0.1:{site.server_port}/start/{job}"}))
+
+    harness.produce(send)
 
 
 if sys.argv[1:] == ["crawl"]:
