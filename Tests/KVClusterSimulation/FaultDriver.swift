@@ -117,13 +117,13 @@ final class FaultDriver: @unchecked Sendable {
     }
 
     private func crash(_ host: SimulatedCluster.Host) {
-        guard host.node != nil else { return }
+        guard host.node != nil, !host.isSpared else { return }
         totals.crashes += 1
         cluster.crash(host, [.loseAll, .keepAll, .random, .random][randomness.below(4)])
         restart(host)
         // At times everything goes at once.
         guard randomness.below(6) == 0 else { return }
-        for other in cluster.live {
+        for other in cluster.live where !other.isSpared {
             totals.crashes += 1
             cluster.crash(other, .random)
             restart(other)
@@ -132,7 +132,7 @@ final class FaultDriver: @unchecked Sendable {
 
     /// The power goes while disks write, at one node or at all.
     private func losePower(_ host: SimulatedCluster.Host) {
-        for struck in randomness.below(3) == 0 ? cluster.live : [host] where struck.node != nil {
+        for struck in randomness.below(3) == 0 ? cluster.live : [host] where struck.node != nil && !struck.isSpared {
             cluster.losePower(struck, inOperation: 1 + randomness.below(6)) { [self] in
                 totals.powerLosses += 1
                 if isStopped { cluster.start(struck) } else { restart(struck) }

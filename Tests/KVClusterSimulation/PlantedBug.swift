@@ -71,6 +71,15 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     /// A condition over several shards is decided when the entry is applied, so it can fail when the entry is replayed.
     case decidesConditionsAtApply = "decides-conditions-at-apply"
 
+    /// A round of the lane is proposed although another leader has written since it began.
+    case proposesLaneInLaterTerm = "proposes-lane-in-later-term"
+    /// An element is taken for a blocked client without a claim, so a lost answer loses the element.
+    case popsWithoutClaim = "pops-without-claim"
+    /// After a failure, a blocked client looks for its claim at its first key alone, and then pops again.
+    case retryPopsSecondKey = "retry-pops-second-key"
+    /// A push does not wake the clients that wait for its key.
+    case pushWakesNobody = "push-wakes-nobody"
+
     /// Switches the bug on, and the faults that it takes to show.
     package func plant(in options: inout SimulationOptions) {
         switch self {
@@ -135,6 +144,10 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .collectorOverlooksRename: options.plantWithCollections(.collectorOverlooksRename)
         case .releasesLaneEarly: options.plantWithCollections(.releasesLaneEarly)
         case .decidesConditionsAtApply: options.plantWithCollections(.decidesConditionsAtApply)
+        case .proposesLaneInLaterTerm: options.plantWithApplications(.proposesLaneInLaterTerm)
+        case .popsWithoutClaim: options.plantWithApplications(.popsWithoutClaim)
+        case .retryPopsSecondKey: options.plantWithApplications(.retryPopsSecondKey)
+        case .pushWakesNobody: options.plantWithApplications(.pushWakesNobody)
         case .logsCollectionsEarly:
             options.plantWithCollections(.logsCollectionsEarly)
             options.upgrades = true
@@ -146,6 +159,11 @@ extension SimulationOptions {
     fileprivate mutating func plantWithPlacement(_ bug: PlantedBugs) {
         bugs.insert(bug)
         faults.insert(.placement)
+    }
+
+    fileprivate mutating func plantWithApplications(_ bug: PlantedBugs) {
+        bugs.insert(bug)
+        useApplications()
     }
 
     fileprivate mutating func plantWithCollections(_ bug: PlantedBugs) {

@@ -26,6 +26,8 @@ final class SimulatedCluster: @unchecked Sendable {
         var isFounder = true
         /// Whether it is to run.
         var isWanted = true
+        /// Whether `FaultDriver` leaves it out of its crashes.
+        var isSpared = false
         /// Set where the node refused to start or to go on.
         var refusal: String?
         /// When a member last answered its wish to join.
@@ -52,6 +54,8 @@ final class SimulatedCluster: @unchecked Sendable {
     var onOpen: (Host, Node) -> Void = { _, _ in }
     /// Hears of a host that lost its disk.
     var onWipe: (Host) -> Void = { _ in }
+    /// Hears of each program that a worker of a host runs.
+    var onProgram: (Host) -> Void = { _ in }
     /// How many logs were opened whose end was torn.
     private(set) var tornTails = 0
     private let randomness: SeededRandomness
@@ -291,7 +295,9 @@ final class SimulatedCluster: @unchecked Sendable {
             let life = host.life
             guard let home = host.home else { return }
             home.execute { [self] in
-                if options.collections { node.setProgramRunner(TestProgramRunner()) }
+                if options.collections {
+                    node.setProgramRunner(TestProgramRunner { [weak self] in self?.onProgram(host) })
+                }
                 node.start(SimulatedTransport(network, host.id))
                 world.after(0) { [self] in
                     guard host.life == life, host.node != nil else { return }

@@ -21,6 +21,9 @@ final class SimulatedNetwork: @unchecked Sendable {
         var callsDisordered = 0
     }
 
+    /// A blocked client's order can be late, on a broken connection, but its node never sends it twice.
+    private static let waitTopic: UInt32 = 40
+
     private struct Direction: Hashable {
         let from: NodeID
         let to: NodeID
@@ -228,10 +231,10 @@ final class SimulatedNetwork: @unchecked Sendable {
             return
         }
         let latency = 50_000 + UInt64(randomness.below(150_000))
-        if case .call = message, randomness.chance(callDisorderProbability) {
+        if case .call(let call) = message, randomness.chance(callDisorderProbability) {
             totals.callsDisordered += 1
             deliver(message, from, to, connection, at: world.now + UInt64(randomness.below(2_000_000_000)))
-            if randomness.chance(0.5) { return }
+            if randomness.chance(0.5) || call.topic == Self.waitTopic { return }
         }
         if case .snapshotChunk(let chunk) = message { onChunk(chunk, from, to) }
         if case .snapshotChunk = message, let pace = pieceNanoseconds[to] {

@@ -58,7 +58,7 @@ package struct SimulationOptions: Sendable {
     /// What `scripts/simulate` is told beside the seed to run the same.
     package var arguments: String {
         if upgrades { return "--nodes \(nodes) --upgrade" }
-        return faultArguments + (collections ? " --collections" : "")
+        return faultArguments + (applications ? " --applications" : collections ? " --collections" : "")
     }
 
     private var faultArguments: String {
@@ -79,6 +79,12 @@ package struct SimulationOptions: Sendable {
         faults.insert(.lag)
     }
 
+    /// Adds the clients of `ApplicationWorkload`, which take the place of most other clients.
+    package mutating func useApplications() {
+        (applications, collections) = (true, true)
+        clients = 3
+    }
+
     /// How many nodes, 1 … 7.
     package var nodes = 3
     /// How many further hosts may join where `membership` is on.
@@ -95,6 +101,8 @@ package struct SimulationOptions: Sendable {
     package var keys = 12
     /// Whether most requests use hashes, lists, sets, sorted sets and programs.
     package var collections = false
+    /// Whether clients also use keys of several slots together, blocking commands, streams and databases.
+    package private(set) var applications = false
     /// Whether the run is a `CollectionUpgradeRun`, which has no random faults.
     package var upgrades = false
     /// The longest pause of a client between two requests.

@@ -103,6 +103,7 @@ package struct SimulationTotals: Sendable {
     package var applied = 0
     var placement: [PlacementCount: Int] = [:]
     var collections: [CollectionCount: Int] = [:]
+    var applications: [ApplicationCount: Int] = [:]
 
     /// Nothing yet.
     package init() {}
@@ -160,6 +161,7 @@ package struct SimulationTotals: Sendable {
         applied += other.applied
         placement.merge(other.placement, uniquingKeysWith: +)
         add(other.collections)
+        applications.merge(other.applications, uniquingKeysWith: +)
     }
 
     mutating func add(_ counts: [CollectionCount: Int]) { collections.merge(counts, uniquingKeysWith: +) }
@@ -167,6 +169,12 @@ package struct SimulationTotals: Sendable {
     /// The expected events that never happened in runs with collections.
     package var missingOfCollections: [String] {
         CollectionCount.allCases.filter { collections[$0, default: 0] == 0 }.map(\.rawValue)
+    }
+
+    /// The expected events that never happened in runs with applications; keys are apart only if there are several groups.
+    package func missingOfApplications(with faults: SimulationOptions.Faults) -> [String] {
+        ApplicationCount.allCases.filter { $0 != .apart || !faults.isDisjoint(with: [.moves, .placement]) }
+            .filter { applications[$0, default: 0] == 0 }.map(\.rawValue)
     }
 
     /// The enabled kinds of faults that never happened: a batch of runs with any has proved nothing about it.
@@ -246,15 +254,11 @@ package struct SimulationTotals: Sendable {
             ("writes without room", roomRefusals), ("bits flipped", bitsFlipped),
             ("nodes started anew after they stopped", restarts), ("nodes with a damaged log", refusals),
         ].map { "\($0.0): \($0.1)" }.joined(separator: "\n")
-            + placementRows + collectionRows
+            + rows(placement) + rows(collections) + rows(applications)
     }
 
-    private var collectionRows: String {
-        collections.isEmpty ? "" : CollectionCount.allCases.map { "\n\($0.rawValue): \(collections[$0] ?? 0)" }.joined()
-    }
-
-    private var placementRows: String {
-        placement.isEmpty ? "" : PlacementCount.allCases.map { "\n\($0.rawValue): \(placement[$0] ?? 0)" }.joined()
+    private func rows<Event: CaseIterable & RawRepresentable<String>>(_ counts: [Event: Int]) -> String {
+        counts.isEmpty ? "" : Event.allCases.map { "\n\($0.rawValue): \(counts[$0] ?? 0)" }.joined()
     }
 }
 

@@ -7,6 +7,7 @@ struct Workload {
     private var clients: [SimulatedClient] = []
     private var expiringClients: [ExpiringClient] = []
     private var collections: CollectionWorkload?
+    private(set) var applications: ApplicationWorkload?
 
     /// Starts the clients; they pass each broken invariant to `report`.
     mutating func begin(_ cluster: SimulatedCluster, report: @escaping (String, String) -> Void) {
@@ -25,12 +26,14 @@ struct Workload {
         for client in clients { client.next() }
         expiringClients = (0..<options.expiringClients).map { ExpiringClient($0, world, cluster, report: report) }
         for client in expiringClients { client.next() }
+        if options.applications { applications = ApplicationWorkload(cluster, report: report) }
     }
 
     /// Stops new requests; open requests still get their answers.
     func end() {
         for client in clients { client.isStopped = true }
         for client in expiringClients { client.isStopped = true }
+        applications?.caller.isStopped = true
     }
 
     /// How many operations have ended, with any outcome.
@@ -41,6 +44,7 @@ struct Workload {
     /// Whether every request to a node that is still running has an answer.
     var isAnswered: Bool {
         clients.allSatisfy(\.answers.debtors.isEmpty) && expiringClients.allSatisfy(\.answers.debtors.isEmpty)
+            && applications?.caller.answers.debtors.isEmpty != false
     }
 
     func checkHistory() throws {
@@ -60,6 +64,7 @@ struct Workload {
         }
         totals.expired = expiringClients.reduce(0) { $0 + $1.expired }
         totals.collections = collections?.counts ?? [:]
+        totals.applications = applications?.caller.counts ?? [:]
         return totals
     }
 }

@@ -16,6 +16,7 @@ package final class SimulatedScheduler: Scheduler, @unchecked Sendable {
     private let domain: SimulatedDomain
     private var jobs: [@Sendable () -> Void] = []
     private var isQueued = false
+    private var nextJobDelay: UInt64?
 
     init(name: String, world: SimulatedWorld, domain: SimulatedDomain) {
         self.name = name
@@ -27,8 +28,15 @@ package final class SimulatedScheduler: Scheduler, @unchecked Sendable {
     /// Lets go of every job, which never runs.
     func dropJobs() { jobs = [] }
 
+    /// Lets the next job arrive late, as if the thread that sends it had worked for that long.
+    package func delayNextJob(byNanoseconds nanoseconds: UInt64) { nextJobDelay = nanoseconds }
+
     package func execute(_ job: @escaping @Sendable () -> Void) {
         guard domain.isAlive else { return }
+        if let delay = nextJobDelay.take() {
+            _ = schedule(afterNanoseconds: delay, job)
+            return
+        }
         jobs.append(job)
         queueIfNeeded()
     }

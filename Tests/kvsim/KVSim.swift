@@ -48,6 +48,12 @@ struct KVSim: ParsableCommand {
     @Flag(help: "Use hashes, lists, sets, sorted sets and programs. Combine it with any scenario.")
     var collections = false
 
+    @Flag(
+        help:
+            "Also use transactions over several slots, blocking commands, streams and databases. Combine it with any scenario."
+    )
+    var applications = false
+
     @Flag(help: "Ask for collections while one member is too old for them, then upgrade that member.")
     var upgrade = false
 
@@ -82,7 +88,7 @@ struct KVSim: ParsableCommand {
         if placement, hasOtherScenario || nodes != 3 {
             throw ValidationError("--placement chooses nodes and faults by seed; leave out --nodes and other scenarios")
         }
-        if upgrade, hasOtherScenario || placement {
+        if upgrade, hasOtherScenario || placement || applications {
             throw ValidationError("--upgrade runs without faults; leave out the other scenarios")
         }
         guard (1...7).contains(nodes) else { throw ValidationError("--nodes must be from 1 to 7, not \(nodes)") }
@@ -117,6 +123,7 @@ struct KVSim: ParsableCommand {
         options.operations = operations
         options.logsEvents = log
         options.collections = collections
+        if applications { options.useApplications() }
         options.upgrades = upgrade
         if wipe { options.faults.insert(.wipe) }
         if membership { options.faults.insert(.membership) }
@@ -166,7 +173,9 @@ struct KVSim: ParsableCommand {
             throw ExitCode(1)
         }
         if isVaried { for kind in 0..<UInt64(12) { faults.formUnion(varied(options, by: kind).faults) } }
-        let missing = (upgrade ? [] : totals.missing(of: faults)) + (collections ? totals.missingOfCollections : [])
+        let missing =
+            (upgrade ? [] : totals.missing(of: faults)) + (options.collections ? totals.missingOfCollections : [])
+            + (applications ? totals.missingOfApplications(with: faults) : [])
         if !missing.isEmpty, seeds >= (isVaried || placement ? 240 : 20) {
             print("these events never happened, so they were not tested: \(missing.joined(separator: ", "))")
             throw ExitCode(1)

@@ -33,7 +33,7 @@ final class CollectionUpgradeRun: @unchecked Sendable {
     func run() throws -> SimulationTotals {
         defer { calm.end() }
         cluster.network.onSend = { [unowned self] in inspect($2, of: $1, from: $0) }
-        cluster.configure(old) { $0.featureLevel = Node.levelOfCollections - 1 }
+        cluster.configure(old) { $0.featureLevel = UInt32(FeatureLevel.collections) - 1 }
         for host in cluster.hosts { cluster.start(host) }
         try pass(.seconds(3))
         try calm.requireReady()
@@ -41,7 +41,7 @@ final class CollectionUpgradeRun: @unchecked Sendable {
         for host in cluster.hosts { try expectOnlyStrings(at: host) }
 
         isUpgraded = true
-        cluster.configure(old) { $0.featureLevel = Node.levelOfCollections }
+        cluster.configure(old) { $0.featureLevel = UInt32(FeatureLevel.applications) }
         cluster.restart(old)
         try pass(.seconds(2))
         for (index, host) in cluster.hosts.enumerated() { try expectCollections(at: host, sum: index + 1) }
@@ -97,7 +97,7 @@ final class CollectionUpgradeRun: @unchecked Sendable {
                 )
             }
         }
-        return batch.usesCollections
+        return batch.featureLevel >= FeatureLevel.collections
     }
 
     private func ask(_ host: SimulatedCluster.Host, _ command: KeyCommand) throws -> Result<OwnedReply, ServiceError> {

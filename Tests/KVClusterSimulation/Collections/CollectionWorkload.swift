@@ -19,12 +19,12 @@ final class CollectionWorkload {
     private let sets = HistoryRecorder<SetModel.Call, CollectionReply>()
     private let sortedSets = HistoryRecorder<SortedSetModel.Call, CollectionReply>()
     private let report: (_ invariant: String, _ details: String) -> Void
-    private let hasDiskFaults: Bool
+    private let faults: SimulationOptions.Faults
     private(set) var counts: [CollectionCount: Int] = [:]
 
     init(_ options: SimulationOptions, report: @escaping (_ invariant: String, _ details: String) -> Void) {
         self.report = report
-        hasDiskFaults = !options.faults.isDisjoint(with: .disk)
+        faults = options.faults
     }
 
     /// Puts one random request into an empty batch.
@@ -78,7 +78,7 @@ final class CollectionWorkload {
         let isTransaction = batch.items[0].operation == .transaction
         let number = recorder.begin(process: draft.process, key: drawn.name, call: drawn.call)
         var call = pending(kind) { reply in
-            let own = isTransaction ? Self.lastReply(ofTransaction: reply) : reply
+            let own = isTransaction ? try? reply.parts.last?.get() : reply
             // A reply that cannot be decoded appears as one that no model gives.
             recorder.complete(number, own.flatMap { CollectionReply($0) } ?? .text("undecodable: \(reply)"))
         }
@@ -100,7 +100,7 @@ final class CollectionWorkload {
     private func pending(_ kind: CollectionCount, record: @escaping (OwnedReply) -> Void = { _ in }) -> PendingCall {
         PendingCall { [self] reply in
             if let error = reply.error, kind != .unmodelled || error.code != .wrongType {
-                if !isExpected(error) { report("valid commands on collections are served", "\(error)") }
+                if !error.isExplained(by: faults) { report("valid commands on collections are served", "\(error)") }
                 return nil
             }
             let owned = OwnedReply(copying: reply)
@@ -110,19 +110,15 @@ final class CollectionWorkload {
             }
         }
     }
+}
 
-    /// Whether the faults of the run can explain an error.
-    private func isExpected(_ error: ServiceError) -> Bool {
-        switch error.code {
+extension ServiceError {
+    /// Whether the faults of a run can explain this answer to a valid request.
+    func isExplained(by faults: SimulationOptions.Faults) -> Bool {
+        switch code {
         case .badRequest, .wrongType, .notAnInteger, .notANumber, .outOfRange, .tooLarge, .internalError: false
-        case .corruption: hasDiskFaults
+        case .corruption: !faults.isDisjoint(with: .disk)
         default: true
         }
-    }
-
-    private static func lastReply(ofTransaction reply: OwnedReply) -> OwnedReply? {
-        var last: OwnedReply?
-        try? reply.value?.withUnsafeBytes { try ReplyFormat.decode($0) { _, part in last = OwnedReply(copying: part) } }
-        return last
     }
 }

@@ -1,3 +1,4 @@
+import KVBase
 import KVService
 
 /// A program that reads an element and writes what it computed from it.
@@ -47,17 +48,52 @@ struct TestProgram {
     }
 }
 
-/// Runs the bytes of a `TestProgram`; the answer is empty if the program failed.
+extension RequestBatch {
+    /// A program that runs these requests in order, and answers as a transaction does.
+    ///
+    /// Its first byte says whether it commits; the bytes of a `TestProgram` begin with a letter.
+    func asProgram(isCommitted: Bool) -> RequestBatch {
+        var (code, batch) = ([UInt8(isCommitted ? 1 : 0)], RequestBatch())
+        for item in items { code.append(lengthPrefixed: Array(bytes[Int(item.offset)...].prefix(Int(item.length)))) }
+        // The program is routed by the first key of its first request.
+        let first = bytes.withUnsafeBytes { bytes -> [UInt8] in
+            guard let request = try? Request(UnsafeRawBufferPointer(rebasing: bytes.prefix(Int(items[0].length))))
+            else { return [] }
+            guard case .across(let inner) = request.body else { return Array(request.key) }
+            return (try? Request(inner, from: .logged)).map { Array($0.key) } ?? []
+        }
+        first.withUnsafeBytes { batch.program(code, key: $0, tag: 0) }
+        return batch
+    }
+}
+
+/// Runs the bytes of a `TestProgram`, whose answer is empty if it failed, or those of `RequestBatch.asProgram`.
 struct TestProgramRunner: ProgramRunner {
-    func run(_ program: [UInt8], on keys: any ProgramKeys) -> (answer: [UInt8], isCommitted: Bool) {
+    var onRun: @Sendable () -> Void = {}
+
+    func run(_ program: [UInt8], on keys: any ProgramKeys) -> ProgramOutcome {
+        onRun()
+        guard program[0] > 1 else {
+            return ProgramOutcome(answer: serve(program[1...], on: keys), isCommitted: program[0] == 1)
+        }
         let words = String(decoding: program, as: UTF8.self).split(separator: " ").map(String.init)
         guard words.count == 5, let kind = TestProgram.Kind(rawValue: words[0]), let amount = Int64(words[3]) else {
             preconditionFailure("\(words) is not a test program")
         }
         let program = TestProgram(kind: kind, key: words[1], member: words[2], amount: amount)
-        guard let reply = program.run(on: keys) else { return ([], false) }
+        guard let reply = program.run(on: keys) else { return ProgramOutcome(answer: [], isCommitted: false) }
         var answer: [UInt8] = []
         answer.append(token: reply)
-        return (answer, words[4] == "true")
+        return ProgramOutcome(answer: answer, isCommitted: words[4] == "true")
+    }
+
+    private func serve(_ requests: ArraySlice<UInt8>, on keys: any ProgramKeys) -> [UInt8] {
+        requests.withUnsafeBytes { bytes in
+            var (reader, replies) = (ByteReader(bytes), [UInt8]())
+            while let request = try? reader.readLengthPrefixed() {
+                keys.serve(request) { ReplyFormat.append($0, tag: 0, to: &replies) }
+            }
+            return replies
+        }
     }
 }

@@ -3,18 +3,20 @@ import KVSimulation
 
 /// Random commands whose replies no model predicts; `CollectionAudit` and the comparison of replicas judge what they store.
 struct UnmodelledCommands {
-    private static let types: [ValueType] = [.hash, .list, .set, .sortedSet]
+    private let types: [ValueType]
     private let random: SeededRandomness
-    /// The keys of one request share a slot.
-    private let hashTag: String
+    /// The tag of all keys of one request; nil if each key draws its own.
+    private let hashTag: String?
 
-    init(_ random: SeededRandomness) {
+    /// With `spansSlots`, the commands need feature level 5, so they use streams too.
+    init(_ random: SeededRandomness, spansSlots: Bool = false) {
         self.random = random
-        hashTag = "{free-\(random.below(2))}"
+        types = [.hash, .list, .set, .sortedSet] + (spansSlots ? [.stream] : [])
+        hashTag = spansSlots ? nil : "{free-\(random.below(2))}"
     }
 
     func next() -> KeyCommand {
-        let type = Self.types[random.below(Self.types.count)]
+        let type = types[random.below(types.count)]
         let (key, other) = (key(of: type), key(of: random.chance(0.1) ? .list : type))
         switch random.below(20) {
         case 0: return .delete(key)
@@ -28,6 +30,7 @@ struct UnmodelledCommands {
         case .hash: hashCommand(key)
         case .list: listCommand(key, other)
         case .set: setCommand(key, other)
+        case .stream: streamCommand(key, other)
         default: sortedSetCommand(key, other)
         }
     }
@@ -85,7 +88,23 @@ struct UnmodelledCommands {
         }
     }
 
-    private func key(of type: ValueType) -> String { "\(hashTag)\(type.name)-\(random.below(2))" }
+    private func streamCommand(_ key: String, _ other: String) -> KeyCommand {
+        let (consumer, count) = ("consumer-\(random.below(2))", "\(1 + random.below(8))")
+        return switch random.below(12) {
+        case 0..<4: .collection(.xadd, [key, "*"] + elements().prefix(8).flatMap { [$0, $0] })
+        case 4: .collection(.xadd, [key, "MAXLEN", count, "*", "field", "value"])
+        case 5, 6: .collection(.xgroupCreate, [key, "group", "0", "MKSTREAM"])
+        case 7, 8:
+            .collection(.xreadgroup, ["GROUP", "group", consumer, "COUNT", count, "STREAMS", key, other, ">", ">"])
+        case 9: .collection(.xautoclaim, [key, "group", consumer, "\(life)", "0"])
+        case 10: .collection(.xgroupDelConsumer, [key, "group", consumer])
+        default: .collection(.xread, ["STREAMS", key, other, "0", "0"])
+        }
+    }
+
+    func key(of type: ValueType) -> String {
+        hashTag.map { "\($0)\(type.name)-\(random.below(2))" } ?? "{free-\(random.below(3))}\(type.name)"
+    }
 
     private var life: UInt64 { UInt64(1 + random.below(800)) }
 

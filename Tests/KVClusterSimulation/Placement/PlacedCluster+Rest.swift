@@ -67,7 +67,7 @@ extension PlacedCluster {
         return counts
     }
 
-    private var runningMembers: [SimulatedCluster.Host] { cluster.live.filter { state.nodes[$0.id] != nil } }
+    var runningMembers: [SimulatedCluster.Host] { cluster.live.filter { state.nodes[$0.id] != nil } }
 
     private func isLevel(_ replica: GroupReplica) -> Bool {
         let placements = state.groups[replica.id] ?? [:]

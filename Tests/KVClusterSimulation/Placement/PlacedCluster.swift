@@ -33,6 +33,7 @@ package final class PlacedCluster: @unchecked Sendable {
         spares: Int = 2,
         waitsForRest: Bool = true,
         logsEvents: Bool = false,
+        usesApplications: Bool = false,
         configure: (inout NodeSettings) -> Void = { _ in }
     ) throws {
         var options = SimulationOptions()
@@ -40,6 +41,7 @@ package final class PlacedCluster: @unchecked Sendable {
         options.nodes = nodes
         options.spareNodes = spares
         options.logsEvents = logsEvents
+        if usesApplications { options.useApplications() }
         try self.init(seed: seed, options, configure: configure)
         if waitsForRest { try waitForRest() }
     }

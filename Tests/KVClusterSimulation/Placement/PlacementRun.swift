@@ -35,7 +35,7 @@ struct PlacementRun {
         let shardsPerGroup = [0, 0, 2][choice.below(3)]
         let shardCount = [4, 4, 6][choice.below(3)]
         // If the driver does not divide, the operator has room for groups of its own.
-        let divide: PlacementSettings.Divide = choice.chance(0.3) ? .never : .ask
+        let divide: PlacementSettings.Divide = choice.chance(0.3) ? .never : options.applications ? .auto : .ask
         let repairSeconds = UInt64(2 + choice.below(3))
         killsHost = choice.chance(0.4)
         placed = try PlacedCluster(seed: seed, options) {

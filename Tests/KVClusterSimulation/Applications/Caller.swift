@@ -1,0 +1,122 @@
+import KVBase
+import KVService
+import KVSimulation
+
+/// Sends single requests to random nodes, and tells each sender how its request ended.
+///
+// SENDABLE: the simulator runs in one thread.
+final class Caller: ReplySink, @unchecked Sendable {
+    enum Outcome {
+        case reply(OwnedReply)
+        /// The request had no effect.
+        case refused(ServiceError)
+        case unknown
+
+        var reply: OwnedReply? { if case .reply(let reply) = self { reply } else { nil } }
+    }
+
+    private static let patienceNanoseconds: UInt64 = 6_000_000_000
+
+    let cluster: SimulatedCluster
+    let random: SeededRandomness
+    let report: (_ invariant: String, _ details: String) -> Void
+    /// The hosts that may be asked.
+    var hosts: () -> [SimulatedCluster.Host]
+    var isStopped = false
+    private(set) var counts: [ApplicationCount: Int] = [:]
+    private(set) var answers = OwedAnswers()
+    private var open: [UInt64: (Outcome) -> Void] = [:]
+    private var lastTag: UInt64 = 0
+    private var lastElement = 0
+
+    init(_ cluster: SimulatedCluster, report: @escaping (String, String) -> Void) {
+        (self.cluster, self.report) = (cluster, report)
+        random = cluster.world.randomness.split()
+        hosts = { cluster.live }
+    }
+
+    var isIdle: Bool { open.isEmpty }
+
+    func count(_ event: ApplicationCount) { counts[event, default: 0] += 1 }
+
+    /// A number that is appended or pushed only once in a run.
+    func newElement() -> Int {
+        lastElement += 1
+        return lastElement
+    }
+
+    /// A number of elements above which a collection is spread over pages.
+    var packedElementsMax: Int { [0, 2, 8, CollectionLimits.packedElementsMax][random.below(4)] }
+
+    /// Continues after up to `factor` times a client's longest pause, unless the clients have been stopped.
+    func pause(times factor: Int = 1, then next: @escaping () -> Void) {
+        cluster.world.after(UInt64(random.below(factor * cluster.options.clientPauseNanosecondsMax))) { [self] in
+            if !isStopped { next() }
+        }
+    }
+
+    /// Sends the only request of a batch.
+    ///
+    /// An error that neither a fault nor a division into groups explains is a violation, unless `mayBeInvalid`.
+    func send(_ request: RequestBatch, mayBeInvalid: Bool = false, then next: @escaping (Outcome) -> Void) {
+        let (tag, host) = begin { [self] outcome in
+            if case .refused(let error) = outcome { judge(error, mayBeInvalid: mayBeInvalid) }
+            next(outcome)
+        }
+        var tagged = RequestBatch()
+        request.bytes.withUnsafeBytes { tagged.append($0, like: request.items[0], tag: tag, joinsPrevious: false) }
+        host?.node?.submit(tagged, to: self)
+    }
+
+    /// Sends a request again until it has a reply; for the end of a run.
+    func insist(on request: RequestBatch, then next: @escaping (OwnedReply) -> Void) {
+        send(request) { [self] outcome in
+            if let reply = outcome.reply { return next(reply) }
+            cluster.world.after(100_000_000) { [self] in insist(on: request, then: next) }
+        }
+    }
+
+    func clear(_ database: Database, then next: @escaping (Outcome) -> Void) {
+        let (tag, host) = begin(next)
+        host?.node?.submit(.clearDatabases(DatabaseSet(database))) { [self] result in
+            // After a failure, some shards may be cleared.
+            end(tag, (try? result.get()) == nil ? .unknown : .reply(OwnedReply(.done)))
+        }
+    }
+
+    func judge(_ error: ServiceError, mayBeInvalid: Bool) {
+        if error.code == .badRequest, error.message.hasSuffix("which keeps keys together") { return count(.apart) }
+        let isInvalid = error.code == .badRequest || error.code == .wrongType
+        guard !error.isExplained(by: cluster.options.faults), !(mayBeInvalid && isInvalid) else { return }
+        report("valid requests of applications are served", "\(error)")
+    }
+
+    func complete(_ tag: UInt64, _ reply: borrowing Reply) {
+        guard let error = reply.error else { return end(tag, .reply(OwnedReply(copying: reply))) }
+        end(tag, error.code == .unknownOutcome ? .unknown : .refused(error))
+    }
+
+    private func begin(_ next: @escaping (Outcome) -> Void) -> (tag: UInt64, host: SimulatedCluster.Host?) {
+        lastTag += 1
+        let (tag, host) = (lastTag, random.pick(hosts()))
+        open[tag] = next
+        if let host { answers.sent(tag, to: host) }
+        func check(after waited: UInt64, _ life: Int?) {
+            cluster.world.after(200_000_000) { [self] in
+                guard open[tag] != nil else { return }
+                guard host?.node != nil, host?.life == life, waited < Self.patienceNanoseconds else {
+                    open.removeValue(forKey: tag)?(.unknown)
+                    return
+                }
+                check(after: waited + 200_000_000, life)
+            }
+        }
+        check(after: 0, host?.life)
+        return (tag, host)
+    }
+
+    private func end(_ tag: UInt64, _ outcome: Outcome) {
+        if !answers.came(tag) { report("one answer for each request", "request \(tag) has two") }
+        cluster.world.after(UInt64(random.below(300_000))) { [self] in open.removeValue(forKey: tag)?(outcome) }
+    }
+}

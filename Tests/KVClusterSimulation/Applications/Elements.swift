@@ -1,0 +1,40 @@
+package import KVService
+
+// Clients store numbers as elements, in a form that can be picked out of the reply of any command.
+
+extension Int {
+    /// The number as an element.
+    var element: String { "e-\(self)," }
+}
+
+extension OwnedReply {
+    /// The numbers of all elements in the reply; one that cannot be decoded has a number that nobody stored.
+    package var elements: [Int] {
+        guard let words else { return [-1] }
+        return words.flatMap { $0.split(separator: ",") }.compactMap { $0.hasPrefix("e-") ? Int($0.dropFirst(2)) : nil }
+    }
+
+    /// All strings in the reply, at any depth.
+    var words: [String]? {
+        func strings(_ result: CollectionResult) -> [[UInt8]] {
+            result.values?.flatMap(strings) ?? result.bytes.map { [$0] } ?? []
+        }
+        let found = outcome == .result ? (try? CollectionResult(self)).map(strings) : value.map { [$0] } ?? []
+        return found?.map { String(decoding: $0, as: UTF8.self) }
+    }
+
+    /// The replies to the requests of a transaction, or of a program that `RequestBatch.asProgram` made.
+    var parts: [Result<OwnedReply, ServiceError>] {
+        var parts: [Result<OwnedReply, ServiceError>] = []
+        try? value?.withUnsafeBytes { bytes in
+            try ReplyFormat.decode(bytes) { _, part in
+                if let error = part.error {
+                    parts.append(.failure(error))
+                } else {
+                    parts.append(.success(OwnedReply(copying: part)))
+                }
+            }
+        }
+        return parts
+    }
+}

@@ -1,0 +1,84 @@
+/// Accounts for every element that was pushed to a queue: it is delivered once, or it is still there.
+///
+/// A wait whose node died, or whose client heard "unknown outcome", excuses the loss of one element of one of its queues.
+package struct QueueLedger {
+    /// The queues of a blocking command.
+    package struct Wait: Sendable {
+        let queues: [JobQueue]
+        /// The list to which it moves its element; nothing is taken from such a list.
+        let target: JobQueue?
+
+        /// A wait for one of these queues.
+        package init(_ queues: [JobQueue], target: JobQueue? = nil) { (self.queues, self.target) = (queues, target) }
+    }
+
+    private var pushed: [Int: (queue: JobQueue, isCertain: Bool)] = [:]
+    private var deliveries: [(element: Int, wait: Wait)] = []
+    private var excuses: [Wait] = []
+
+    /// An empty ledger.
+    package init() {}
+
+    /// Notes a push that was not refused.
+    package mutating func push(_ element: Int, to queue: JobQueue, isCertain: Bool) {
+        pushed[element] = (queue, isCertain)
+    }
+
+    /// Notes that a client got an element.
+    package mutating func deliver(_ element: Int, to wait: Wait) { deliveries.append((element, wait)) }
+
+    /// Notes a wait whose outcome its client never learns.
+    package mutating func excuse(_ wait: Wait) { excuses.append(wait) }
+
+    /// Compares the ledger with the elements that the queues and the targets of moves have in the end.
+    package func check(_ contents: [JobQueue: [Int]]) throws(SimulationViolation) {
+        var places: [Int: JobQueue] = [:]
+        for (queue, elements) in contents.sorted(by: { $0.key.name < $1.key.name }) {
+            for element in elements where places.updateValue(queue, forKey: element) != nil || pushed[element] == nil {
+                throw Self.surplus("\(queue.name) has \(element), which is stored more often than it was pushed")
+            }
+        }
+        var delivered: Set<Int> = []
+        for (element, wait) in deliveries {
+            guard delivered.insert(element).inserted, wait.queues.contains(where: { $0 == pushed[element]?.queue }),
+                places[element] == nil || places[element] == wait.target
+            else { throw Self.surplus("\(element) was delivered twice, is still queued, or was not pushed: \(wait)") }
+            guard places[element] == wait.target else { throw Self.loss("\(element) has not arrived: \(wait)") }
+        }
+        var excused: [Int: Int] = [:]
+        for (element, push) in pushed.sorted(by: { $0.key < $1.key })
+        where !delivered.contains(element) && places[element] != push.queue
+            && (push.isCertain || places[element] != nil)
+        {
+            var tried: Set<Int> = []
+            guard findExcuse(for: element, places, &excused, &tried) else {
+                throw Self.loss("\(element) has left \(push.queue.name), but no client got it")
+            }
+        }
+    }
+
+    /// Gives an element an excuse of its own, if need be by finding other excuses for earlier elements.
+    private func findExcuse(
+        for element: Int,
+        _ places: [Int: JobQueue],
+        _ excused: inout [Int: Int],
+        _ tried: inout Set<Int>
+    ) -> Bool {
+        for (index, wait) in excuses.enumerated()
+        where wait.target == places[element] && wait.queues.contains(where: { $0 == pushed[element]?.queue }) {
+            guard tried.insert(index).inserted else { continue }
+            if let other = excused[index], !findExcuse(for: other, places, &excused, &tried) { continue }
+            excused[index] = element
+            return true
+        }
+        return false
+    }
+
+    private static func surplus(_ details: String) -> SimulationViolation {
+        SimulationViolation("no element is delivered twice", details)
+    }
+
+    private static func loss(_ details: String) -> SimulationViolation {
+        SimulationViolation("no element is lost", details)
+    }
+}
