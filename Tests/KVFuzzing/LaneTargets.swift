@@ -1,0 +1,61 @@
+import KVBase
+import KVCollections
+import KVService
+
+@testable import KVReplication
+
+/// Requests that hold other requests for the lane or for a claim, and the rows that the lane logs.
+enum LaneTargets {
+    static let all = [FuzzTarget(name: "lane-requests", seeds: { requestSeeds() + rowSeeds() }, run: read)]
+
+    private static func read(_ bytes: UnsafeRawBufferPointer) {
+        let logged = try? Request(bytes, from: .logged)
+        if case .rows(let fields)? = logged?.body { consume(try? LoggedRows(fields, in: Slot(rawValue: 1)).keys.count) }
+        var batch = RequestBatch()
+        guard (try? batch.append(encoded: bytes, tag: 0, consistency: .linearizable, joinsPrevious: false)) != nil
+        else { return }
+        require(logged != nil, "a request is accepted that no replica could apply")
+        require(!batch.items[0].operation.isInternal, "a client has sent an internal request")
+        consume(Request.isForLane(bytes, batch.items[0].operation))
+        guard let moved = Request.movingMoments(of: bytes, by: 1_000) else { return }
+        require(
+            moved.withUnsafeBytes { (try? Request($0, from: .logged)) != nil },
+            "moving its moments spoils a request"
+        )
+    }
+
+    private static func requestSeeds() -> [[UInt8]] {
+        let stamp = ClaimStamp(client: 1, sequence: 300)
+        var batch = RequestBatch()
+        func move() {
+            batch.collection(.rpoplpush, [[1], [2]], tag: 0)
+            batch.makeLastSpanSlots()
+        }
+        [UInt8(1)].withUnsafeBytes { key in
+            batch.check(key, .version(7), tag: 0)
+            batch.put(key, key, tag: 0, expiry: .at(milliseconds: 5_000))
+            batch.program([3, 4], key: key, tag: 0)
+        }
+        move()
+        batch.joinAcrossSlots(from: 0, tag: 0)
+        move()
+        batch.claimLast(stamp)
+        batch.collection(.lpop, [[1]], tag: 0)
+        batch.claimLast(stamp)
+        batch.settle(stamp, as: Reply(.absent), in: Slot(rawValue: 1), tag: 0)
+        batch.clear(.all, Slot(rawValue: 1), tag: 0)
+        return batch.items.map { Array(batch.bytes[Int($0.offset)...].prefix(Int($0.length))) }
+    }
+
+    private static func rowSeeds() -> [[UInt8]] {
+        let key: [UInt8] = [1]
+        var changes = RowChanges()
+        changes.keys = [(key[...], nil), (key[...], KeyRow(kind: .string, expiresAt: 9, bytes: [2, 3]))]
+        for (number, page) in [nil, [UInt8(4), 5]].enumerated() {
+            changes.pages.set(PageKey(slot: Slot(key: key), id: 6, part: .bucket, number: UInt64(number)), to: page)
+        }
+        key.withUnsafeBytes { changes.events.append(.del, $0) }
+        changes.idsUsed = 1
+        return LoggedRows.requests(for: changes, revision: 5)
+    }
+}
