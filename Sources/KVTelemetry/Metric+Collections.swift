@@ -31,7 +31,7 @@ extension Metric {
         "kv_leader_scripts_total",
         .counter,
         labels: [.group],
-        help: "Scripts and requests over several slots that this node ran as the group's leader, while other writes waited."
+        help: "Scripts and requests over several slots that this node ran as the group's leader."
     )
     package static let blockedClients = Metric(
         "kv_blocked_clients",

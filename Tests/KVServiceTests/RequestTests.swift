@@ -184,7 +184,9 @@ private func digest(_ bytes: [UInt8], _ origin: Request.Origin = .submitted) thr
         #expect(throws: DecodingError.self) { try digest(bytes) }
         _ = try digest(bytes, .logged)
     }
-    #expect(Operation.allCases.filter(\.isInternal) == [.advanceTime, .sweep, .sweepRecord, .shardOrder, .collect, .rows])
+    #expect(
+        Operation.allCases.filter(\.isInternal) == [.advanceTime, .sweep, .sweepRecord, .shardOrder, .collect, .rows]
+    )
 }
 
 @Test func `a key or value over the hard limit is refused`() {

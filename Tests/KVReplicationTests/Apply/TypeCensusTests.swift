@@ -40,7 +40,8 @@ struct TypeCensusTests {
     }
 
     @Test(arguments: [TypeCensus.Budget(rows: 5), TypeCensus.Budget(bytes: 500)])
-    func `a pass in many small rounds gives the same result, and none before its end`(budget: TypeCensus.Budget) throws {
+    func `a pass in many small rounds gives the same result, and none before its end`(budget: TypeCensus.Budget) throws
+    {
         for number in 0..<20 { try bench.run { $0.put("k\(number)", "v") } }
         try run(.sadd, ["s"] + Self.elements, shard: 0)
         try run(.rpush, ["l"] + Self.elements, shard: 1)
