@@ -56,7 +56,7 @@ extension RESPConnection {
             longReplies.commandCount -= 1
             return emit(sequence, slot, .ok) { $0.writeImmutableBuffer(part.bytes) }
         }
-        output.writeImmutableBuffer(part.bytes)
+        if !slot.isSilent { output.writeImmutableBuffer(part.bytes) }
         markDirty()
         var batch = RequestBatch()
         batch.readOn(part.next, source.slot, tag: 0, consistency: source.consistency)

@@ -62,7 +62,7 @@ extension RESPConnection {
                 let request = UnsafeRawBufferPointer(rebasing: bytes[start..<(start + Int(item.length))])
                 // This connection encoded the request, so decoding succeeds.
                 guard let written = (try? Request(request))?.key else { return false }
-                return written.elementsEqual(key)
+                return written.dropFirst(database == .first ? 0 : Database.prefixCount).elementsEqual(key)
             }
         }
     }

@@ -101,6 +101,8 @@ struct PendingReply {
     var shape: ReplyShape
     var access: Access
     var isRESP3: Bool
+    /// Whether CLIENT REPLY has turned its reply off.
+    var isSilent = false
     var isDone = false
     /// The command's index in the table.
     var command: CommandTable.Index
