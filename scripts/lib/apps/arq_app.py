@@ -27,7 +27,11 @@ class Producer:
         self.pool = await create_pool(SETTINGS)
 
     async def send(self, job):
-        return await self.pool.enqueue_job("double", job)
+        handle = await self.pool.enqueue_job("double", job)
+        # arq reports a connection that broke during its transaction like a job id that is taken.
+        if handle is None:
+            raise ConnectionError("enqueue_job returned None")
+        return handle
 
     async def result(self, handle):
         try:
