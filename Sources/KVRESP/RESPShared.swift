@@ -91,12 +91,11 @@ final class RESPShared: Sendable {
     private let connectionGauge: Gauge
     private let connectionTotal: Counter
     private let connectionRejects: Counter
-    /// Clients that wait for an element.
-    let blockedCount = Atomic<Int>(0)
-    let blockedGauge: Gauge
+    let blocked: BlockedClients
     /// For INFO.
     let keyCount = KeyCount()
     let errors = ErrorCounts()
+    let totalsAtReset = Mutex<[CommandTotal]>([])
     let messages: MessageCenter
     let rates: TrafficRates
     let oversight: Oversight
@@ -150,7 +149,7 @@ final class RESPShared: Sendable {
             }
         )
         connectionGauge = registry.gauge(.connections, "resp")
-        blockedGauge = registry.gauge(.blockedClients)
+        blocked = BlockedClients(registry)
         connectionTotal = registry.counter(.connectionsTotal, "resp")
         connectionRejects = registry.counter(.rejectedTotal, "resp", "too_many_connections")
     }
@@ -267,17 +266,6 @@ final class RESPShared: Sendable {
 
     /// How many clients were turned away.
     var rejectedTotal: UInt64 { connectionRejects.value }
-
-    /// How often each command was called.
-    var commandTotals: [(name: String, count: UInt64, failed: UInt64, microseconds: Double)] {
-        zip(table.commands, operations).map { command, metrics in
-            let counts = OperationOutcome.allCases.map { metrics.total($0) }
-            return (
-                command.name, counts.reduce(0, +), metrics.total(.failed) + metrics.total(.unknown),
-                metrics.latency.read().sum * 1_000_000
-            )
-        }
-    }
 
     /// How many values were asked for with this outcome.
     func reads(_ outcome: OperationOutcome) -> UInt64 {

@@ -480,6 +480,15 @@ import Testing
         #expect(line.contains(" name= ") && line.contains(" lib-name=lib lib-ver=1.2"))
     }
 
+    @Test func `CONFIG RESETSTAT starts the counts of commands and errors anew`() throws {
+        let harness = try RESPHarness()
+        for line in ["SET a x", "INCR a", "GET a", "CONFIG RESETSTAT", "GET a"] {
+            _ = try harness.send(encode(line: line))
+        }
+        let info = try harness.call("INFO", "commandstats", "errorstats")
+        #expect(info.contains("cmdstat_get:calls=1,") && !info.contains("cmdstat_set") && !info.contains("errorstat_"))
+    }
+
     @Test func `INFO counts errors by their first word`() throws {
         let harness = try RESPHarness()
         #expect(try harness.call("INFO", "errorstats").contains("# Errorstats\r\n\r\n"))

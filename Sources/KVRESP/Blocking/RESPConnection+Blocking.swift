@@ -51,6 +51,10 @@ extension RESPConnection {
             timeoutMilliseconds: milliseconds == 0 ? nil : milliseconds
         )
         request.endsWithProbeError = endsWithProbeError
+        let noteBlocked: @Sendable (Bool) -> Void = { [info, shared, keys = sources.map(\.key.hashValue)] isBlocked in
+            info.names.withLock { $0.isBlocked = isBlocked }
+            shared.blocked.note(isBlocked: isBlocked, keyHashes: keys, isGroupRead: endsWithProbeError)
+        }
         noteBlocked(true)
         service.block(request) { [self] result in
             let end: @Sendable () -> Void = { [self] in
@@ -86,12 +90,6 @@ extension RESPConnection {
         (blocking.isInterrupted, blocking.errorLine) = (true, errorLine)
         if let claim = blocking.claim { service.withdraw(claim.client) }
         return true
-    }
-
-    private func noteBlocked(_ isBlocked: Bool) {
-        info.names.withLock { $0.isBlocked = isBlocked }
-        shared.blockedCount.add(isBlocked ? 1 : -1, ordering: .relaxed)
-        shared.blockedGauge.add(isBlocked ? 1 : -1)
     }
 
     /// CLIENT UNBLOCK id [TIMEOUT | ERROR].

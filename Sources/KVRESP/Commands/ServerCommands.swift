@@ -139,7 +139,7 @@ private let configSubcommands: [Subcommand] = [
         2,
         categories: [.admin, .dangerous],
         "RESETSTAT",
-        "Changes nothing: INFO shares its counters with the metrics."
+        "Resets INFO's commandstats and errorstats."
     ),
     Subcommand("rewrite", 2, categories: [.admin, .dangerous], "REWRITE", "Refused: edit the file and restart."),
     Subcommand(
@@ -332,7 +332,10 @@ extension RESPConnection {
     fileprivate func config(_ arguments: Arguments) throws(RESPError) {
         if isHelp(arguments) { return }
         guard arguments.matches(1, "GET") else {
-            if arguments.matches(1, "RESETSTAT") { return replyOK() }
+            if arguments.matches(1, "RESETSTAT") {
+                shared.resetStatistics()
+                return replyOK()
+            }
             if arguments.matches(1, "SET") { return try setConfiguration(arguments) }
             throw .line("ERR CONFIG REWRITE is not supported; edit the configuration file and restart the node")
         }

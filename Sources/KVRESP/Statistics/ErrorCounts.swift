@@ -37,6 +37,8 @@ final class ErrorCounts: Sendable {
         }
     }
 
+    func removeAll() { counts.withLock { $0 = [:] } }
+
     /// Each word with its count, by the alphabet.
     var all: [(word: String, count: UInt64)] {
         counts.withLock { $0.map { ($0.key, $0.value) } }.sorted { $0.0 < $1.0 }

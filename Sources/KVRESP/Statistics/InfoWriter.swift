@@ -53,8 +53,7 @@ struct InfoWriter: Sendable {
                 ("monitors", String(shared.oversight.monitors.count)),
                 ("paused_actions", "\(shared.oversight.pause.scope)"),
                 ("maxclients", String(shared.connectionsMax.load(ordering: .relaxed))),
-                ("blocked_clients", "\(shared.blockedCount.load(ordering: .relaxed))"),
-            ] + shared.messages.clientLines
+            ] + shared.blocked.lines + shared.messages.clientLines
         case "memory":
             // Resident memory for both: how much of it is allocated is not known.
             let usage = shared.settings.processUsage.map { usage in
@@ -104,7 +103,7 @@ struct InfoWriter: Sendable {
                 ("used_cpu_sys", seconds(usage.systemMicroseconds)), ("used_cpu_user", seconds(usage.userMicroseconds)),
             ]
         case "commandstats":
-            return shared.commandTotals.filter { $0.count > 0 }.map { total in
+            return shared.recentCommandTotals.filter { $0.count > 0 }.map { total in
                 let perCall = total.microseconds / Double(total.count)
                 return (
                     "cmdstat_\(total.name)",
