@@ -21,8 +21,8 @@ final class SimulatedNetwork: @unchecked Sendable {
         var callsDisordered = 0
     }
 
-    /// A blocked client's order can be late, on a broken connection, but its node never sends it twice.
-    private static let waitTopic: UInt32 = 40
+    /// The orders of blocked clients and their withdrawals, which are never sent twice and are lost only with their connection.
+    private static let waitTopics: ClosedRange<UInt32> = 40...41
 
     private struct Direction: Hashable {
         let from: NodeID
@@ -32,6 +32,8 @@ final class SimulatedNetwork: @unchecked Sendable {
     private final class Connection {
         var isOpen = true
         var lastArrival: UInt64 = 0
+        /// The messages of blocked clients that met a cut link; TCP sends them again if the connection outlasts the cut.
+        var held: [PeerMessage] = []
     }
 
     let world: SimulatedWorld
@@ -105,6 +107,12 @@ final class SimulatedNetwork: @unchecked Sendable {
         cutDirections = []
         lag = [:]
         let nodes = receivers.keys.sorted()
+        for from in nodes {
+            for to in nodes {
+                guard let connection = connections[Direction(from: from, to: to)] else { continue }
+                for message in exchange(&connection.held, with: []) { send(message, from, to, connection) }
+            }
+        }
         for a in nodes {
             for b in nodes where a < b { connectLater(a, b) }
         }
@@ -224,9 +232,15 @@ final class SimulatedNetwork: @unchecked Sendable {
         return true
     }
 
+    /// Other calls time out within seconds, but a wait is open for a minute.
+    private func hold(_ message: PeerMessage, on connection: Connection) {
+        if case .call(let call) = message, Self.waitTopics.contains(call.topic) { connection.held.append(message) }
+    }
+
     private func send(_ message: PeerMessage, _ from: NodeID, _ to: NodeID, _ connection: Connection) {
         if case .raft(let group, let raft) = message { onSend(from, group, raft) }
         guard !isCut(from, to) else {
+            hold(message, on: connection)
             totals.dropped += 1
             return
         }
@@ -234,7 +248,7 @@ final class SimulatedNetwork: @unchecked Sendable {
         if case .call(let call) = message, randomness.chance(callDisorderProbability) {
             totals.callsDisordered += 1
             deliver(message, from, to, connection, at: world.now + UInt64(randomness.below(2_000_000_000)))
-            if randomness.chance(0.5) || call.topic == Self.waitTopic { return }
+            if randomness.chance(0.5) || Self.waitTopics.contains(call.topic) { return }
         }
         if case .snapshotChunk(let chunk) = message { onChunk(chunk, from, to) }
         if case .snapshotChunk = message, let pace = pieceNanoseconds[to] {
@@ -292,6 +306,7 @@ final class SimulatedNetwork: @unchecked Sendable {
         let life = receivers[to]?.life
         world.after(time > world.now ? time - world.now : 0) { [self] in
             guard connection.isOpen, !isCut(from, to), let target = receivers[to], target.life == life else {
+                hold(message, on: connection)
                 totals.dropped += 1
                 return
             }
