@@ -51,7 +51,7 @@ placement:
   # Takes a duration from 1s to 8760h. Environment: KVNODE_PLACEMENT_REPAIR_AFTER.
   repair_after: 10m
   # Allows the cluster to divide a group, so that more nodes can share its data. With several groups, all keys
-  # of a transaction or script must be in one shard. ask waits for 'kvctl placement divide' if such requests
+  # of a transaction or script must be in one group. ask waits for 'kvctl placement divide' if such requests
   # used several slots in the last week.
   # Takes one of ask, auto, never. Environment: KVNODE_PLACEMENT_DIVIDE.
   divide: ask

@@ -62,7 +62,7 @@ extension Schema {
             \.placement.divide,
             .ask,
             "Allows the cluster to divide a group, so that more nodes can share its data. With several groups, all "
-                + "keys of a transaction or script must be in one shard. ask waits for 'kvctl placement divide' if "
+                + "keys of a transaction or script must be in one group. ask waits for 'kvctl placement divide' if "
                 + "such requests used several slots in the last week."
         ),
         .count(

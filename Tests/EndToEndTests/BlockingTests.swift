@@ -25,6 +25,12 @@ extension EndToEnd {
                 let writer = try RESPConnection(port: cluster.node(1).resp, within: 30)
                 #expect(try writer.ask("SET", "ready", "1") == .simple("OK"))
                 let gone = try block(at: cluster.node(2), "BLPOP", "jobs", "0")
+                do {
+                    // This client's end comes behind more commands than a socket buffers.
+                    let closing = try block(at: cluster.node(2), "BLPOP", "jobs", "0")
+                    for _ in 0..<50 { try closing.send([Array("ECHO".utf8), Array(repeating: 0x78, count: 10_000)]) }
+                }
+                try #require(try Poll.until(30) { metric("kv_blocked_clients", of: try cluster.node(2)) == 1 })
                 let waiters = try [3, 1, 2].map { try block(at: cluster.node($0), "BLPOP", "urgent", "jobs", "0") }
                 let admin = try RESPConnection(port: cluster.node(2).resp, within: 30)
                 guard case .bulk(let list) = try admin.ask("CLIENT", "LIST") else {

@@ -82,6 +82,16 @@ import Testing
         #expect(effects() == ["3 takes 1"])
     }
 
+    @Test mutating func `a pop follows a queued push, and its client waits on if that push fails`() throws {
+        for client: UInt64 in 1...3 { add(Self.order(client)) }
+        queues.pushQueued(to: [1], count: 1, countedBy: .zcard)
+        #expect(effects() == [])
+        queues.pushQueued(to: [1], count: 2, countedBy: .llen)
+        #expect(effects() == ["1 takes 1", "2 takes 1"])
+        for client: UInt64 in 1...2 { queues.taken(try ticket(client), .failure(.wrongType)) }
+        #expect(effects() == [] && push(count: 1) == ["1 takes 1"])
+    }
+
     @Test mutating func `a push during the first look is not missed`() throws {
         add(Self.order(1), finds: nil)
         #expect(push(count: 1) == [])

@@ -37,6 +37,15 @@ import Testing
         #expect(try run(["BLPOP " + String(repeating: "k ", count: 1_025) + "0"]).contains("at most 1024 keys"))
     }
 
+    @Test func `a client that sends too much behind its blocking command is unblocked`() throws {
+        let harness = try RESPHarness { $0.queuedBytesMax = 100 }
+        harness.service.hold()
+        _ = try harness.send(["SET a 1", "BLPOP list 0", "PING"].flatMap { encode(line: $0) })
+        _ = try harness.send(encode(line: "ECHO " + String(repeating: "x", count: 100)))
+        harness.service.release()
+        #expect(try harness.received().hasPrefix("+OK\r\n-UNBLOCKED too many commands"))
+    }
+
     @Test func `a command over several slots starts after earlier commands, and later ones wait for it`() throws {
         let harness = try RESPHarness()
         harness.service.hold()

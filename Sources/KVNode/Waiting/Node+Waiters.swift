@@ -54,6 +54,16 @@ extension Node {
         }
     }
 
+    /// Puts pops directly behind a push, so that both share one round of the log.
+    package func collectionWriteQueued(_ bytes: UnsafeRawBufferPointer) {
+        guard let request = try? Request(bytes, from: .logged), case .collection(let write) = request.body,
+            write.command == .lpush || write.command == .rpush || write.command == .zadd
+        else { return }
+        let (probe, count): (CollectionCommand, Int) =
+            write.command == .zadd ? (.zcard, 1) : (.llen, write.arguments.count - 1)
+        changeWaits { $0.pushQueued(to: Array(request.key), count: count, countedBy: probe) }
+    }
+
     /// Notes that this node has begun or ceased to lead a group.
     func waitersFollow(_ group: GroupReplica) {
         if group.isLeader, group.id != .controller {
@@ -90,7 +100,7 @@ extension Node {
     private func carryOutWaits() {
         guard !waits.isCarryingOut else { return }
         waits.isCarryingOut = true
-        defer { waits.isCarryingOut = false }
+        defer { (waits.isCarryingOut, host.hasWaiters) = (false, !waits.queues.isEmpty) }
         while case let effects = waits.queues.takeEffects(), !effects.isEmpty {
             for effect in effects { carryOut(effect) }
         }

@@ -52,6 +52,8 @@ struct WaitQueues {
         var state = State.looking
         /// Whether a queue reached it while it was busy, so that its queues must be probed again.
         var wasPassed = false
+        /// Whether it is taking behind a push whose outcome is not known yet.
+        var isEarly = false
         /// The answer to give instead of waiting on; only `nothing` after its time is up still lets the first look take an element.
         var ending: (answer: WaitAnswer, isTimeUp: Bool)?
 
@@ -172,6 +174,33 @@ struct WaitQueues {
         for probe in queues[key]?.map(\.probe) ?? [] { probeSoon(QueueID(key: key, probe: probe)) }
     }
 
+    /// Serves the waiters at the front from a push that is not applied yet.
+    ///
+    /// This is only a shortcut: if the push fails they wait on, and the probe after a push serves whoever is left.
+    mutating func pushQueued(to key: [UInt8], count: Int, countedBy command: CollectionCommand) {
+        for queue in queues[key] ?? [] where Self.command(of: queue.probe) == command {
+            var left = count
+            for place in queue.places {
+                guard left > 0, let waiter = waiters[place.id] else { break }
+                if case .taking = waiter.state { continue }
+                // The lane would run a pop before the push.
+                guard waiter.state == .waiting, !waiter.order.flags.contains(.signals),
+                    let source = waiter.order.sources.firstIndex(where: { $0.key == key && $0.probe == queue.probe }),
+                    waiter.order.sources[source].take.first == Operation.collectionWrite.rawValue
+                else { break }
+                serve(waiter, source: source)
+                waiters[place.id]?.isEarly = true
+                left -= 1
+            }
+        }
+    }
+
+    private static func command(of probe: [UInt8]) -> CollectionCommand? {
+        probe.withUnsafeBytes { bytes in
+            if case .collection(let read) = try? Request(bytes, from: .logged).body { read.command } else { nil }
+        }
+    }
+
     mutating func allKeysChanged() {
         for key in queues.keys.sorted(by: { $0.lexicographicallyPrecedes($1) }) { keyChanged(key) }
     }
@@ -207,6 +236,7 @@ struct WaitQueues {
     mutating func taken(_ ticket: Ticket, _ result: Result<OwnedReply, ServiceError>) {
         guard let waiter = waiter(ticket), case .taking = waiter.state else { return }
         switch result {
+        case .failure(let error) where error.code == .wrongType && waiter.isEarly: wait(waiter, probes: true)
         case .failure(let error): remove(waiter, error.isPassing ? .failure(error) : .success(.reply(result)))
         // The client's node has settled the claim and moved on.
         case .success(let reply) where reply.outcome == .absent: remove(waiter, .success(.nothing))
@@ -246,6 +276,7 @@ struct WaitQueues {
     private mutating func wait(_ waiter: Waiter, probes: Bool) {
         waiters[waiter.ticket.id]?.state = .waiting
         waiters[waiter.ticket.id]?.wasPassed = false
+        waiters[waiter.ticket.id]?.isEarly = false
         if probes { for source in waiter.order.sources { probeSoon(source.queueID) } }
         if let ending = waiter.ending { end(waiter.ticket, with: ending.answer, isTimeUp: ending.isTimeUp) }
     }

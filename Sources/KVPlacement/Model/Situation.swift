@@ -42,7 +42,7 @@ package struct Situation: Sendable {
 
     /// The age in milliseconds of the last request that a division could make fail; nil if it is over a week.
     ///
-    /// Only the first division takes something from clients. With several groups, such requests are already limited to one shard.
+    /// Only the first division takes something from clients. With several groups, such requests are already limited to one group.
     var multiSlotAge: UInt64? {
         guard !state.hasFurtherGroups,
             let last = [reportedMultiSlotUse, state.lastMultiSlotUse.values.max()].compactMap(\.self).max()

@@ -32,6 +32,15 @@ extension RESPConnection {
         runAlone(sequence) { start(sequence) }
     }
 
+    var isBlocked: Bool { blocking.sequence != nil && !blocking.isInterrupted }
+
+    /// Ends the wait of a client that has sent too many commands behind it.
+    func boundInputWhileBlocked() {
+        let bytesMax = shared.settings.queuedBytesMax
+        guard !countInput() || input.readableBytes > bytesMax else { return }
+        interruptBlocking("UNBLOCKED too many commands wait behind this one; send at most \(bytesMax) bytes of them")
+    }
+
     /// Waits until one of the sources has an element.
     func wait(
         _ sequence: UInt64,
@@ -86,7 +95,7 @@ extension RESPConnection {
     /// Ends the wait, with an error or else as if its time were up; returns whether the client was blocked.
     @discardableResult
     func interruptBlocking(_ errorLine: String?) -> Bool {
-        guard blocking.sequence != nil, !blocking.isInterrupted else { return false }
+        guard isBlocked else { return false }
         (blocking.isInterrupted, blocking.errorLine) = (true, errorLine)
         if let claim = blocking.claim { service.withdraw(claim.client) }
         return true

@@ -112,6 +112,9 @@ extension RESPConnection {
         guard command.accepts(argumentCount: inner.count) else { throw .wrongArity(command.name) }
         if command.name == "exec" { return try exec(in: stamp) }
         guard queue == nil else { throw .line("ERR inside MULTI, KV.SESSION is only allowed as KV.SESSION DO … EXEC") }
+        guard command.flags.isDisjoint(with: [.blocking, .script]) else {
+            throw .line("ERR a session cannot hold '\(command.name)': send it without a session")
+        }
         guard command.flags.contains(.write), command.keys.first > 0, !command.flags.contains(.transaction) else {
             throw .line("ERR '\(command.name)' does not write a key: send it without a session")
         }

@@ -135,7 +135,7 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
             if input.readerIndex > 64 * 1024 { input.discardReadBytes() }
             input.writeBuffer(&bytes)
         }
-        if !isPaused { process() }
+        if !isPaused { process() } else if blocking.sequence != nil { boundInputWhileBlocked() }
     }
 
     func channelReadComplete(context: ChannelHandlerContext) {
@@ -143,7 +143,9 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
     }
 
     func read(context: ChannelHandlerContext) {
-        if ending != .lingering, isPaused || isClosing { isReadHeld = true } else { context.read() }
+        // A blocked client is read on, or the end of its connection could stay hidden behind its later commands.
+        let isHeld = isClosing || (isPaused && !isBlocked)
+        if ending != .lingering, isHeld { isReadHeld = true } else { context.read() }
     }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {

@@ -45,6 +45,8 @@ package final class GroupHost: @unchecked Sendable {
     /// Runs the programs that clients send to this node's leaders.
     package var programRunner: (any ProgramRunner)?
 
+    /// Whether blocked clients wait at this node's leaders.
+    package var hasWaiters = false
     private var work: [NodeLogWork] = []
 
     /// Queues a write of the log for the end of the turn: one hand-over for all groups.
@@ -121,6 +123,8 @@ package protocol GroupObserver: AnyObject {
     var shardLocator: ShardLocator? { get }
     /// The lane ran this many requests that used keys of several slots.
     func spannedSlots(_ group: GroupReplica, count: Int)
+    /// A write to a collection has joined the next entry while clients are blocked; the observer may add writes behind it.
+    func collectionWriteQueued(_ bytes: UnsafeRawBufferPointer)
     /// The events that leaders shall record.
     var eventDemand: EventDemand { get }
     /// The leader has applied an entry with these events, and answered its writers.
@@ -130,6 +134,7 @@ package protocol GroupObserver: AnyObject {
 extension GroupObserver {
     package var shardLocator: ShardLocator? { nil }
     package func spannedSlots(_ group: GroupReplica, count: Int) {}
+    package func collectionWriteQueued(_ bytes: UnsafeRawBufferPointer) {}
     package var eventDemand: EventDemand { [] }
     package func keysChanged(_ group: GroupReplica, _ events: KeyEvents) {}
 

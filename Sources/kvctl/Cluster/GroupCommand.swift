@@ -143,7 +143,7 @@ private struct GroupAdd: AsyncParsableCommand {
             With placement on, the cluster adds groups automatically as it grows. With placement off, a group has a \
             replica on every node and cannot be removed.
 
-            After the first 'group add', all keys in MULTI/EXEC must be in one shard, as in Redis Cluster. Some \
+            After the first 'group add', all keys in MULTI/EXEC must be in one group, or share a {tag}. Some \
             clients wrap every pipeline in MULTI, so read docs/operations/shards.md first. On a terminal, the command \
             asks for confirmation.
 
@@ -168,7 +168,7 @@ private struct GroupAdd: AsyncParsableCommand {
             let isRemovable = (try? await session.client.placement().isEnabled) ?? false
             let warning =
                 (isRemovable ? "" : "the group cannot be removed; ")
-                + "from now on, all keys in MULTI/EXEC must be in one shard"
+                + "from now on, all keys in MULTI/EXEC must be in one group"
             if !yes, !order.dryRun {
                 try Confirmation.require(
                     "Add a group to \(session.clusterText(.administration))? If you do, \(warning)."

@@ -150,7 +150,7 @@ private struct PlacementDivide: AsyncParsableCommand {
         abstract: "Allow the cluster to divide groups, although clients use transactions over several slots.",
         discussion: """
             More nodes can share the data only if there are several groups. With several groups, all keys in \
-            MULTI/EXEC must be in one shard, as in Redis Cluster. Read docs/operations/placement.md first. On a \
+            MULTI/EXEC must be in one group, or share a {tag}. Read docs/operations/placement.md first. On a \
             terminal, the command asks for confirmation.
             """
     )
@@ -161,7 +161,7 @@ private struct PlacementDivide: AsyncParsableCommand {
     func run() async throws {
         try await order.perform { session in
             if !yes, !order.dryRun {
-                try Confirmation.require("Allow dividing? Afterwards, all keys in MULTI/EXEC must be in one shard.")
+                try Confirmation.require("Allow dividing? Afterwards, all keys in MULTI/EXEC must be in one group.")
             }
             try await order.give(.agreeToDivide, session, "allow dividing", waiting, for: .rest)
         }

@@ -149,6 +149,24 @@ private final class LaneBench {
         #expect(try lane.call(.llen, "{a}from") == .integer(1) && lane.call(.llen, destination) == .integer(2))
     }
 
+    @Test func `an undone attempt keeps the writes before it, for the requests that follow`() throws {
+        let seeds = Dictionary(uniqueKeysWithValues: lane.bench.applier.shards.map { ($0.shard, $0.seed) })
+        let trial = GroupTrial(
+            GroupID(1),
+            seeds,
+            { (LaneBench.shard($0), GroupID(1), Epoch(1)) },
+            EntryStamp(index: 1, term: 3, time: 1)
+        )
+        var batch = RequestBatch()
+        batch.increment("a")
+        var sums: [Int64] = []
+        trial.beginJob()
+        for isKept in [true, false, true] {
+            trial.attempt { batch.bytes.withUnsafeBytes { trial.run($0) { sums.append($0.integer) } } && isKept }
+        }
+        #expect(sums == [1, 2, 2] && trial.writes.count == 2)
+    }
+
     @Test func `requests that span slots nest only two levels deep`() {
         var batch = RequestBatch()
         batch.across(.sinter, "a b")

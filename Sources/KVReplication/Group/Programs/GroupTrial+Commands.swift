@@ -1,12 +1,15 @@
 import KVBase
 import KVCollections
 import KVService
+import KVStorage
 
 // Single commands whose keys are in several slots. They run on the rows of the whole group, and their changes are logged as rows.
 
 extension GroupTrial: CollectionRows {
+    @_specialize(where Store == Tablet)
     func row(of key: Bytes) throws -> KeyRow? { try twin(for: key).row(of: key) }
 
+    @_specialize(where Store == Tablet)
     func page(_ key: PageKey) throws -> [UInt8]? { try twin(for: key.slot, key: .empty).page(key) }
 
     private func twin(for key: Bytes) throws -> ShardStateMachine<Store> {
@@ -30,10 +33,7 @@ extension GroupTrial: CollectionRows {
         } catch let refusal as ServiceError {
             body(.failed(refusal))
         } catch {
-            let error =
-                error is Interruption ? Self.tooMuchWork : ServiceError(.corruption, "a key cannot be read: \(error)")
-            fail(error)
-            body(.failed(error))
+            body(.failed(failing(with: error)))
         }
     }
 

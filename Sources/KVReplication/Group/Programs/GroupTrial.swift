@@ -13,13 +13,6 @@ final class GroupTrial<Store: RowStore> {
         let epoch: Epoch
     }
 
-    /// The state to which a part of the work goes back if it fails.
-    private struct Scope {
-        var savepoints: [(twin: ShardStateMachine<Store>, point: ShardStateMachine<Store>.Savepoint)] = []
-        let writeCount: Int
-        let writtenBytes: Int
-    }
-
     /// How many bytes one job's commands may read together.
     private static var workBytesMax: Int { 256 << 20 }
 
@@ -35,7 +28,6 @@ final class GroupTrial<Store: RowStore> {
     let locate: ShardLocator
     private let seeds: [ShardID: ShardStateMachine<Store>.Seed]
     private var twins: [ShardID: ShardStateMachine<Store>] = [:]
-    private var scopes: [Scope] = []
     private var copies: [UnsafeMutableRawBufferPointer] = []
     private var writtenEnd = 0
     /// The running job's first key, for the message about keys that are apart.
@@ -64,14 +56,16 @@ final class GroupTrial<Store: RowStore> {
     func fail(_ error: ServiceError) { if failure == nil { failure = error } }
 
     /// Undoes the requests of `body` if it returns false, or if the job fails.
+    ///
+    /// Failures are rare, so nothing is saved for them. The twins are made again from the writes that remain.
     func attempt(_ body: () -> Bool) {
-        scopes.append(Scope(writeCount: writes.count, writtenBytes: writtenBytes))
-        let isKept = body() && failure == nil
-        let scope = scopes.removeLast()
-        guard !isKept else { return }
-        for (twin, point) in scope.savepoints { twin.goBack(to: point) }
-        writes.removeLast(writes.count - scope.writeCount)
-        writtenBytes = scope.writtenBytes
+        let before = (count: writes.count, bytes: writtenBytes)
+        guard !body() || failure != nil else { return }
+        // A failure can leave half a request behind.
+        if failure != nil { twins = [:] }
+        for write in writes[before.count...] { twins[write.shard] = nil }
+        writes.removeLast(writes.count - before.count)
+        writtenBytes = before.bytes
     }
 
     func spend(_ bytes: Int) {
@@ -101,8 +95,25 @@ final class GroupTrial<Store: RowStore> {
         }
         let twin = ShardStateMachine(twinOf: seed)
         twin.beginTrials(stamp)
+        do {
+            for write in writes where write.shard == shard {
+                _ = try twin.trial(try Request(write.request, from: .logged), workEnd: .max) { _ in }
+            }
+        } catch {
+            throw failing(with: error)
+        }
+        spend(twin.trialWork)
         twins[shard] = twin
         return twin
+    }
+
+    /// Ends the running job because of an error that was thrown, and returns the reason for its client.
+    func failing(with error: any Error) -> ServiceError {
+        let reason =
+            error is Interruption
+            ? Self.tooMuchWork : error as? ServiceError ?? ServiceError(.corruption, "a key cannot be read: \(error)")
+        fail(reason)
+        return reason
     }
 
     private func apart(_ key: UnsafeRawBufferPointer, _ owner: GroupID) -> ServiceError {
@@ -119,14 +130,14 @@ final class GroupTrial<Store: RowStore> {
 
     // MARK: Requests
 
-    /// Runs a request on keys of one slot, and returns whether it changed anything.
+    /// Runs a request on keys of one slot, and returns whether it changed anything; unless `isKept`, that change is undone.
     @discardableResult
-    func run(_ encoded: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) -> Bool {
+    func run(_ encoded: UnsafeRawBufferPointer, isKept: Bool = true, _ body: (borrowing Reply) -> Void) -> Bool {
         let bytes = keep(encoded)
         do {
             let request = try Request(bytes, from: .logged)
             let twin = try twin(for: request.slot, key: request.key)
-            if request.operation.isWrite, request.operation != .check { protect(twin) }
+            let savepoint = isKept ? nil : twin.savepoint()
             let before = twin.trialWork
             let isChanged = try twin.trial(request, workEnd: before + workBytesLeft) { reply in
                 // The entry is full, so only a part of the job would fit.
@@ -135,19 +146,11 @@ final class GroupTrial<Store: RowStore> {
             }
             guard let isChanged else { throw Self.tooMuchWork }
             spend(twin.trialWork - before)
-            if isChanged { note(bytes, for: twin) }
+            if let savepoint { twin.goBack(to: savepoint) } else if isChanged { note(bytes, for: twin) }
             return isChanged
         } catch {
-            let error = error as? ServiceError ?? ServiceError(.corruption, "a key cannot be read: \(error)")
-            fail(error)
-            body(.failed(error))
+            body(.failed(failing(with: error)))
             return false
-        }
-    }
-
-    private func protect(_ twin: ShardStateMachine<Store>) {
-        for index in scopes.indices where !scopes[index].savepoints.contains(where: { $0.twin === twin }) {
-            scopes[index].savepoints.append((twin, twin.savepoint()))
         }
     }
 

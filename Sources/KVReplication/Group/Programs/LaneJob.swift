@@ -1,5 +1,6 @@
 import KVBase
 import KVService
+import KVStorage
 
 /// One client's request in the lane: a program, or a request whose keys are in several slots.
 final class LaneJob<Store: RowStore>: ProgramKeys {
@@ -28,6 +29,7 @@ final class LaneJob<Store: RowStore>: ProgramKeys {
 
     var time: UInt64 { trial.stamp.time - min(trial.stamp.time, millisecondsAhead) }
 
+    @_specialize(where Store == Tablet)
     func serve(_ bytes: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) {
         guard let request = try? Request(bytes),
             request.operation.mayBeInTransaction || request.operation == .transaction || request.operation == .across
@@ -140,16 +142,13 @@ final class LaneJob<Store: RowStore>: ProgramKeys {
         _ bytes: UnsafeRawBufferPointer,
         _ body: (borrowing Reply) -> Void
     ) {
-        func settle(as reply: borrowing Reply, _ body: (borrowing Reply) -> Void) -> Bool {
+        func settle(as reply: borrowing Reply, isKept: Bool = true, _ body: (borrowing Reply) -> Void) -> Bool {
             var batch = RequestBatch()
             batch.settle(stamp, as: reply, in: slot, tag: 0)
-            return batch.bytes.withUnsafeBytes { trial.run($0, body) }
+            return batch.bytes.withUnsafeBytes { trial.run($0, isKept: isKept, body) }
         }
-        var (isOpen, kept) = (false, OwnedReply(.absent))
-        trial.attempt {
-            isOpen = settle(as: Reply(.absent)) { kept = OwnedReply(copying: $0) }
-            return false
-        }
+        var kept = OwnedReply(.absent)
+        let isOpen = settle(as: Reply(.absent), isKept: false) { kept = OwnedReply(copying: $0) }
         guard isOpen else { return kept.lend(body) }
         switch owned({ serve(bytes, $0) }) {
         case .failure(let error): body(.failed(error))

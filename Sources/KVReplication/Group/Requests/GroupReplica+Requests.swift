@@ -22,6 +22,9 @@ extension GroupReplica {
                 lane.add(HeldRequest(request, origin))
             } else {
                 proposals.add(request, origin: origin)
+                if request.item.operation == .collectionWrite, host.hasWaiters {
+                    observer?.collectionWriteQueued(request.bytes)
+                }
             }
         } else {
             let waiting = reads.count + expiryReads.count
