@@ -64,6 +64,18 @@ final class WaitingOrderTests: Sendable {
         try expectOrder(placed, queue)
     }
 
+    @Test func `a push directly after a change of leader is divided in the clients' order`() throws {
+        let (placed, queue) = (try PlacedCluster(seed: 3, nodes: 3, spares: 0), JobQueue("{q}"))
+        try block(placed) { _ in [queue.source()] }
+        _ = try placed.ask(placed.leader(of: GroupID(1))) {
+            $0.transferLeadership(of: GroupID(1), to: nil, completion: $1)
+        }
+        .get()
+        _ = try placed.submit(queue.push(Self.clients), at: NodeID(2))[0].get()
+        try placed.run(for: .seconds(1))
+        #expect(served.withLock { $0 } == Dictionary(uniqueKeysWithValues: Self.clients.map { ($0, [$0]) }))
+    }
+
     @Test func `clients keep their order when their key moves to another group than their other key`() throws {
         let placed = try PlacedCluster(seed: 4, nodes: 3, spares: 0) { $0.placement.divide = .never }
         let map = try #require(placed.state.shardMap)

@@ -16,6 +16,8 @@ struct Waits {
     var open: [WaitQueues.Ticket: (reply: CallCompletion, timer: any ScheduledJob)] = [:]
     /// New waiters are not served before this moment, in monotonic nanoseconds.
     var gatheredAt: UInt64 = 0
+    /// The waiters that came before that moment, with their probes.
+    var gathered: [(ticket: WaitQueues.Ticket, probes: [[UInt8]])] = []
     var isCarryingOut = false
 }
 
@@ -109,15 +111,11 @@ extension Node {
     private func carryOut(_ effect: WaitQueues.Effect) {
         switch effect {
         case .look(let ticket, let probes):
-            let look: @Sendable () -> Void = { [weak self] in
-                self?.run(probes, .linearizable) { queues, results in queues.looked(ticket, results.map(Self.count)) }
-            }
             let now = clock.monotonicNanoseconds
-            if now < waits.gatheredAt {
-                _ = home.schedule(afterNanoseconds: waits.gatheredAt - now, look)
-            } else {
-                look()
-            }
+            guard now < waits.gatheredAt || !waits.gathered.isEmpty else { return look(ticket, probes) }
+            waits.gathered.append((ticket, probes))
+            guard waits.gathered.count == 1 else { return }
+            _ = home.schedule(afterNanoseconds: waits.gatheredAt - now) { [weak self] in self?.lookForGathered() }
         case .probe(let id):
             run([id.probe], .stale) { queues, results in queues.probed(id, Self.count(results[0])) }
         case .take(let ticket, let request, let claim):
@@ -131,6 +129,18 @@ extension Node {
                 self?.changeWaits { $0.end(ticket, with: .nothing) }
             }
         }
+    }
+
+    /// A look can take an element immediately, so the longest waiting client must look first.
+    private func lookForGathered() {
+        let waiters = exchange(&waits.gathered, with: []).compactMap { waiter in
+            waits.queues.since(waiter.ticket).map { (since: $0, waiter: waiter) }
+        }
+        for (_, waiter) in waiters.sorted(by: { $0.since < $1.since }) { look(waiter.ticket, waiter.probes) }
+    }
+
+    private func look(_ ticket: WaitQueues.Ticket, _ probes: [[UInt8]]) {
+        run(probes, .linearizable) { queues, results in queues.looked(ticket, results.map(Self.count)) }
     }
 
     private func run(

@@ -147,6 +147,9 @@ struct WaitQueues {
         waiters[id].flatMap { $0.order.claim.sequence <= sequence ? $0.ticket : nil }
     }
 
+    /// When a waiter began to wait; nil if it is gone.
+    func since(_ ticket: Ticket) -> UInt64? { waiter(ticket)?.order.since }
+
     /// In a repeatable order.
     func tickets(where isWanted: (WaitOrder, NodeID) -> Bool) -> [Ticket] {
         waiters.values.filter { isWanted($0.order, $0.node) }.map(\.ticket).sorted { $0.id < $1.id }
