@@ -67,7 +67,7 @@ def single(client):
     found = sorted(client.scan_iter(match="scan-*", count=40))
     show("scan finds", (len(found), found[0], found[-1]))
     show("dbsize", client.dbsize())
-    refused("BLPOP", lambda: client.blpop("list", 1))
+    show("blpop of an empty list", client.blpop("empty", 0.01))
     refused("MIGRATE", lambda: client.migrate("127.0.0.1", 1, "list", 0, 1))
     session = client.execute_command("KV.SESSION", "OPEN")
     tries = [client.execute_command("KV.SESSION", "DO", session, 1, 1, "INCR", "once") for _ in range(3)]
