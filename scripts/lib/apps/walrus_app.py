@@ -47,4 +47,6 @@ def find(job):
 if sys.argv[1:] == ["worker"]:
     consume()
 else:
+    # Walrus creates a stream with an entry 0-1, which fails if a job comes first.
+    harness.poll(lambda: database.exists("jobs") or None)
     harness.produce(send, lambda job: harness.poll(lambda: find(job)))
