@@ -1,4 +1,5 @@
 /// Why bytes could not be read as what they should be.
+@usableFromInline
 package enum DecodingError: Error, Equatable, Sendable {
     /// The bytes end at `offset` before the field does.
     case truncated(offset: Int)
@@ -11,10 +12,13 @@ package enum DecodingError: Error, Equatable, Sendable {
 /// Reads what the `append` functions of `[UInt8]` wrote, checking every length against what is there: bytes from disk and
 /// network never trap.
 ///
+/// Other modules inline its methods only because the type is `@usableFromInline`; `package` alone hides it from the optimizer.
+///
 /// SAFETY: it holds a view and no owner; whoever makes one keeps the memory alive while reading.
+@usableFromInline
 package struct ByteReader {
     /// All the bytes.
-    package let bytes: UnsafeRawBufferPointer
+    @usableFromInline package let bytes: UnsafeRawBufferPointer
     /// Where the next read starts; 0 … bytes.count.
     @inlinable package var offset: Int { position }
 
@@ -51,11 +55,7 @@ package struct ByteReader {
 
     /// The next fixed-width little-endian number.
     /// - Throws: `truncated` where fewer bytes are left.
-    // Without these the callers in other modules run the generic code, which looks the number's type up for each number.
     @inlinable
-    @_specialize(where T == UInt16)
-    @_specialize(where T == UInt32)
-    @_specialize(where T == UInt64)
     package mutating func readLittleEndian<T: FixedWidthInteger>(_ type: T.Type = T.self) throws(DecodingError) -> T {
         let size = MemoryLayout<T>.size
         guard remaining >= size else { throw .truncated(offset: offset) }

@@ -1,77 +1,97 @@
 // The ids of the system, each a type of its own, so that a group is never passed where a shard is meant.
 
 /// A host's id, chosen by whoever sets the cluster up; 1… and never used again for another host.
+@usableFromInline
 package struct NodeID: Hashable, Comparable, Sendable, RawRepresentable, CustomStringConvertible {
     /// The number, 1….
-    package let rawValue: UInt64
+    @usableFromInline package let rawValue: UInt64
     /// The id with this number.
+    @inlinable
     package init(rawValue: UInt64) { self.rawValue = rawValue }
     /// The id with this number.
+    @inlinable
     package init(_ rawValue: UInt64) { self.rawValue = rawValue }
     /// Orders by number.
+    @inlinable
     package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
     /// The number in decimal.
-    package var description: String { String(rawValue) }
+    @usableFromInline package var description: String { String(rawValue) }
 }
 
 /// A voter's or learner's id inside one Raft group.
 ///
 /// Never reused: a host that lost its log comes back under a new one.
+@usableFromInline
 package struct ReplicaID: Hashable, Comparable, Sendable, RawRepresentable, CustomStringConvertible {
     /// The number, 1…; 0 stands for "nobody" on disk and on the wire.
-    package let rawValue: UInt64
+    @usableFromInline package let rawValue: UInt64
     /// The id with this number.
+    @inlinable
     package init(rawValue: UInt64) { self.rawValue = rawValue }
     /// The id with this number.
+    @inlinable
     package init(_ rawValue: UInt64) { self.rawValue = rawValue }
     /// Orders by number.
+    @inlinable
     package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
     /// The number in decimal.
-    package var description: String { String(rawValue) }
+    @usableFromInline package var description: String { String(rawValue) }
 }
 
 /// A Raft group: 0 is the controller, 1… own shards.
+@usableFromInline
 package struct GroupID: Hashable, Comparable, Sendable, RawRepresentable, CustomStringConvertible {
     /// The number.
-    package let rawValue: UInt32
+    @usableFromInline package let rawValue: UInt32
     /// The id with this number.
+    @inlinable
     package init(rawValue: UInt32) { self.rawValue = rawValue }
     /// The id with this number.
+    @inlinable
     package init(_ rawValue: UInt32) { self.rawValue = rawValue }
     /// Orders by number.
+    @inlinable
     package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
     /// The number in decimal.
-    package var description: String { String(rawValue) }
+    @usableFromInline package var description: String { String(rawValue) }
     /// The group that holds the cluster id, the nodes and the shard map.
     package static let controller = GroupID(0)
 }
 
 /// A fixed, contiguous range of slots; 0 ..< the cluster's shard count.
+@usableFromInline
 package struct ShardID: Hashable, Comparable, Sendable, RawRepresentable, CustomStringConvertible {
     /// The number.
-    package let rawValue: UInt32
+    @usableFromInline package let rawValue: UInt32
     /// The id with this number.
+    @inlinable
     package init(rawValue: UInt32) { self.rawValue = rawValue }
     /// The id with this number.
+    @inlinable
     package init(_ rawValue: UInt32) { self.rawValue = rawValue }
     /// Orders by number.
+    @inlinable
     package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
     /// The number in decimal.
-    package var description: String { String(rawValue) }
+    @usableFromInline package var description: String { String(rawValue) }
 }
 
 /// A shard's ownership count: every attempt to move a shard takes the next one.
+@usableFromInline
 package struct Epoch: Hashable, Comparable, Sendable, RawRepresentable, CustomStringConvertible {
     /// The number, 1….
-    package let rawValue: UInt64
+    @usableFromInline package let rawValue: UInt64
     /// The epoch with this number.
+    @inlinable
     package init(rawValue: UInt64) { self.rawValue = rawValue }
     /// The epoch with this number.
+    @inlinable
     package init(_ rawValue: UInt64) { self.rawValue = rawValue }
     /// Orders by number.
+    @inlinable
     package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
     /// The number in decimal.
-    package var description: String { String(rawValue) }
+    @usableFromInline package var description: String { String(rawValue) }
 }
 
 /// A Raft term (Ongaro, "Consensus: Bridging Theory and Practice", 3.3); 0 before the first election.

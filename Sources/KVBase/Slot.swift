@@ -1,14 +1,16 @@
 /// Where a key belongs: one of 16,384 hash slots, by the function of Redis Cluster (CRC16/XMODEM of the key, or of the part
 /// between the first `{` and the next `}` where that part is not empty).
+@usableFromInline
 package struct Slot: Hashable, Comparable, Sendable, RawRepresentable, CustomStringConvertible {
     /// How many slots there are.
     package static let count = 16_384
 
     /// The number, 0 ..< 16,384.
-    package let rawValue: UInt16
+    @usableFromInline package let rawValue: UInt16
 
     /// The slot with this number.
     /// - Precondition: `rawValue < 16,384`.
+    @usableFromInline
     package init(rawValue: UInt16) {
         precondition(rawValue < Self.count, "slot \(rawValue) is not below \(Self.count)")
         self.rawValue = rawValue
@@ -26,10 +28,11 @@ package struct Slot: Hashable, Comparable, Sendable, RawRepresentable, CustomStr
     }
 
     /// Orders by number.
+    @inlinable
     package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
 
     /// The number in decimal.
-    package var description: String { String(rawValue) }
+    @usableFromInline package var description: String { String(rawValue) }
 
     private static func hashedPart(of key: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
         guard let open = key.firstIndex(of: UInt8(ascii: "{")) else { return key }

@@ -78,7 +78,8 @@ package struct CollectionRequest {
             return agrees
         }
         var reader = ByteReader(encodedArguments)
-        return (try? reader.readLengthPrefixed())?.elementsEqual(key) == true
+        guard let first = try? reader.readLengthPrefixed(), first.count == key.count else { return false }
+        return key.indices.allSatisfy { first[$0] == key[$0] }
     }
 }
 
