@@ -75,9 +75,10 @@ def set_keys(port, keys, value_bytes, pipeline):
                 raise ClusterError(f"writes to port {port} keep failing: {errors.pop()}")
 
 
-def fill(cluster, count, value_bytes, pipeline):
-    """Writes `count` keys, with one connection to the leader of each group."""
+def fill(cluster, count, value_bytes, pipeline, on_start=lambda: None):
+    """Writes `count` keys, with one connection to the leader of each group. `on_start` is called once the keys are made."""
     groups = layout(cluster).groups
     keys = keys_by_group(groups, count)
+    on_start()
     with concurrent.futures.ThreadPoolExecutor(len(groups)) as threads:
         list(threads.map(lambda group: set_keys(cluster.node(group.leader or group.nodes[0]).resp, keys[group.id], value_bytes, pipeline), groups))
