@@ -11,6 +11,8 @@ package struct CommandOutcome {
     package var rest: Listing?
     /// How many bytes the command read.
     package var workBytes = 0
+    /// Whether the outcome depends on `CommandContext.secret`.
+    package var usesSecret = false
 }
 
 /// Runs commands on hashes, lists, sets, sorted sets, streams and bits.

@@ -58,21 +58,25 @@ package final class MemoryKeyspace: CollectionRows {
         try run(command, words.map { Array($0.utf8) })
     }
 
-    /// The row and the reply that `PackedAddition` would give a command, without running it; nil if it does not apply.
+    /// The row and the reply that a `PackedEdit` would give a command, without running it; nil if it does not apply.
     package func shortcut(
         _ command: CollectionCommand,
         _ arguments: [[UInt8]]
-    ) throws -> (row: [UInt8], kind: ValueKind, number: Int)? {
+    ) throws -> (row: [UInt8]?, kind: ValueKind?, result: CollectionResult)? {
         var batch = RequestBatch()
         batch.collection(command, arguments, tag: 0, packedElementsMax: packedElementsMax)
         let row = row(of: arguments[0][...])
         return try batch.bytes.withUnsafeBytes { request in
             guard case .collection(let collection) = try Request(request).body else { return nil }
-            return (row?.bytes ?? []).withUnsafeBytes { bytes in
-                guard let addition = PackedAddition(collection, to: row.map { ($0.kind, bytes) }) else { return nil }
-                var made = [UInt8](repeating: 0, count: addition.size)
-                made.withUnsafeMutableBytes(addition.write(to:))
-                return (made, ValueKind(addition.type), addition.number)
+            return try (row?.bytes ?? []).withUnsafeBytes { bytes in
+                let old = row.map { ($0.kind, bytes) }
+                let added: (any PackedEdit)? = PackedAddition(collection, on: old)
+                guard let edit = added ?? PackedRemoval(collection, on: old) else { return nil }
+                var (made, tokens) = ([UInt8](repeating: 0, count: edit.size), [UInt8]())
+                made.withUnsafeMutableBytes { edit.write(to: $0) }
+                tokens.append(token: edit.reply)
+                let result = try CollectionResult(OwnedReply(.result, value: tokens))
+                return made.isEmpty ? (nil, nil, result) : (made, ValueKind(edit.type), result)
             }
         }
     }

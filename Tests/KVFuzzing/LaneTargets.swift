@@ -10,7 +10,10 @@ enum LaneTargets {
 
     private static func read(_ bytes: UnsafeRawBufferPointer) {
         let logged = try? Request(bytes, from: .logged)
-        if case .rows(let fields)? = logged?.body { consume(try? LoggedRows(fields, in: Slot(rawValue: 1)).keys.count) }
+        if case .rows(let fields)? = logged?.body {
+            try? LoggedRows.forEachKey(in: fields) { consume($0.count) }
+            consume(try? LoggedRows(fields, in: Slot(rawValue: 1)).changes.keys.count)
+        }
         var batch = RequestBatch()
         guard (try? batch.append(encoded: bytes, tag: 0, consistency: .linearizable, joinsPrevious: false)) != nil
         else { return }

@@ -50,7 +50,8 @@ final class Call {
             result: .success(result),
             changes: changes,
             rest: rest,
-            workBytes: workspace.workBytes
+            workBytes: workspace.workBytes,
+            usesSecret: draws.isUsed || changes.idsUsed > 0
         )
     }
 
@@ -65,7 +66,7 @@ final class Call {
 
     /// Opens a collection whose changes are saved when the command ends; nil if the key is absent.
     func edit(_ key: Bytes, _ type: ValueType) throws -> StoredCollection? {
-        if let open = edited.first(where: { $0.key == key }) { return open }
+        if let open = edited.first(where: { $0.key.equals(key) }) { return open }
         guard let collection = try read(key, type) else { return nil }
         edited.append(collection)
         return collection

@@ -1,16 +1,12 @@
 import KVBase
 package import KVService
 
-/// A shortcut for the commonest writes: HSET, SADD, LPUSH, RPUSH or ZADD of one element to a collection that stays packed.
-///
-/// `CollectionEngine` would spend most of such a command on allocations. The row and the reply here must equal the engine's, byte
-/// for byte. Whatever is unusual or wrong is left to the engine.
+/// The shortcut for HSET, SADD, LPUSH, RPUSH or ZADD of one element to a collection that stays packed.
 ///
 /// SAFETY: it holds views into the request and the row; whoever makes one keeps both alive and unchanged.
-package struct PackedAddition {
+package struct PackedAddition: PackedEdit {
     package let type: ValueType
-    /// The command's reply.
-    package private(set) var number = 1
+    private var number = 1
 
     private var cells: UnsafeRawBufferPointer
     private var count: Int
@@ -20,8 +16,7 @@ package struct PackedAddition {
     private var member: UnsafeRawBufferPointer
     private var value: UnsafeRawBufferPointer?
 
-    /// Nil if the shortcut does not apply; `row` is nil for an absent key.
-    package init?(_ request: CollectionRequest, to row: (kind: ValueKind, bytes: UnsafeRawBufferPointer)?) {
+    package init?(_ request: CollectionRequest, on row: (kind: ValueKind, bytes: UnsafeRawBufferPointer)?) {
         switch request.command {
         case .hset: type = .hash
         case .sadd: type = .set
@@ -31,10 +26,8 @@ package struct PackedAddition {
         }
         (cells, count, replaced, member) = (.init(start: nil, count: 0), 0, 0..<0, .init(start: nil, count: 0))
         if let row {
-            var reader = CellReader(row.bytes)
-            guard row.kind == ValueKind(type), let stored = try? reader.readCount() else { return nil }
-            (cells, count) = (reader.rest, stored)
-            guard count > 0, count <= cells.count else { return nil }
+            guard let packed = Self.cells(of: row, type) else { return nil }
+            (cells, count) = packed
         }
         guard (try? readArguments(request.encodedArguments)) == true, (try? place(request.command)) == true else {
             return nil
@@ -42,10 +35,10 @@ package struct PackedAddition {
         guard count <= request.packedElementsMax, cellBytes <= CollectionFormat.packedBytesMax else { return nil }
     }
 
-    /// The size of the new row.
+    package var reply: ResultToken { .integer(Int64(number)) }
+
     package var size: Int { CellWriter.size(of: UInt64(count)) + cellBytes }
 
-    /// Writes the new row into memory of its size.
     package func write(to bytes: UnsafeMutableRawBufferPointer) {
         var writer = CellWriter(bytes)
         writer.write(UInt64(count))
@@ -71,16 +64,13 @@ package struct PackedAddition {
     /// Returns whether the arguments are the key and exactly one element.
     private mutating func readArguments(_ encoded: UnsafeRawBufferPointer) throws -> Bool {
         var reader = CellReader(encoded)
-        func next() throws -> UnsafeRawBufferPointer {
-            UnsafeRawBufferPointer(rebasing: encoded[try reader.readField()])
-        }
-        _ = try next()
+        _ = try reader.readView()
         if type == .sortedSet {
-            guard let number = ScoreText.read(try next()) else { return false }
+            guard let number = ScoreText.read(try reader.readView()) else { return false }
             score = SortableScore(number)
         }
-        member = try next()
-        if type == .hash { value = try next() }
+        member = try reader.readView()
+        if type == .hash { value = try reader.readView() }
         return reader.isAtEnd
     }
 
@@ -89,7 +79,7 @@ package struct PackedAddition {
         var (reader, start) = (CellReader(cells), command == .lpush ? 0 : cells.count)
         while type != .list, !reader.isAtEnd {
             let offset = reader.offset
-            var key = UnsafeRawBufferPointer(rebasing: cells[try reader.readField()])
+            var key = try reader.readView()
             let stored = try reader.readField()
             if let score {
                 var entry = CellReader(key)

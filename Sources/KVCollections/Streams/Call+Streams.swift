@@ -135,7 +135,7 @@ extension Call {
             case .firstID(let id): try entries.count - stream.ranks(StreamEntry.prefix, from: id).count
             }
         if options.isApproximate, count > 0 {
-            count = try wholeBlocks(within: count, of: entries.count, stream, limit: options.limit)
+            count = try wholeBlocks(within: count, of: entries, stream, limit: options.limit)
         }
         guard count > 0 else { return 0 }
         try stream.records.remove(entries.prefix(count))
@@ -144,13 +144,19 @@ extension Call {
     }
 
     /// Rounds the number of entries to remove down to the end of a block; blocks count from the first entry ever added.
-    private func wholeBlocks(within count: Int, of length: Int, _ stream: StoredStream, limit: Int?) throws -> Int {
+    private func wholeBlocks(
+        within count: Int,
+        of entries: Range<Int>,
+        _ stream: StoredStream,
+        limit: Int?
+    ) throws -> Int {
+        let length = entries.count
         let entriesMax =
             workspace.packedElementsMax > 0 ? workspace.packedElementsMax : StreamFormat.blockEntriesDefault
         let limit = limit ?? StreamFormat.blocksMax * entriesMax
         let count = limit > 0 ? min(count, limit) : count
         guard count < length else { return count }
-        let entryBytes = max(1, try stream.firstEntry()?.encodedFields.count ?? 0)
+        let entryBytes = max(1, try stream.entry(at: entries.lowerBound).encodedFields.count)
         let size = min(entriesMax, max(1, StreamFormat.blockBytesMax / entryBytes))
         let removedBefore = max(0, Int(stream.state.addedCount) - length)
         return max(0, count - (removedBefore % size + count) % size)

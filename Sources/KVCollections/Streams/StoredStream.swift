@@ -49,7 +49,7 @@ final class StoredStream {
     }
 
     private func replace(_ old: Bytes, with new: Bytes) throws {
-        guard old != new else { return }
+        guard !old.equals(new) else { return }
         try records.tree.replace(old, with: new, &records.space)
         try records.changed()
     }
@@ -115,7 +115,11 @@ final class StoredStream {
 
     func entry(_ id: StreamID) throws -> StreamEntry? { try find(StreamEntry.prefix.with(id)) }
 
-    func firstEntry() throws -> StreamEntry? { try all(entries().prefix(1), as: StreamEntry.self).first }
+    func entry(at rank: Int) throws -> StreamEntry {
+        try StreamEntry(record: records.tree.element(at: rank, records.space))
+    }
 
-    func lastEntry() throws -> StreamEntry? { try all(entries().suffix(1), as: StreamEntry.self).first }
+    func firstEntry() throws -> StreamEntry? { try entries().first.map(entry(at:)) }
+
+    func lastEntry() throws -> StreamEntry? { try entries().last.map(entry(at:)) }
 }

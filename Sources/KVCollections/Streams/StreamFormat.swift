@@ -208,6 +208,7 @@ extension StreamEntry {
 
     init(_ id: StreamID, fields: some Sequence<Bytes>) {
         var bytes: [UInt8] = []
+        bytes.reserveCapacity(64)
         for field in fields { field.withUnsafeBytes { bytes.append(lengthPrefixed: $0) } }
         self.init(id: id, encodedFields: bytes[...])
     }

@@ -2,8 +2,8 @@ import KVBase
 
 /// Reads the varints and fields of a page.
 ///
-/// This is the innermost loop of every command. Calls to `ByteReader` are not inlined across modules, so it is used only for
-/// numbers of over three bytes.
+/// This is the innermost loop of every command. It decodes short numbers without a loop, and leaves those of over three bytes to
+/// `ByteReader`.
 ///
 /// SAFETY: it holds a view; whoever makes one keeps the bytes alive. Every length is checked before it is used.
 struct CellReader {
@@ -54,6 +54,12 @@ struct CellReader {
         guard length <= bytes.count &- offset else { throw DecodingError.truncated(offset: offset) }
         offset &+= length
         return offset &- length..<offset
+    }
+
+    /// The bytes of a field that has its length before it.
+    @inline(__always)
+    mutating func readView() throws -> UnsafeRawBufferPointer {
+        UnsafeRawBufferPointer(rebasing: bytes[try readField()])
     }
 }
 

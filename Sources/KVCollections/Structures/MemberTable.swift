@@ -36,7 +36,8 @@ struct MemberTable {
         var page = try page(covering: position, space)
         let (cell, size) = (try page.find(member), page.size)
         let old = cell.map(page.value)
-        guard old != value else { return old }
+        let isSame = if let old, let value { old.equals(value) } else { old == nil && value == nil }
+        guard !isSame else { return old }
         let range = cell?.range ?? size..<size
         if let value { page.replace(range, key: member, value: value) } else { page.remove(range) }
         count += (value == nil ? 0 : 1) - (old == nil ? 0 : 1)

@@ -63,8 +63,8 @@ struct LoggedCommand {
             requests = inner.map { LoggedCommand(command, $0, depth: depth + 1) }
         case .rows(let fields):
             guard let rows = try? LoggedRows(fields, in: request.slot) else { break }
-            key = rows.keys.first.map(Array.init) ?? []
-            otherKeys = rows.keys.dropFirst().map(Array.init)
+            key = rows.changes.keys.first.map { Array($0.key) } ?? []
+            otherKeys = rows.changes.keys.dropFirst().map { Array($0.key) }
             details.append(("pages", .number(UInt64(rows.changes.pages.count))))
         case .clearDatabases(let databases):
             let numbers = (0..<Database.count).filter { Database($0).map(databases.contains) == true }

@@ -27,7 +27,7 @@ final class ScriptCall: @unchecked Sendable {
     private let order: ScriptOrder
     private let connection: RESPConnection
     /// A script that begins again draws the same random numbers, and so uses the same keys.
-    private let seed = UInt64.random(in: .min ... .max)
+    private lazy var seed = UInt64.random(in: .min ... .max)
     private let sequence: UInt64
     /// The stored keys of KEYS.
     private let keys: [[UInt8]]

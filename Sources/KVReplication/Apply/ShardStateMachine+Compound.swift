@@ -55,8 +55,7 @@ extension ShardStateMachine {
         case .collect: collections.readsUnnamedKeys = true
         case .transaction(let bytes):
             for inner in try Request.requests(ofTransaction: bytes) { try noteKeys(of: inner) }
-        case .rows(let fields):
-            for key in try LoggedRows(fields, in: request.slot).keys { note(key) }
+        case .rows(let fields): try LoggedRows.forEachKey(in: fields, note)
         case .inSession(_, let bytes), .once(_, _, let bytes), .claim(_, let bytes):
             try noteKeys(of: try Request(bytes, from: .logged))
         case .clear, .openSession, .keepSession, .endSession, .sweepRecord, .settle, .clearDatabases: break

@@ -38,6 +38,8 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     var arena: [UInt8] = []
     /// Holds a new row until it can go into the arena, which holds the old one.
     var rowBuffer: [UInt8] = []
+    /// Holds the reply that goes with that row.
+    var tokenBuffer: [UInt8] = []
     /// The commands' requests, decoded: views into the payload, gone when `prepare` returns.
     private var requests: [Request] = []
     /// The rows that commands of this entry read, by user key, as they stand after the commands so far.

@@ -14,6 +14,12 @@ extension RequestBatch {
     }
 }
 
+extension GroupTrial {
+    fileprivate func continueWithNextEntry() {
+        continueRound(EntryStamp(index: stamp.index + 1, term: stamp.term, time: stamp.time))
+    }
+}
+
 /// Two shards of group 1 with the slots below 8,192 and from there on; the tags `b` and `a` are in them, in that order.
 private final class LaneBench {
     let stores = [MemoryRowStore(), MemoryRowStore()]
@@ -25,15 +31,22 @@ private final class LaneBench {
 
     static func shard(_ slot: Slot) -> ShardID { ShardID(UInt32(slot.rawValue / 8_192)) }
 
-    /// Runs one request in the lane; returns its answer and the payload of its writes, which is not applied yet.
-    func decide(_ fill: (inout RequestBatch) -> Void) -> (answer: Result<OwnedReply, ServiceError>, payload: [UInt8]) {
-        var (batch, entry) = (RequestBatch(), EntryBuilder())
-        fill(&batch)
+    func makeTrial() -> GroupTrial<MemoryRowStore> {
         let seeds = Dictionary(uniqueKeysWithValues: bench.applier.shards.map { ($0.shard, $0.seed) })
         let locate: ShardLocator = { [owner] slot in
             Self.shard(slot) == ShardID(0) ? (ShardID(0), GroupID(1), Epoch(1)) : (ShardID(1), owner.group, owner.epoch)
         }
-        let trial = GroupTrial(GroupID(1), seeds, locate, EntryStamp(index: bench.index + 1, term: 3, time: bench.time))
+        return GroupTrial(GroupID(1), seeds, locate, EntryStamp(index: bench.index + 1, term: 3, time: bench.time))
+    }
+
+    /// Runs one request in the lane; returns its answer and the payload of its writes, which is not applied yet.
+    func decide(
+        on given: GroupTrial<MemoryRowStore>? = nil,
+        _ fill: (inout RequestBatch) -> Void
+    ) -> (answer: Result<OwnedReply, ServiceError>, payload: [UInt8]) {
+        var (batch, entry) = (RequestBatch(), EntryBuilder())
+        let trial = given ?? makeTrial()
+        fill(&batch)
         let answer = batch.bytes.withUnsafeBytes(LaneJob(trial, nil, millisecondsAhead: 0).run)
         for write in trial.writes { entry.append(write.request, shard: write.shard, epoch: write.epoch) }
         return (answer, entry.take())
@@ -150,13 +163,7 @@ private final class LaneBench {
     }
 
     @Test func `an undone attempt keeps the writes before it, for the requests that follow`() throws {
-        let seeds = Dictionary(uniqueKeysWithValues: lane.bench.applier.shards.map { ($0.shard, $0.seed) })
-        let trial = GroupTrial(
-            GroupID(1),
-            seeds,
-            { (LaneBench.shard($0), GroupID(1), Epoch(1)) },
-            EntryStamp(index: 1, term: 3, time: 1)
-        )
+        let trial = lane.makeTrial()
         var batch = RequestBatch()
         batch.increment("a")
         var sums: [Int64] = []
@@ -164,7 +171,46 @@ private final class LaneBench {
         for isKept in [true, false, true] {
             trial.attempt { batch.bytes.withUnsafeBytes { trial.run($0) { sums.append($0.integer) } } && isKept }
         }
-        #expect(sums == [1, 2, 2] && trial.writes.count == 2)
+        #expect(sums == [1, 2, 2] && trial.writes.count == 2 && !trial.canContinue)
+    }
+
+    @Test(arguments: [0, 1, 40]) func `a continued trial answers as the replicas do, however far they lag`(
+        lag: Int
+    ) throws {
+        let other = LaneBench()
+        for bench in [lane, other] { try bench.call(.rpush, "{a}list \(many)") }
+        let trial = lane.makeTrial()
+        var unapplied: [[UInt8]] = []
+        for round in 0..<40 {
+            func fill(_ batch: inout RequestBatch) {
+                switch round % 4 {
+                case 0: batch.across(.rpoplpush, "{a}list {b}taken")
+                case 1: batch.collection(.ltrim, words("{a}list 20 -1"), tag: 0)
+                case 2: batch.collection(.rpush, words("{b}taken r\(round)"), tag: 0)
+                default: batch.collection(.lrange, words(round % 8 == 3 ? "{a}list 0 -1" : "{b}taken 0 -1"), tag: 0)
+                }
+            }
+            let (answer, payload) = lane.decide(on: trial, fill)
+            #expect(try answer.get().value == other.run(fill).value, "round \(round)")
+            unapplied.append(payload)
+            if unapplied.count > lag { try lane.bench.apply(unapplied.removeFirst()) }
+            try #require(trial.canContinue)
+            trial.continueWithNextEntry()
+        }
+        for payload in unapplied { try lane.bench.apply(payload) }
+        #expect(lane.stores.map(\.rows) == other.stores.map(\.rows))
+    }
+
+    @Test(arguments: [true, false])
+    func `a continued trial hands back a change that depends on the hash of the last entry`(isDraw: Bool) throws {
+        try lane.call(.sadd, "{a}set x y z")
+        let trial = lane.makeTrial()
+        _ = lane.decide(on: trial) { $0.increment("{a}count") }
+        trial.continueWithNextEntry()
+        let (answer, payload) = lane.decide(on: trial) {
+            $0.collection(isDraw ? .spop : .sadd, words(isDraw ? "{a}set" : "{a}set \(many)"), tag: 0)
+        }
+        #expect((try? answer.get()) == nil && payload.isEmpty && trial.needsAppliedState && !trial.canContinue)
     }
 
     @Test func `requests that span slots nest only two levels deep`() {

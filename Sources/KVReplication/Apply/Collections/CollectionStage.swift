@@ -27,6 +27,8 @@ struct CollectionStage {
     /// A command is interrupted once `workBytes` would pass this; nil leaves it to the thread that the machine runs on.
     var workBytesMax: Int?
     var needsWorker = false
+    /// Whether a staged change depends on the shard's chained hash.
+    var hasUsedHash = false
     /// Whether a command may read any key, so that the writes to all keys must be tracked.
     var readsUnnamedKeys = false
 

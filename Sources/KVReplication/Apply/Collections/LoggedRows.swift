@@ -14,14 +14,10 @@ import KVService
 ///
 /// Tablets recover one by one, so no shard's part of an entry may depend on another shard. The leader therefore logs the outcome of
 /// such a command instead of the command.
-///
-/// SAFETY: `keys` are views into the decoded bytes.
 package struct LoggedRows {
     private enum Kind: UInt8 { case keyRemoved, keyWritten, pageRemoved, pageWritten }
 
     package private(set) var changes = RowChanges()
-    /// The keys of `changes`.
-    package private(set) var keys: [UnsafeRawBufferPointer] = []
     /// The highest id that the command gave to a collection; 0 if it gave none.
     let lastID: UInt64
 
@@ -30,35 +26,67 @@ package struct LoggedRows {
         lastID = try reader.readVarint()
         changes.events = try KeyEvents(decoding: try reader.readLengthPrefixed())
         while !reader.isAtEnd {
-            let number = try reader.readByte()
-            guard let kind = Kind(rawValue: number) else {
-                throw .invalid(offset: reader.offset - 1, what: "row kind \(number)")
-            }
+            let kind = try Self.kind(&reader)
             if kind == .keyRemoved || kind == .keyWritten {
                 let key = try reader.readLengthPrefixed()
                 let stored = kind == .keyWritten ? try StoredValue(try reader.readLengthPrefixed()) : nil
-                keys.append(key)
                 changes.keys.append(
                     (Bytes(key), stored.map { KeyRow(kind: $0.kind, expiresAt: $0.expiresAt, bytes: Array($0.bytes)) })
                 )
             } else {
-                let id: UInt64 = try reader.readLittleEndian()
-                guard let part = PageKey.Part(rawValue: try reader.readByte()) else {
-                    throw .invalid(offset: reader.offset - 1, what: "an unknown part of a collection")
-                }
-                let key = PageKey(slot: slot, id: id, part: part, number: try reader.readVarint())
+                let key = try Self.pageKey(&reader, in: slot)
                 changes.pages.set(key, to: kind == .pageWritten ? Array(try reader.readLengthPrefixed()) : nil)
             }
         }
     }
 
+    /// Visits the keys without copying their rows.
+    package static func forEachKey(
+        in fields: UnsafeRawBufferPointer,
+        _ body: (UnsafeRawBufferPointer) -> Void
+    ) throws(DecodingError) {
+        var reader = ByteReader(fields)
+        _ = (try reader.readVarint(), try reader.readLengthPrefixed())
+        while !reader.isAtEnd {
+            switch try kind(&reader) {
+            case .keyRemoved: body(try reader.readLengthPrefixed())
+            case .keyWritten:
+                body(try reader.readLengthPrefixed())
+                _ = try reader.readLengthPrefixed()
+            case .pageRemoved: _ = try pageKey(&reader, in: Slot(rawValue: 0))
+            case .pageWritten: _ = (try pageKey(&reader, in: Slot(rawValue: 0)), try reader.readLengthPrefixed())
+            }
+        }
+    }
+
+    private static func kind(_ reader: inout ByteReader) throws(DecodingError) -> Kind {
+        let number = try reader.readByte()
+        guard let kind = Kind(rawValue: number) else {
+            throw .invalid(offset: reader.offset - 1, what: "row kind \(number)")
+        }
+        return kind
+    }
+
+    private static func pageKey(_ reader: inout ByteReader, in slot: Slot) throws(DecodingError) -> PageKey {
+        let id: UInt64 = try reader.readLittleEndian()
+        guard let part = PageKey.Part(rawValue: try reader.readByte()) else {
+            throw .invalid(offset: reader.offset - 1, what: "an unknown part of a collection")
+        }
+        return PageKey(slot: slot, id: id, part: part, number: try reader.readVarint())
+    }
+
     /// One encoded request for each slot that has changes; ids were taken from the numbers after `revision`.
     static func requests(for changes: RowChanges, revision: UInt64) -> [[UInt8]] {
         let slots = changes.keys.map { $0.key.withUnsafeBytes { Slot(key: $0) } }
-        return Set(slots).sorted().map { slot in
+        var distinct: [Slot] = []
+        for slot in slots.sorted() where slot != distinct.last { distinct.append(slot) }
+        return distinct.map { slot in
             var events = KeyEvents()
             changes.events.visit { event, key in if Slot(key: key) == slot { events.append(event, key) } }
-            var request: [UInt8] = [Operation.rows.rawValue, 0]
+            var request: [UInt8] = []
+            request.reserveCapacity(256)
+            request.append(Operation.rows.rawValue)
+            request.append(0)
             request.append(littleEndian: slot.rawValue)
             request.append(varint: 0)
             request.append(varint: changes.idsUsed == 0 ? 0 : revision + changes.idsUsed)

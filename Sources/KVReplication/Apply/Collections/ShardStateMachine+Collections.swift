@@ -7,7 +7,7 @@ import KVStorage
 
 extension ShardStateMachine {
     func run(_ collection: CollectionRequest, _ request: Request) throws(ApplyError) -> StagedReply {
-        if let answer = addToPacked(collection, request.key) { return answer }
+        if let answer = editPacked(collection, request.key) { return answer }
         return try stage(outcomeFor: request.key) {
             try CollectionEngine.run(collection, in: request.slot, on: self, $0)
         }
@@ -51,6 +51,7 @@ extension ShardStateMachine {
         context.interruptionBytes = workBytesMax - collections.workBytes
         guard let outcome = try unlessInterrupted({ try run(context) }) else { return StagedReply(outcome: .absent) }
         collections.workBytes += outcome.workBytes
+        if outcome.usesSecret, !outcome.changes.isEmpty { collections.hasUsedHash = true }
         switch outcome.result {
         case .failure(let refusal): return failed(refusal)
         case .success(let result):

@@ -29,33 +29,50 @@ extension ShardStateMachine {
         return true
     }
 
-    /// Stages a command that `PackedAddition` can do; nil, with nothing staged, for any other.
-    func addToPacked(_ collection: CollectionRequest, _ key: UnsafeRawBufferPointer) -> StagedReply? {
+    /// Stages a command that a `PackedEdit` can do; nil, with nothing staged, for any other.
+    func editPacked(_ collection: CollectionRequest, _ key: UnsafeRawBufferPointer) -> StagedReply? {
         guard let index = known.index(forKey: BorrowedKey(key)) else { return nil }
         let (before, isLive) = (known.values[index], isLive(known.values[index]))
         guard before.state == .present || before.state == .absent else { return nil }
-        let added = arena.withUnsafeBytes { arena -> (number: Int, size: Int, kind: ValueKind)? in
-            let row = (before.kind, UnsafeRawBufferPointer(rebasing: arena[before.bytes]))
-            guard let addition = PackedAddition(collection, to: isLive ? row : nil) else { return nil }
-            if rowBuffer.count < addition.size { rowBuffer = Array(repeating: 0, count: 2 * addition.size) }
-            rowBuffer.withUnsafeMutableBytes(addition.write(to:))
-            return (addition.number, addition.size, ValueKind(addition.type))
+        let edited = arena.withUnsafeBytes { arena -> (type: ValueType, size: Int)? in
+            let row = isLive ? (before.kind, UnsafeRawBufferPointer(rebasing: arena[before.bytes])) : nil
+            if let edit = PackedAddition(collection, on: row) {
+                return buffer(edit.type, edit.size, edit.reply, edit.write)
+            }
+            return PackedRemoval(collection, on: row).map { buffer($0.type, $0.size, $0.reply, $0.write) }
         }
-        guard let added, reserve(growth(of: before, key.count, toRowOf: added.size)) else { return nil }
+        guard let edited, reserve(growth(of: before, key.count, toRowOf: edited.size)) else { return nil }
+        let (isKept, expiresAt) = (edited.size > 0, isLive && edited.size > 0 ? before.expiresAt : 0)
         var answer = StagedReply(outcome: .result)
-        (answer.expiresAt, answer.type) = (isLive ? before.expiresAt : 0, added.kind.type)
         rowBuffer.withUnsafeBytes { bytes in
-            deferWrite(UnsafeRawBufferPointer(rebasing: bytes[..<added.size]), added.kind, answer.expiresAt, at: index)
+            let row = UnsafeRawBufferPointer(rebasing: bytes[..<edited.size])
+            deferWrite(row, isKept ? ValueKind(edited.type) : nil, expiresAt, at: index)
         }
-        collections.workBytes += added.size
+        answer.value = arena.count..<arena.count + tokenBuffer.count
+        arena += tokenBuffer
+        if isKept { (answer.version, answer.expiresAt, answer.type) = (staged.revision, expiresAt, edited.type) }
+        collections.workBytes += edited.size
         if demand.contains(.changes), let event = collection.command.usualEvent {
             if !isLive { events.append(.new, key) }
             events.append(event, key)
+            if !isKept { events.append(.del, key) }
         }
-        let start = arena.count
-        arena.append(token: .integer(Int64(added.number)))
-        (answer.version, answer.value) = (staged.revision, start..<arena.count)
         return answer
+    }
+
+    /// Copies the row and the reply of an edit, whose views point into the arena.
+    @inline(__always)
+    private func buffer(
+        _ type: ValueType,
+        _ size: Int,
+        _ reply: ResultToken,
+        _ write: (UnsafeMutableRawBufferPointer) -> Void
+    ) -> (type: ValueType, size: Int) {
+        if rowBuffer.count < size { rowBuffer = Array(repeating: 0, count: 2 * size) }
+        rowBuffer.withUnsafeMutableBytes(write)
+        tokenBuffer.removeAll(keepingCapacity: true)
+        tokenBuffer.append(token: reply)
+        return (type, size)
     }
 
     private func index(of key: Bytes) -> KnownRows.Index {

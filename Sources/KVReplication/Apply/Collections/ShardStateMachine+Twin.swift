@@ -37,6 +37,17 @@ extension ShardStateMachine {
         begin(entry)
     }
 
+    /// Goes on to the next entry, and keeps the staged rows, because the store may not have them yet.
+    ///
+    /// `mark` stays behind, so changes that depend on its hash are not those that the replicas will make.
+    func continueTrials(_ entry: EntryStamp) {
+        (staged.appliedIndex, staged.loggedTime) = (entry.index, max(staged.loggedTime, entry.time))
+        collections.hasUsedHash = false
+    }
+
+    /// How many bytes the trials keep in memory.
+    var trialBytes: Int { arena.count + batch.byteCount + collections.byteCount }
+
     /// How many bytes the trials have read.
     var trialWork: Int { collections.workBytes + arena.count }
 

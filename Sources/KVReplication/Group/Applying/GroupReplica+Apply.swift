@@ -11,6 +11,7 @@ extension GroupReplica {
         guard stopReason == nil else { return }
         applyCommitted()
         serveReads()
+        dropAppliedTrial()
         if lane.hasWaiting { advanceLane() }
         // The core may now hand over the next page of entries, or leave a joint configuration.
         if core.checkForEffects() { host.turnEnd.ask() }

@@ -10,12 +10,14 @@ import KVStorage
 // gets the replies that the programs got.
 
 extension GroupReplica {
-    /// Starts a round once everything in the log is applied.
+    /// Starts a round once everything in the log is applied, or everything but the last round's entry.
     func advanceLane() {
-        guard !lane.isRunning, isLeader, !mayBeReplaced, takesWrites, core.log.applied == core.lastIndex,
+        guard !lane.isRunning, isLeader, !mayBeReplaced, takesWrites, core.log.applied + 1 >= core.lastIndex,
             let shards = machine as? ShardGroupMachine
         else { return }
-        let programs = lane.takeWaiting().filter { program in
+        let continued = core.log.applied == core.lastIndex ? nil : trialOfLastEntry
+        guard continued != nil || core.log.applied == core.lastIndex else { return }
+        let programs = lane.takeRound().filter { program in
             if !shards.serves(program.shard, program.epoch) { returnMoving(program) }
             return shards.serves(program.shard, program.epoch)
         }
@@ -25,9 +27,11 @@ extension GroupReplica {
         }
         lane.beginRound()
         let stamp = EntryStamp(index: core.lastIndex + 1, term: core.term, time: logTime)
+        lane.lastTrial = nil
+        continued?.continueRound(stamp)
         let round = LaneRound(
             programs,
-            GroupTrial(id, shards.seeds, locate, stamp),
+            continued ?? GroupTrial(id, shards.seeds, locate, stamp),
             millisecondsAhead: millisecondsAhead
         )
         host.readers.submit { [weak self, home = host.home, clock = host.clock, runner = host.programRunner] in
@@ -37,6 +41,17 @@ extension GroupReplica {
                 finish(round)
             }
         }
+    }
+
+    /// The trial that the next round can continue; reads that wait for an entry with the time need a pause between two rounds.
+    private var trialOfLastEntry: GroupTrial<Tablet>? {
+        guard expiryReads.isEmpty, lane.isWorthContinuing else { return nil }
+        return lane.lastTrial.flatMap { $0.stamp.index == core.lastIndex && $0.stamp.term == core.term ? $0 : nil }
+    }
+
+    /// Frees the last round's twins once the tablets have caught up with them.
+    func dropAppliedTrial() {
+        if let trial = lane.lastTrial, trial.stamp.index <= core.log.applied || !isLeader { lane.lastTrial = nil }
     }
 
     private func returnMoving(_ program: HeldRequest) {
@@ -54,6 +69,7 @@ extension GroupReplica {
         if isValid { proposeEntry(of: round) }
         for payload in postponed { proposeUpkeep(payload) }
         if !mayBeReplaced { proposeWrites(isUrgent: true) }
+        lane.lastCount = lane.lastTrial != nil && core.lastIndex == round.stamp.index ? round.outcomes.count : nil
     }
 
     private func proposeEntry(of round: LaneRound<Tablet>) {
@@ -66,6 +82,7 @@ extension GroupReplica {
             return
         }
         proposals.wait(filled, index: proposed.index, term: proposed.term)
+        if round.trial.canContinue, proposed.index == round.stamp.index { lane.lastTrial = round.trial }
         counters.programs += UInt64(filled.origins.count)
         observer?.spannedSlots(self, count: round.outcomes.count(where: \.spansSlots))
     }

@@ -4,6 +4,9 @@ import KVService
 
 /// The shards of a group as a round of the lane sees them: requests take effect on twins, and those that change something are noted.
 ///
+/// A trial can continue in the next round, before its entry is applied. The twins then cover all rows that this entry changes, so it
+/// does not matter when the stores take them. But no twin can be made again, and so no job can be undone.
+///
 /// SAFETY: the twins keep views into `copies`, which are freed only with the trial.
 final class GroupTrial<Store: RowStore> {
     /// A request for the round's entry.
@@ -16,7 +19,14 @@ final class GroupTrial<Store: RowStore> {
     /// How many bytes one job's commands may read together.
     private static var workBytesMax: Int { 256 << 20 }
 
-    let stamp: EntryStamp
+    /// A trial that keeps more bytes is not continued.
+    private static var continuedBytesMax: Int { 2 << 20 }
+
+    private(set) var stamp: EntryStamp
+    /// Whether the running round began before the last round's entry was applied.
+    private(set) var isContinued = false
+    /// Whether a job was undone, so that twins may be missing.
+    private(set) var hasUndone = false
     private(set) var writes: [Write] = []
     private(set) var writtenBytes = 0
     /// Why the running job cannot take effect.
@@ -29,6 +39,7 @@ final class GroupTrial<Store: RowStore> {
     private let seeds: [ShardID: ShardStateMachine<Store>.Seed]
     private var twins: [ShardID: ShardStateMachine<Store>] = [:]
     private var copies: [UnsafeMutableRawBufferPointer] = []
+    private var copiedBytes = 0
     private var writtenEnd = 0
     /// The running job's first key, for the message about keys that are apart.
     private var first: (slot: Slot, key: [UInt8])?
@@ -43,6 +54,27 @@ final class GroupTrial<Store: RowStore> {
     }
 
     deinit { for copy in copies { copy.deallocate() } }
+
+    // MARK: Rounds
+
+    var canContinue: Bool {
+        !hasUndone && twins.values.reduce(copiedBytes) { $0 + $1.trialBytes } <= Self.continuedBytesMax
+    }
+
+    /// Starts another round, whose entry will directly follow that of the last one.
+    func continueRound(_ next: EntryStamp) {
+        precondition(!hasUndone && next.index == stamp.index + 1, "the twins do not have the state before this entry")
+        (stamp, isContinued, writtenBytes) = (next, true, 0)
+        writes.removeAll(keepingCapacity: true)
+        for twin in twins.values { twin.continueTrials(next) }
+    }
+
+    /// Whether the last job must run again, in a round that starts from the applied state.
+    var needsAppliedState: Bool { isContinued && hasUndone }
+
+    private static var startsOver: ServiceError {
+        ServiceError(.unavailable, "the request must wait for earlier writes; try again")
+    }
 
     // MARK: Jobs
 
@@ -61,6 +93,9 @@ final class GroupTrial<Store: RowStore> {
     func attempt(_ body: () -> Bool) {
         let before = (count: writes.count, bytes: writtenBytes)
         guard !body() || failure != nil else { return }
+        guard failure != nil || writes.count > before.count else { return }
+        hasUndone = true
+        if isContinued { fail(Self.startsOver) }
         // A failure can leave half a request behind.
         if failure != nil { twins = [:] }
         for write in writes[before.count...] { twins[write.shard] = nil }
@@ -145,6 +180,7 @@ final class GroupTrial<Store: RowStore> {
                 body(reply)
             }
             guard let isChanged else { throw Self.tooMuchWork }
+            if isContinued, twin.collections.hasUsedHash { throw Self.startsOver }
             spend(twin.trialWork - before)
             if let savepoint { twin.goBack(to: savepoint) } else if isChanged { note(bytes, for: twin) }
             return isChanged
@@ -166,6 +202,7 @@ final class GroupTrial<Store: RowStore> {
         let copy = UnsafeMutableRawBufferPointer.allocate(byteCount: request.count, alignment: 1)
         copy.copyMemory(from: request)
         copies.append(copy)
+        copiedBytes += request.count
         return UnsafeRawBufferPointer(copy)
     }
 }

@@ -1,18 +1,26 @@
 import KVService
+import KVStorage
 
 /// Programs that wait for their turn at the leader.
 ///
 /// While the lane has programs, the leader logs no other writes. Once the log is applied, a worker runs the programs on exactly
 /// the state that their entry will meet. The waiting writes follow that entry, so neither kind can starve the other.
+/// If no write follows, the next round need not wait for the entry: it continues on the same twins.
 struct Lane {
     static let countMax = 4_096
     static let bytesMax = 64 << 20
+    /// Fewer programs take less time than a commit, so they are not divided.
+    private static let sharedRoundMin = 16
 
     private var waiting: [HeldRequest] = []
     private var waitingBytes = 0
     /// Entries of the sweeper that would have spoiled the running round.
     private var postponed: [[UInt8]] = []
     private(set) var isRunning = false
+    /// The trial of the last round, while its entry is not applied.
+    var lastTrial: GroupTrial<Tablet>?
+    /// The number of programs in the last round; nil if the next round could not continue it.
+    var lastCount: Int?
 
     var hasWaiting: Bool { !waiting.isEmpty }
     var holdsWrites: Bool { isRunning || hasWaiting }
@@ -31,6 +39,21 @@ struct Lane {
     mutating func takeWaiting() -> [HeldRequest] {
         defer { (waiting, waitingBytes) = ([], 0) }
         return waiting
+    }
+
+    /// Whether enough programs wait to be worth a second entry in flight.
+    var isWorthContinuing: Bool { waiting.count * 2 >= lastCount ?? 0 }
+
+    /// Takes the programs for a round.
+    ///
+    /// While rounds can overlap, it takes half of the busy clients. One half then runs while the other is committed and answered.
+    mutating func takeRound() -> [HeldRequest] {
+        guard let lastCount else { return takeWaiting() }
+        let busy = waiting.count + (lastTrial == nil ? 0 : lastCount)
+        let taken = Array(waiting.prefix(max(Self.sharedRoundMin, (busy + 1) / 2)))
+        waiting.removeFirst(taken.count)
+        waitingBytes -= taken.reduce(0) { $0 + $1.bytes.count }
+        return taken
     }
 
     mutating func beginRound() { isRunning = true }

@@ -23,7 +23,7 @@ final class LaneRound<Store: RowStore>: @unchecked Sendable {
     let programs: [HeldRequest]
     /// The outcomes of the first requests; the others did not run.
     private(set) var outcomes: [Outcome] = []
-    private let trial: GroupTrial<Store>
+    let trial: GroupTrial<Store>
     private let millisecondsAhead: UInt64
 
     init(_ programs: [HeldRequest], _ trial: GroupTrial<Store>, millisecondsAhead: UInt64) {
@@ -32,12 +32,13 @@ final class LaneRound<Store: RowStore>: @unchecked Sendable {
 
     var stamp: EntryStamp { trial.stamp }
 
-    /// Runs at least the first request; for a worker.
+    /// Runs the first requests, at least one unless the trial is continued; for a worker.
     func run(_ runner: (any ProgramRunner)?, _ clock: some Clock) {
         let end = clock.monotonicNanoseconds + Self.nanosecondsMax
         for program in programs {
             let job = LaneJob(trial, runner, millisecondsAhead: millisecondsAhead)
             let answer = program.bytes.withUnsafeBytes(job.run)
+            if trial.needsAppliedState { return }
             outcomes.append(Outcome(answer: answer, afterCommit: job.afterCommit, spansSlots: trial.spansSlots))
             if trial.writtenBytes >= Self.bytesMax || clock.monotonicNanoseconds >= end { return }
         }

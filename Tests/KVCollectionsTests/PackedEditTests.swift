@@ -3,7 +3,7 @@ import KVFakeService
 import KVService
 import Testing
 
-@Suite struct PackedAdditionTests {
+@Suite struct PackedEditTests {
     private static let scores = ["0", "-0", "1", "007", "-2.5", "inf", "-inf", "nan", "NX", "CH", ""]
 
     @Test(arguments: [0, 3, 128]) func `wherever the shortcut applies, its row and reply are the engine's`(
@@ -12,7 +12,7 @@ import Testing
         var random = SeededGenerator(state: UInt64(limit))
         let run = MemoryKeyspace(packedElementsMax: limit)
         var taken: Set<CollectionCommand> = []
-        for _ in 0..<6_000 {
+        for _ in 0..<10_000 {
             if random.below(300) == 0 { run.keys = [:] }
             let (command, words) = Self.command(&random)
             let key = Array(words[0].utf8)
@@ -20,11 +20,14 @@ import Testing
             let result = try? run.run(command, words: words)
             guard let shortcut else { continue }
             taken.insert(command)
-            #expect(result?.integer == Int64(shortcut.number), "\(command) \(words)")
+            #expect(result == shortcut.result, "\(command) \(words)")
             #expect(run.keys[key]?.bytes == shortcut.row && run.keys[key]?.kind == shortcut.kind, "\(command) \(words)")
             #expect(run.last?.changes.pages.isEmpty == true)
         }
-        #expect(taken == (limit == 0 ? [] : [.hset, .sadd, .lpush, .rpush, .zadd]))
+        let all: Set<CollectionCommand> = [
+            .hset, .sadd, .lpush, .rpush, .zadd, .hdel, .srem, .zrem, .lpop, .rpop, .lrem,
+        ]
+        #expect(taken == (limit == 0 ? [] : all))
     }
 
     private static func command(_ random: inout SeededGenerator) -> (CollectionCommand, [String]) {
@@ -36,7 +39,9 @@ import Testing
             (.hset, ["h", member, value]), (.sadd, ["s", member]), (.lpush, ["l", member]), (.rpush, ["l", value]),
             (.zadd, ["z", score, member]), (.hset, ["h", member, value, "other", value]), (.sadd, ["s", member, "x"]),
             (.sadd, ["h", member]), (.hexpire, ["h", "100", "FIELDS", "1", member]), (.hdel, ["h", member]),
-            (.lpop, ["l"]), (.zrem, ["z", member]), (.srem, ["s", member]),
+            (.lpop, ["l"]), (.zrem, ["z", member]), (.srem, ["s", member]), (.rpop, ["l"]), (.rpop, ["l", "1"]),
+            (.lpush, ["l", member]), (.lrem, ["l", ["1", "-1", "0", "2"][random.below(4)], member]),
+            (.srem, ["s", member, "x"]), (.zrem, ["s", member]),
         ]
         return commands[random.below(commands.count)]
     }
