@@ -308,7 +308,10 @@ package struct BackupRestore {
         if shard.cut.index > shard.group.index { try replay(shard, into: offline) }
         var mark = offline.tablet.mark
         mark.revision = Revisions.next(after: mark.revision, from: plan.versionsFrom)
-        try offline.write(WriteBatch(), mark: mark)
+        // The new cluster accepts no position of the old one, and starts with the change stream off.
+        var batch = WriteBatch()
+        mark.dropHistory(in: &batch)
+        try offline.write(batch, mark: mark)
         try offline.finish()
     }
 

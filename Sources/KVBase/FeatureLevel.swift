@@ -4,4 +4,6 @@ package enum FeatureLevel {
     package static let collections: UInt8 = 4
     /// Requests over several slots, programs, blocking commands, streams, databases and messages.
     package static let applications: UInt8 = 5
+    /// The history of changes.
+    package static let changes: UInt8 = 6
 }

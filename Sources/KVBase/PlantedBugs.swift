@@ -109,4 +109,9 @@ package struct PlantedBugs: OptionSet, Sendable {
     package static let retryPopsSecondKey = PlantedBugs(rawValue: 1 << 37)
     /// A push that is logged as rows, such as LMOVE between two slots, wakes nobody.
     package static let pushWakesNobody = PlantedBugs(rawValue: 1 << 38)
+
+    // MARK: The change stream
+
+    /// A reader whose position has been trimmed is not told so, and continues with the changes that are left.
+    package static let trimOvertakesReader = PlantedBugs(rawValue: 1 << 39)
 }

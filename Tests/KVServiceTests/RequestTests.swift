@@ -185,7 +185,9 @@ private func digest(_ bytes: [UInt8], _ origin: Request.Origin = .submitted) thr
         _ = try digest(bytes, .logged)
     }
     #expect(
-        Operation.allCases.filter(\.isInternal) == [.advanceTime, .sweep, .sweepRecord, .shardOrder, .collect, .rows]
+        Operation.allCases.filter(\.isInternal) == [
+            .advanceTime, .sweep, .sweepRecord, .shardOrder, .collect, .rows, .history,
+        ]
     )
 }
 

@@ -23,6 +23,9 @@ extension ShardStateMachine {
         next.appliedIndex = entry.index
         next.appliedTerm = entry.term
         next.revision = Revisions.next(after: mark.revision, from: moment)
-        try continueFrom(next)
+        // Readers may have been told changes that this replica never had.
+        var batch = WriteBatch()
+        next.restartHistory(in: &batch)
+        try continueFrom(next, writing: batch)
     }
 }

@@ -41,7 +41,7 @@ extension [UInt8] {
 
 extension PinnedShard {
     /// A row's expiry by the wall clock, or 0.
-    fileprivate func shownExpiry(of stored: StoredValue) -> UInt64 {
+    func shownExpiry(of stored: StoredValue) -> UInt64 {
         stored.expiresAt == 0 ? 0 : max(stored.expiresAt, millisecondsAhead + 1) - millisecondsAhead
     }
 }

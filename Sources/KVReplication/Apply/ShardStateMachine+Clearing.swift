@@ -25,8 +25,9 @@ extension ShardStateMachine {
         let cleared = databases ?? .all
         collections.cleared.rawValue |= cleared.rawValue
         if cleared == .all { (collections.pages, collections.arePagesCleared) = (PageChanges(), true) }
-        if demand.contains(.changes) {
-            withUnsafeBytes(of: cleared.rawValue.littleEndian) { events.append(.flush, $0) }
+        withUnsafeBytes(of: cleared.rawValue.littleEndian) {
+            if demand.contains(.changes) { events.append(.flush, $0) }
+            recordChange(.flush, $0)
         }
         return StagedReply(outcome: .done)
     }

@@ -18,6 +18,7 @@ extension ShardStateMachine {
         var records: [[UInt8]: [UInt8]?]
         var collections: CollectionStage
         var eventBytes: Int
+        var changeBytes: Int
     }
 
     func savepoint() -> Savepoint {
@@ -29,7 +30,8 @@ extension ShardStateMachine {
             known: known,
             records: records,
             collections: collections,
-            eventBytes: events.bytes.count
+            eventBytes: events.bytes.count,
+            changeBytes: recordedChanges.count
         )
     }
 
@@ -41,6 +43,7 @@ extension ShardStateMachine {
         known = savepoint.known
         records = savepoint.records
         events.rollBack(toByteCount: savepoint.eventBytes)
+        recordedChanges.removeLast(recordedChanges.count - savepoint.changeBytes)
     }
 
     /// Notes the keys of a compound request, so that earlier commands of the entry leave there what they wrote.
@@ -58,7 +61,7 @@ extension ShardStateMachine {
         case .rows(let fields): try LoggedRows.forEachKey(in: fields, note)
         case .inSession(_, let bytes), .once(_, _, let bytes), .claim(_, let bytes):
             try noteKeys(of: try Request(bytes, from: .logged))
-        case .clear, .openSession, .keepSession, .endSession, .sweepRecord, .settle, .clearDatabases: break
+        case .clear, .openSession, .keepSession, .endSession, .sweepRecord, .settle, .clearDatabases, .history: break
         default: note(request.key)
         }
     }
@@ -80,6 +83,7 @@ extension ShardStateMachine {
         case .sweepRecord: return try sweepRecord([TabletRows.internalPrefix] + [UInt8](request.key))
         case .collect(let fields): return try collect(fields, in: request.slot)
         case .rows(let fields): return missing.isEmpty ? try store(fields, in: request.slot) : nil
+        case .history(let fields): return try obeyHistoryOrder(fields)
         case .claim(let stamp, let bytes): return try claim(decoded(bytes), stamp)
         case .settle(let stamp, let reply): return try settle(stamp, as: reply)
         case .program, .across: return failed(Decision.Failure.isCompound.error)
@@ -243,13 +247,13 @@ extension ShardStateMachine {
         let bytes = Array(arena[from.bytes])
         var answer = StagedReply(outcome: .done)
         let count = bytes.withUnsafeBytes {
-            put(destination, .set($0, .empty, expiresAt: from.expiresAt), kind: from.kind, &answer)
+            put(destination, .set($0, .empty, expiresAt: from.expiresAt), kind: from.kind, by: .rename, &answer)
         }
         guard answer.changed else { return answer }
         track(destination, count, answer, kind: from.kind)
         guard !options.contains(.keepsSource) else { return answer }
         var removal = StagedReply(outcome: .done)
-        _ = put(source, .remove, &removal)
+        _ = put(source, .remove, by: .rename, &removal)
         guard removal.changed else {
             goBack(to: before)
             return removal

@@ -42,7 +42,6 @@ extension ShardStateMachine {
         case .append: events.append(.append, key)
         default: events.append(.setrange, key)
         }
-        expectExpiry(of: key, at: answer.expiresAt)
     }
 
     func expectExpiry(of key: UnsafeRawBufferPointer, at moment: UInt64) {

@@ -29,6 +29,7 @@ extension ShardStateMachine {
         case .release where isFrozen && !isReleased && command.epoch == mark.epoch:
             staged.flags.insert(.released)
             batch.deleteRange([TabletRows.internalPrefix], [TabletRows.dataEnd(mark)])
+            staged.dropHistory(in: &batch)
         case .adopt(let source, _, _) where command.epoch > mark.epoch:
             // The group's host puts another tablet in this one's place before it comes here; only a tool has none.
             throw .arrival(shard, from: source)

@@ -67,6 +67,10 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     var demand: EventDemand = []
     var events = KeyEvents()
     var expiring: [DueKeys.Key] = []
+    /// The changes of this entry for the history, as its rows hold them.
+    var recordedChanges: [UInt8] = []
+    /// Holds the header of a row of the history.
+    var historyHeader: [UInt8] = []
     var replies: [StagedReply] = []
     /// Why replies of this entry failed.
     var faults: [ServiceError] = []
@@ -159,6 +163,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
             return collections.needsWorker ? .needsWorker : .blocked(missing)
         }
         if collections.byteCount > 0 { writeDeferredRows() }
+        if !recordedChanges.isEmpty { writeHistoryRows() }
         isReady = true
         return .ready
     }
@@ -166,7 +171,10 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     /// Forgets what was staged, and starts on an entry.
     func begin(_ entry: EntryStamp) {
         collections = CollectionStage()
-        if !events.isEmpty { (events, expiring) = (KeyEvents(), []) }
+        if !events.isEmpty || !expiring.isEmpty { (events, expiring) = (KeyEvents(), []) }
+        if !recordedChanges.isEmpty {
+            recordedChanges.removeAll(keepingCapacity: recordedChanges.capacity <= Self.arenaBytesKept)
+        }
         batch.removeAll()
         stagedBytes = 0
         arena.removeAll(keepingCapacity: arena.capacity <= Self.arenaBytesKept)
@@ -205,9 +213,9 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         if batch.byteCount > Self.arenaBytesKept { batch = WriteBatch() }
     }
 
-    /// Moves the mark and nothing else, between two entries.
-    func continueFrom(_ next: TabletMark) throws(StorageError) {
-        try store.write(WriteBatch(), mark: next)
+    /// Moves the mark between two entries.
+    func continueFrom(_ next: TabletMark, writing batch: WriteBatch) throws(StorageError) {
+        try store.write(batch, mark: next)
         mark = next
         isReady = false
     }
@@ -342,19 +350,20 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
             guard !decision.change.isNone else { return }
             if case .splice(let present, let bytes, let offset, let expiresAt) = decision.change {
                 splice(present, bytes, at: offset).withUnsafeBytes {
-                    rowCount = put(request.key, .set($0, .empty, expiresAt: expiresAt), &answer)
+                    rowCount = put(request.key, .set($0, .empty, expiresAt: expiresAt), by: request.operation, &answer)
                 }
             } else {
                 rowCount = put(
                     request.key,
                     decision.change,
                     kind: kind,
-                    isWrittenOut: request.operation == .put,
+                    by: request.operation,
                     &answer
                 )
             }
         }
         if demand.contains(.changes), answer.changed { recordEvents(of: request, answer) }
+        if demand.contains(.expiries), answer.changed { expectExpiry(of: request.key, at: answer.expiresAt) }
         if isTracked, answer.changed {
             track(request.key, rowCount, answer, kind: kind)
             // The new value is the answer.
@@ -368,7 +377,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         _ key: UnsafeRawBufferPointer,
         _ change: Decision.Change,
         kind: ValueKind = .string,
-        isWrittenOut: Bool = false,
+        by operation: Operation,
         _ answer: inout StagedReply
     ) -> Int {
         withUnsafeTemporaryAllocation(byteCount: NewRow.scratchBytes, alignment: 1) { scratch in
@@ -376,7 +385,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
             // A batch has a limit, and rewriting long values outgrows any entry: the same commands fail on every replica. What was written out
             // in the entry always fits, so that of writes that take effect together none fails alone.
             let size = key.count + row.count + 24
-            let bytesMax = isWrittenOut ? Limits.stagedBytesMax : Limits.batchBytesMax
+            let bytesMax = operation == .put ? Limits.stagedBytesMax : Limits.batchBytesMax
             guard stagedBytes == 0 || stagedBytes + size <= bytesMax else {
                 answer = StagedReply(outcome: .failed)
                 answer.fault = note(Self.entryIsFull(shard))
@@ -384,6 +393,11 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
             }
             stagedBytes += size
             write(key, row, &answer)
+            recordChange(
+                RecordedChange.Kind(operation, expiresAt: row.expiresAt),
+                key,
+                type: row.expiresAt == nil ? .string : kind.type
+            )
             return row.count
         }
     }

@@ -47,6 +47,8 @@ package final class GroupHost: @unchecked Sendable {
 
     /// Whether blocked clients wait at this node's leaders.
     package var hasWaiters = false
+    /// Whether the cluster has ever had a history of changes, so that replicas call `historyChanged`.
+    package var reportsHistory = false
     private var work: [NodeLogWork] = []
 
     /// Queues a write of the log for the end of the turn: one hand-over for all groups.
@@ -129,6 +131,10 @@ package protocol GroupObserver: AnyObject {
     var eventDemand: EventDemand { get }
     /// The leader has applied an entry with these events, and answered its writers.
     func keysChanged(_ group: GroupReplica, _ events: KeyEvents)
+    /// This replica, leader or not, has applied entries or a snapshot, so its `histories` may have changed.
+    ///
+    /// It is called about once in a turn, and only while `GroupHost.reportsHistory` is set.
+    func historyChanged(_ group: GroupReplica)
 }
 
 extension GroupObserver {
@@ -137,6 +143,7 @@ extension GroupObserver {
     package func collectionWriteQueued(_ bytes: UnsafeRawBufferPointer) {}
     package var eventDemand: EventDemand { [] }
     package func keysChanged(_ group: GroupReplica, _ events: KeyEvents) {}
+    package func historyChanged(_ group: GroupReplica) {}
 
     /// Nothing is ever frozen here.
     package func source(of shard: ShardID, _ epoch: Epoch, in group: GroupID) -> ShardSource { .awaited }

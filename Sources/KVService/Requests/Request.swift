@@ -45,6 +45,8 @@ package struct Request {
         case collect(UnsafeRawBufferPointer)
         /// Internal: the fields as the lane wrote them.
         case rows(UnsafeRawBufferPointer)
+        /// Internal: the fields of an order about the history.
+        case history(UnsafeRawBufferPointer)
     }
 
     /// Where bytes come from, which decides what is believed of them.

@@ -34,6 +34,7 @@ package import KVBase
 //   shard order  u8 kind · fields      internal: what becomes of the shard itself (ShardOrder); the command's epoch is the order's
 //   collect      u64 id · u8 whole · repeated: u8 part · varint number     internal: removes pages that no key names
 //   rows         see LoggedRows        internal: the changes that a command over several slots made to one slot
+//   history      see HistoryOrder      internal: starts, trims or stops the shard's history of changes
 //
 //   kind         0 freeze · 1 resume, then varint since epoch · 2 release, then varint group ·
 //                3 adopt, then varint group · varint revision · u64 chained hash
@@ -110,6 +111,8 @@ package enum Operation: UInt8, Sendable, CaseIterable {
     case collect = 68
     /// Internal: stores rows that the leader has computed.
     case rows = 69
+    /// Internal: starts, trims or stops the shard's history of changes.
+    case history = 70
 
     /// Whether it goes through the log.
     package var isWrite: Bool { rawValue >= 16 }

@@ -18,6 +18,8 @@ package struct TabletMark: Equatable, Sendable {
     package var flags: Flags
     /// The hash over all applied mutations, chained.
     package var chainedHash: UInt64
+    /// The extent of the shard's history of changes.
+    package var history = HistoryMark()
 
     /// Yes-or-no state of a shard.
     package struct Flags: OptionSet, Sendable {
@@ -62,6 +64,11 @@ enum TabletMarkFormat {
     static let epoch: UInt64 = 10
     static let flags: UInt64 = 12
     static let chainedHash: UInt64 = 14
+    static let historyGeneration: UInt64 = 16
+    static let historyStart: UInt64 = 18
+    static let historyAddedBytes: UInt64 = 20
+    static let historyTrimmedBytes: UInt64 = 22
+    static let historyOldestTime: UInt64 = 24
 }
 
 extension TabletMark {
@@ -77,6 +84,11 @@ extension TabletMark {
         append(TabletMarkFormat.epoch, epoch.rawValue)
         append(TabletMarkFormat.flags, flags.rawValue)
         append(TabletMarkFormat.chainedHash, chainedHash)
+        append(TabletMarkFormat.historyGeneration, history.generation)
+        append(TabletMarkFormat.historyStart, history.start)
+        append(TabletMarkFormat.historyAddedBytes, history.addedBytes)
+        append(TabletMarkFormat.historyTrimmedBytes, history.trimmedBytes)
+        append(TabletMarkFormat.historyOldestTime, history.oldestTime)
     }
 
     package init(decoding bytes: UnsafeRawBufferPointer) throws(DecodingError) {
@@ -94,6 +106,11 @@ extension TabletMark {
             case TabletMarkFormat.epoch: epoch = Epoch(try field.readVarint())
             case TabletMarkFormat.flags: flags = Flags(rawValue: try field.readVarint())
             case TabletMarkFormat.chainedHash: chainedHash = try field.readVarint()
+            case TabletMarkFormat.historyGeneration: history.generation = try field.readVarint()
+            case TabletMarkFormat.historyStart: history.start = try field.readVarint()
+            case TabletMarkFormat.historyAddedBytes: history.addedBytes = try field.readVarint()
+            case TabletMarkFormat.historyTrimmedBytes: history.trimmedBytes = try field.readVarint()
+            case TabletMarkFormat.historyOldestTime: history.oldestTime = try field.readVarint()
             default:
                 guard tag % 2 == 1 else { throw .invalid(offset: at, what: "mark tag \(tag)") }
             }

@@ -46,7 +46,7 @@ extension Tablet {
     /// - Throws: `batchTooLong`.
     package func checkLength(_ byteCount: Int) throws(StorageError) {
         // With a log, the batch must fit into one record.
-        let bytesMax = log == nil ? Limits.stagedBytesMax + Limits.stagedCollectionBytesMax : Limits.batchBytesMax
+        let bytesMax = log == nil ? Limits.appliedBytesMax : Limits.batchBytesMax
         guard byteCount <= bytesMax else { throw .batchTooLong(bytes: byteCount, bytesMax: bytesMax) }
     }
 

@@ -122,6 +122,7 @@ extension VersionEdit {
         try check(mark?.appliedIndex, "applied index")
         try check(mark?.appliedTerm, "applied term")
         try check(mark?.revision, "revision")
+        try check(mark?.history.addedBytes, "bytes of history")
         for table in added {
             try check(table.table.number, "table")
             try check(table.table.size, "size")

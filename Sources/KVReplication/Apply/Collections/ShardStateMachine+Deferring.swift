@@ -21,8 +21,8 @@ extension ShardStateMachine {
             (row?.bytes ?? []).withUnsafeBytes { deferWrite($0, row?.kind, row?.expiresAt ?? 0, at: index(of: key)) }
         }
         staged.revision = max(staged.revision, lastID)
-        guard demand.contains(.changes) else { return true }
-        events.append(changes.events)
+        guard !demand.isEmpty else { return true }
+        if demand.contains(.changes) { events.append(changes.events) }
         for (key, row) in changes.keys where row?.kind.firstFieldExpiry ?? 0 != 0 {
             key.withUnsafeBytes { expectExpiry(of: $0, at: row?.kind.firstFieldExpiry ?? 0) }
         }
@@ -123,6 +123,7 @@ extension ShardStateMachine {
         }
         (after.version, after.bytes, after.deferredCapacity) = (staged.revision, start..<start + count, capacity)
         known.values[index] = after
+        recordChange(kind == nil ? .del : .set, known.keys[index].bytes, type: kind?.type ?? .string)
     }
 
     /// Puts the deferred rows and the pages into the batch.

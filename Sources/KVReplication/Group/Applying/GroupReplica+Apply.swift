@@ -20,7 +20,11 @@ extension GroupReplica {
     /// Applies entries in order, up to `applyBytesMax` in one turn so that replies and messages are not delayed.
     private func applyCommitted() {
         var bytes = 0
-        defer { evictOldEntries() }
+        let applied = core.log.applied
+        defer {
+            evictOldEntries()
+            if core.log.applied != applied { reportHistory() }
+        }
         while !pipeline.isPaused, stopReason == nil, !isQuarantined, let entry = pipeline.first {
             guard bytes < settings.applyBytesMax else {
                 host.turnEnd.ask()

@@ -109,6 +109,21 @@ package final class ShardGroupMachine: GroupStateMachine {
         }
     }
 
+    /// One shard as it is now, held for reading on any thread; nil if its data is not here.
+    func pin(_ shard: ShardID) -> PinnedShard<Tablet>? {
+        guard let machine = applier[shard], !machine.isReleased else { return nil }
+        var pinned = machine.pin()
+        pinned.loggedTime = loggedTime
+        return pinned
+    }
+
+    /// Nil if the shard's data is not here.
+    func history(of shard: ShardID) -> ShardHistory? {
+        applier[shard].flatMap { $0.isReleased ? nil : ShardHistory(shard, $0.mark) }
+    }
+
+    var histories: [ShardHistory] { activeTablets.compactMap { history(of: $0.shard) } }
+
     package func apply(
         _ entry: Entry,
         wantsReplies: Bool,

@@ -248,6 +248,7 @@ extension GroupReplica {
         health.reset()
         handover.snapshotInstalled()
         endQuarantine()
+        reportHistory()
         Self.remove(old, store.directory, host.fileSystem)
         host.turnEnd.ask()
     }
