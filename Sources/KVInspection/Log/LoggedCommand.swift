@@ -66,6 +66,8 @@ struct LoggedCommand {
             key = rows.changes.keys.first.map { Array($0.key) } ?? []
             otherKeys = rows.changes.keys.dropFirst().map { Array($0.key) }
             details.append(("pages", .number(UInt64(rows.changes.pages.count))))
+        case .history(let fields):
+            if let order = try? HistoryOrder(fields) { note(order) }
         case .clearDatabases(let databases):
             let numbers = (0..<Database.count).filter { Database($0).map(databases.contains) == true }
             details.append(("databases", .text(numbers.map(String.init).joined(separator: ","))))
@@ -94,6 +96,15 @@ struct LoggedCommand {
         details.append(("collection", .number(orphan.head.id)))
         details.append(("slot", .number(UInt64(orphan.head.slot.rawValue))))
         details.append(("pages", orphan.pages.map { .count($0.count) } ?? .text("all")))
+    }
+
+    private mutating func note(_ order: HistoryOrder) {
+        if case .trim(let revision, _, _) = order.action {
+            details += [("order", .text("trim")), ("through", .number(revision))]
+        } else {
+            details.append(("order", .text("\(order.action)")))
+        }
+        details.append(("generation", .number(order.generation)))
     }
 
     private mutating func note(_ condition: Condition) {

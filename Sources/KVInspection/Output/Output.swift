@@ -168,6 +168,7 @@ package final class Output {
         case .collection(let page):
             "(collection \(page.id), slot \(page.slot.rawValue)) \(page.part)"
                 + (page.part == .head ? "" : " \(page.number)")
+        case .history(let revision): "(history) through revision \(revision)"
         }
     }
 
@@ -182,6 +183,8 @@ package final class Output {
                 ("slot", .number(UInt64(page.slot.rawValue))), ("part", .text("\(page.part)")),
                 ("number", .number(page.number)),
             ]
+        case .history(let revision):
+            [(name, .bytes(stored)), ("system", .flag(true)), ("history", .number(revision))]
         }
     }
 
@@ -190,7 +193,7 @@ package final class Output {
         guard let stored else { return .null }
         switch StoredKey(stored, isRaw: showsRawKeys) {
         case .user(let key), .raw(let key): return .bytes(key)
-        case .system, .collection: return format == .json ? .bytes(stored) : .text(shownKey(stored))
+        case .system, .collection, .history: return format == .json ? .bytes(stored) : .text(shownKey(stored))
         }
     }
 }
@@ -203,6 +206,8 @@ package enum StoredKey: Equatable, Sendable {
     case system([UInt8])
     /// The head or a page of a spread collection.
     case collection(PageKey)
+    /// A row of the history of changes, with its last revision.
+    case history(UInt64)
     /// A key of a tablet that does not stand in a node.
     case raw([UInt8])
 
@@ -211,6 +216,8 @@ package enum StoredKey: Equatable, Sendable {
         switch stored.first {
         case TabletRows.userPrefix where !isRaw: self = .user(Array(stored.dropFirst()))
         case TabletRows.internalPrefix where !isRaw: self = .system(Array(stored.dropFirst()))
+        case HistoryFormat.prefix where !isRaw:
+            self = stored.withUnsafeBytes(HistoryFormat.revision(ofKey:)).map { .history($0) } ?? .raw(stored)
         default:
             let page = isRaw ? nil : stored.withUnsafeBytes { PageKey(rowKey: $0) }
             self = page.map { .collection($0) } ?? .raw(stored)

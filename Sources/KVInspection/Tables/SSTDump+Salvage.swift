@@ -1,4 +1,5 @@
 import KVEnvironment
+import KVReplication
 import KVStandalone
 import KVStorage
 
@@ -28,14 +29,18 @@ extension SSTDump {
                 mark: manifest?.mark ?? TabletMark(),
                 creates: true
             )
-            let mark = tablet.tablet.mark
+            var mark = tablet.tablet.mark
             var merge = SSTableMerge(targets.flatMap(\.inspectors))
             var batch = WriteBatch()
+            // A history with holes must not look complete.
+            mark.restartHistory(in: &batch)
             var bytes = 0
             while let key = merge.next() {
                 guard let entry = key.visible else { continue }
+                let stored = StoredKey(entry.key, isRaw: output.showsRawKeys)
+                if case .history = stored { continue }
                 batch.put(entry.key, entry.value)
-                if case .collection = StoredKey(entry.key, isRaw: output.showsRawKeys) {
+                if case .collection = stored {
                     hasSpreadCollections = true
                 } else {
                     keys += 1

@@ -1,4 +1,5 @@
 package import KVEnvironment
+import KVReplication
 import KVStorage
 
 /// The commands of `sstdump`: each reads tables or tablets and writes its verdict first.
@@ -97,6 +98,12 @@ package struct SSTDump {
             "tablet \(directory): \(Self.count(manifest.tables.count, "table")), \(bytes) bytes, applied index \(mark.appliedIndex)"
                 + " (term \(mark.appliedTerm)), revision \(mark.revision), sequence \(manifest.lastSequence)"
                 + (manifest.isClosed ? ", closed" : ", not closed cleanly")
+        )
+        guard mark.flags.contains(.keepsHistory) else { return }
+        output.row(
+            "history",
+            [("after", .number(mark.history.start)), ("bytes", .number(mark.history.keptBytes))],
+            "history: the changes after revision \(mark.history.start), \(mark.history.keptBytes) bytes"
         )
     }
 

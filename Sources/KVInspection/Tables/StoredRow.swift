@@ -28,6 +28,7 @@ struct StoredRow {
         if case .collection(let page) = key, page.part == .head {
             return ([("owner", .bytes(bytes))], " owner \(keyFormat.show(bytes))")
         }
+        if case .history(let revision) = key { return history(through: revision, listsChanges: false, keyFormat) }
         guard let row = keyRow else { return ([], "") }
         var fields: [(String, JSONValue)] = [("version", .number(row.version))]
         var text = " version \(row.version)"
@@ -51,6 +52,7 @@ struct StoredRow {
     /// The bytes, or the elements of a packed collection; nothing if the elements are in other rows.
     func content(_ keyFormat: KeyFormat) -> (fields: [(String, JSONValue)], text: String) {
         if case .collection(let page) = key, page.part == .head { return ([], "") }
+        if case .history(let revision) = key { return history(through: revision, listsChanges: true, keyFormat) }
         guard case .user(let name) = key, let row = keyRow, row.kind.type != .string else {
             return ([("value", .bytes(bytes))], "  " + keyFormat.show(bytes))
         }
