@@ -133,6 +133,9 @@ extension ControllerCommand {
             bytes.append(ControllerFormat.groupRecovered)
             bytes.append(varint: UInt64(group.rawValue))
             bytes.append(varint: survivor.rawValue)
+        case .retentionSet(let milliseconds, let byteCount, let time):
+            bytes.append(ControllerFormat.retentionSet)
+            for number in [milliseconds, byteCount, time] { bytes.append(varint: number) }
         }
         return bytes
     }
@@ -223,6 +226,9 @@ extension ControllerCommand {
             self = .multiSlotUsed(try reader.readGroup(), atMilliseconds: try reader.readVarint())
         case ControllerFormat.groupRecovered:
             self = .groupRecovered(try reader.readGroup(), survivor: ReplicaID(try reader.readVarint()))
+        case ControllerFormat.retentionSet:
+            let (milliseconds, byteCount) = (try reader.readVarint(), try reader.readVarint())
+            self = .retentionSet(milliseconds: milliseconds, bytes: byteCount, atMilliseconds: try reader.readVarint())
         default: throw .invalid(offset: 0, what: "controller command \(number)")
         }
         try reader.expectEnd()

@@ -82,6 +82,8 @@ package enum ControllerCommand: Sendable, Equatable {
     case shardMoved(ShardID, Epoch, revision: UInt64, chainedHash: UInt64)
     /// A move is over, and the shard stays where it is.
     case moveGivenUp(ShardID, Epoch)
+    /// Sets how much history of changes is kept; two zeros turn the history off.
+    case retentionSet(milliseconds: UInt64, bytes: UInt64, atMilliseconds: UInt64)
     /// Turns placement on for good, or changes the number of replicas.
     case placementOn(replicas: Int)
 
@@ -132,7 +134,7 @@ package enum ControllerCommand: Sendable, Equatable {
     var requiresPlacement: Bool {
         switch self {
         case .initialize, .nodeAnnounced, .nodeAdded, .nodePromoted, .nodeRemoved, .nodeReplaced, .replicasGone,
-            .levelRaised, .groupAdded, .movesPlanned, .shardMoved, .moveGivenUp, .placementOn:
+            .levelRaised, .groupAdded, .movesPlanned, .shardMoved, .moveGivenUp, .placementOn, .retentionSet:
             false
         default: true
         }

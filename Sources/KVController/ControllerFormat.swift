@@ -29,6 +29,7 @@ package enum ControllerFormat {
     static let stateVersionMin: UInt8 = 1
     static let shardsVersion: UInt8 = 1
     static let placementVersion: UInt8 = 1
+    static let changesVersion: UInt8 = 1
     static let initialize: UInt8 = 1
     static let nodeAnnounced: UInt8 = 2
     static let nodeAdded: UInt8 = 3
@@ -59,6 +60,7 @@ package enum ControllerFormat {
     static let shardSettled: UInt8 = 28
     static let multiSlotUsed: UInt8 = 29
     static let groupRecovered: UInt8 = 30
+    static let retentionSet: UInt8 = 31
 
     enum Flag {
         static let hasIncarnation: UInt8 = 1

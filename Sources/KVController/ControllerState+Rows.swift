@@ -1,12 +1,15 @@
 extension ControllerState {
     /// The rows of group 0's tablet that store the state. docs/formats/controller.md
     package enum Row: String {
-        case controller, shards, placement
+        case controller, shards, placement, changes
     }
 
     /// The rows that this state needs, with their bytes.
     package var rows: [(row: Row, bytes: [UInt8])] {
-        let all: [(Row, [UInt8]?)] = [(.controller, encoded), (.shards, encodedShards), (.placement, encodedPlacement)]
+        let all: [(Row, [UInt8]?)] = [
+            (.controller, encoded), (.shards, encodedShards), (.placement, encodedPlacement),
+            (.changes, retention.encoded),
+        ]
         return all.compactMap { row, bytes in bytes.map { (row, $0) } }
     }
 }

@@ -89,6 +89,8 @@ package struct ControllerState: Sendable, Equatable {
     /// The newest formats and messages that the cluster may use.
     package private(set) var featureLevel: UInt32 = 0
 
+    /// How much history of changes the shards keep.
+    package internal(set) var retention = RetentionSetting()
     /// Nil while placement is off; then every group is on every node, and the following fields are empty.
     package internal(set) var placement: PlacementPolicy?
     /// The groups that the placement driver does not move for balance.
@@ -195,6 +197,8 @@ package struct ControllerState: Sendable, Equatable {
         case .shardSettled(let shard, let epoch): settle(shard, epoch)
         case .multiSlotUsed(let group, let milliseconds): noteMultiSlotUse(of: group, at: milliseconds)
         case .groupRecovered(let group, let survivor): recover(group, from: survivor)
+        case .retentionSet(let milliseconds, let bytes, let time):
+            setRetention(milliseconds: milliseconds, bytes: bytes, at: time)
         }
     }
 

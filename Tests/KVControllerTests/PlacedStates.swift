@@ -68,6 +68,7 @@ extension ControllerState {
         var read = try encoded.withUnsafeBytes { try ControllerState($0) }
         try encodedShards?.withUnsafeBytes { try read.takeShards($0) }
         try encodedPlacement?.withUnsafeBytes { try read.takePlacement($0) }
+        try retention.encoded?.withUnsafeBytes { try read.takeRetention($0) }
         return read
     }
 }

@@ -52,11 +52,13 @@ extension Node {
 
     func controllerChanged() {
         noteFeatureLevel()
+        noteRetention()
         // This may close connections, which must not happen while entries are being applied.
         home.execute { [weak self] in
             self?.syncPeers()
             self?.syncGroups()
             self?.retryGate()
+            self?.pursueRetention(trims: false)
         }
         pursueMembershipSoon()
         noteRecoveries()

@@ -9,7 +9,8 @@ extension Node {
         let wanted = messages.wantedEvents
         var demand: EventDemand = wantsKeyEvents ? .changes : []
         if wanted.contains(.new) { demand.insert(.newKeys) }
-        if wanted.contains(.expired) { demand.insert(.expiries) }
+        // The history tells an expiry when the key is removed, which must not wait for the sweeper.
+        if wanted.contains(.expired) || keepsChanges { demand.insert(.expiries) }
         return demand
     }
 

@@ -65,6 +65,7 @@ extension Node {
             storage.maintain(groups, now: clock.monotonicNanoseconds)
             let isGoingOn = !span.isDue(every: 100)
             for group in sortedGroups { group.sweep(on: environment.background, isGoingOn: isGoingOn) }
+            pursueRetention(trims: !isGoingOn)
         }
         initializeController()
         pursueMoves(isTimeToLook: span.isDue(every: 100))

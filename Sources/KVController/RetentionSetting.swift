@@ -1,0 +1,60 @@
+package import KVBase
+
+/// How much of the history of changes the cluster keeps. docs/formats/controller.md
+package struct RetentionSetting: Sendable, Equatable {
+    /// Higher limits would overflow the arithmetic of trims.
+    package static let limitMax: UInt64 = 1 << 60
+
+    /// Grows with every order, so that shards can tell a leader with an outdated view; 0 until the first order.
+    package internal(set) var generation: UInt64 = 0
+    /// Both limits are 0 while no history is kept.
+    package internal(set) var milliseconds: UInt64 = 0
+    package internal(set) var bytes: UInt64 = 0
+
+    package init() {}
+
+    package var isOn: Bool { milliseconds > 0 }
+
+    /// The row `changes`; nil until the first order.
+    package var encoded: [UInt8]? {
+        guard generation > 0 else { return nil }
+        var row = [ControllerFormat.changesVersion]
+        for number in [generation, milliseconds, bytes] { row.append(varint: number) }
+        return row
+    }
+}
+
+extension ControllerState {
+    /// The generation is at least the order's time, so it also passes those of orders that a recovery of group 0 has lost.
+    mutating func setRetention(milliseconds: UInt64, bytes: UInt64, at time: UInt64) -> Outcome {
+        guard featureLevel >= FeatureLevel.changes else {
+            return .refused(
+                "the change stream requires feature level 6, and the cluster has \(featureLevel): upgrade all nodes"
+            )
+        }
+        guard (milliseconds == 0) == (bytes == 0), max(milliseconds, bytes, time) <= RetentionSetting.limitMax else {
+            return .refused("a retention of \(milliseconds) ms and \(bytes) bytes is not possible")
+        }
+        retention.generation = max(retention.generation + 1, time)
+        (retention.milliseconds, retention.bytes) = (milliseconds, bytes)
+        return .applied
+    }
+
+    /// Takes what `RetentionSetting.encoded` gave.
+    ///
+    /// - Throws: `truncated`, `badVarint`, or `invalid` for what no encoder writes.
+    package mutating func takeRetention(_ row: UnsafeRawBufferPointer) throws(DecodingError) {
+        var reader = ByteReader(row)
+        let version = try reader.readByte()
+        guard version == ControllerFormat.changesVersion else {
+            throw .invalid(offset: 0, what: "version \(version) of the retention")
+        }
+        var read = RetentionSetting()
+        read.generation = try reader.readVarint()
+        (read.milliseconds, read.bytes) = (try reader.readVarint(), try reader.readVarint())
+        try reader.expectEnd()
+        guard read.generation > 0, max(read.generation / 2, read.milliseconds, read.bytes) <= RetentionSetting.limitMax
+        else { throw .invalid(offset: 1, what: "a retention beyond its limits") }
+        retention = read
+    }
+}
