@@ -16,7 +16,7 @@ package final class ClientSession: KeyValueService {
         var generation: UInt64 = 0
     }
 
-    private let service: any KeyValueService
+    let service: any KeyValueService
     private let control: AccessControl?
     private let state = Mutex(State())
 
@@ -32,13 +32,13 @@ package final class ClientSession: KeyValueService {
     }
 
     /// What the client is, as far as the service goes.
-    private enum Standing {
+    enum Standing {
         case free
         case locked
         case limited(Principal)
     }
 
-    private var standing: Standing {
+    var standing: Standing {
         guard let control, control.isRequired else { return .free }
         guard let principal = currentPrincipal(control) else { return .locked }
         return principal.isAdministrator ? .free : .limited(principal)
@@ -118,13 +118,13 @@ package final class ClientSession: KeyValueService {
         return currentPrincipal(control)?.name ?? "default"
     }
 
-    private static let lockedError = ServiceError(.unauthenticated, "authentication required")
+    static let lockedError = ServiceError(.unauthenticated, "authentication required")
     package static let deniedError = ServiceError(
         .permissionDenied,
         "this user lacks permission for a key in the request"
     )
 
-    private static func administratorsOnly(_ what: String) -> ServiceError {
+    static func administratorsOnly(_ what: String) -> ServiceError {
         ServiceError(.permissionDenied, "only administrators may \(what)")
     }
 

@@ -4,7 +4,7 @@ import Synchronization
 /// What every edge speaks to.
 ///
 /// Any thread.
-package protocol KeyValueService: AnyObject, Sendable {
+package protocol KeyValueService: ChangeService {
     /// Serves the requests of a batch and hands each one's reply to `sink`, exactly once. The batch is copied from, not kept.
     /// Writes of one batch to one shard take effect in their order; a read sees what was answered before the batch was submitted, and
     /// may or may not see the batch's writes. A write is answered after a majority has it on stable

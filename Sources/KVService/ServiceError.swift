@@ -43,6 +43,12 @@ package struct ServiceError: Error, Equatable, Sendable {
         package static let unavailable = Code(rawValue: "unavailable")
         /// A cursor that this node does not know.
         package static let cursorExpired = Code(rawValue: "cursor_expired")
+        /// The change stream no longer has the changes after a position.
+        package static let compacted = Code(rawValue: "compacted")
+        /// The change stream is turned off.
+        package static let changesOff = Code(rawValue: "changes_off")
+        /// A position in the change stream is malformed, from another cluster, or ahead of the history.
+        package static let badPosition = Code(rawValue: "bad_position")
         /// Nobody proved who asks, or not rightly; nothing was done.
         package static let unauthenticated = Code(rawValue: "unauthenticated")
         /// Who asks may not do this; nothing was done.
@@ -93,5 +99,6 @@ extension ServiceError.Code {
         .badRequest, .tooLarge, .notAnInteger, .notANumber, .outOfRange, .noLeader, .notLeader, .moving, .overloaded,
         .diskFull, .unknownOutcome, .timeout, .corruption, .unavailable, .cursorExpired, .notFound, .conflict,
         .internalError, .unauthenticated, .permissionDenied, .accessConflict, .accessNotFound, .wrongType,
+        .compacted, .changesOff, .badPosition,
     ]
 }

@@ -37,6 +37,7 @@ package final class FakeService: KeyValueService {
         var writes = 0
         var batches = 0
         var isReady = true
+        var changes = FakeChanges()
         /// By session, what each sequence was answered.
         var sessions: [UInt64: [UInt64: FakeReply]] = [:]
         var tokens: [[UInt8]: FakeReply] = [:]
@@ -146,6 +147,7 @@ package final class FakeService: KeyValueService {
             state.held += made
             return []
         }
+        answerWaiters()
         for one in replies { one.reply.hand(to: sink, one.tag) }
     }
 

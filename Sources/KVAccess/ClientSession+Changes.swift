@@ -1,0 +1,53 @@
+package import KVService
+
+// A client hears only of keys that it may read, both when it asks and when the answer is ready.
+
+extension ClientSession {
+    /// Narrows the query to the client's prefixes, and fails with `permissionDenied` if nothing remains.
+    @discardableResult
+    package func changes(_ query: ChangeQuery, completion: @escaping ChangeCompletion) -> ChangeWait {
+        var narrowed = query
+        do throws(ServiceError) {
+            try query.check()
+            narrowed.filter = try readablePart(of: query.filter)
+        } catch {
+            completion(.failure(ChangeFailure(error)))
+            return ChangeWait()
+        }
+        return service.changes(narrowed) { [self, asked = narrowed.filter] result in
+            guard case .success(var page) = result else { return completion(result) }
+            do throws(ServiceError) {
+                let allowed = try readablePart(of: query.filter)
+                if allowed != asked { page.events.removeAll { !allowed.matches($0) } }
+                completion(.success(page))
+            } catch {
+                completion(.failure(ChangeFailure(error)))
+            }
+        }
+    }
+
+    package var keepsChanges: Bool { service.keepsChanges }
+
+    package func changeStatus(completion: @escaping ChangeStatusCompletion) {
+        if isLocked { completion(.failure(Self.lockedError)) } else { service.changeStatus(completion: completion) }
+    }
+
+    package func keepChanges(_ retention: ChangeRetention?, completion: @escaping ChangeStatusCompletion) {
+        guard isAdministrator else {
+            let denied = Self.administratorsOnly("change the retention of the change stream")
+            return completion(.failure(isLocked ? Self.lockedError : denied))
+        }
+        service.keepChanges(retention, completion: completion)
+    }
+
+    private func readablePart(of filter: ChangeFilter) throws(ServiceError) -> ChangeFilter {
+        switch standing {
+        case .free: return filter
+        case .locked: throw Self.lockedError
+        case .limited(let principal):
+            if let part = filter.narrowed(to: principal.readablePrefixes) { return part }
+            let text = "this user may read none of the watched keys; ask an administrator for permission"
+            throw ServiceError(.permissionDenied, text)
+        }
+    }
+}

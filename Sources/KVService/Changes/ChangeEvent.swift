@@ -1,0 +1,71 @@
+package import KVBase
+
+/// One change to one key, or the removal of all keys that a database has in one shard.
+package struct ChangeEvent: Sendable, Equatable {
+    package var shard: ShardID
+    /// The shard's revision after the change; for a write, it is the key's new version.
+    ///
+    /// Revisions of a shard never fall, but they may skip numbers, and several events may share one.
+    package var revision: UInt64
+    package var database: Database
+    /// The key's name in its database; empty for `flush`.
+    package var key: [UInt8]
+    /// `kind.name` is the name in all protocols.
+    package var kind: KeyEvent
+    /// The type of the value after the change; nil if the change left no key.
+    package var type: ValueType?
+    /// The logged time of the change, in milliseconds since 1970.
+    package var time: UInt64
+    /// The string after the change; nil for other types, if it is superseded, and if the query wants no values.
+    package var value: [UInt8]?
+    /// When the key expires, in milliseconds since 1970; 0 for never, if it is superseded, and if the query wants no values.
+    package var expiresAt: UInt64
+    /// Whether the key has changed again, so that a later event follows and this value is gone; false if the query wants no values.
+    package var isSuperseded: Bool
+    /// For `flush`, the slots of the shard: the database's keys in these slots are gone.
+    ///
+    /// Every shard tells its own `flush`.
+    package var slots: ClosedRange<Int>?
+
+    package init(
+        shard: ShardID,
+        revision: UInt64,
+        database: Database = .first,
+        key: [UInt8],
+        kind: KeyEvent,
+        type: ValueType?,
+        time: UInt64,
+        value: [UInt8]? = nil,
+        expiresAt: UInt64 = 0,
+        isSuperseded: Bool = false,
+        slots: ClosedRange<Int>? = nil
+    ) {
+        (self.shard, self.revision, self.database, self.key) = (shard, revision, database, key)
+        (self.kind, self.type, self.time, self.value) = (kind, type, time, value)
+        (self.expiresAt, self.isSuperseded, self.slots) = (expiresAt, isSuperseded, slots)
+    }
+
+    /// Whether the key is gone after the change, whatever its `kind` is.
+    package var isRemoval: Bool { type == nil }
+
+    /// How much of a page's bytes the event takes.
+    package var pageBytes: Int { 32 + key.count + (value?.count ?? 0) }
+}
+
+/// The answer to a `ChangeQuery`.
+package struct ChangePage: Sendable, Equatable {
+    /// The events of each shard, and so of each key, are in order; different shards have no common order.
+    ///
+    /// A page without events tells progress: its position may have moved past changes to other keys.
+    package var events: [ChangeEvent]
+    /// The position after all of these events, for the next query.
+    ///
+    /// Give it to a consumer with or after the page's last event. A consumer that got only a part resumes from the previous position.
+    package var position: ChangePosition
+    /// Whether more changes are known to be waiting, so that the next query returns immediately.
+    package var hasMore: Bool
+
+    package init(events: [ChangeEvent], position: ChangePosition, hasMore: Bool = false) {
+        (self.events, self.position, self.hasMore) = (events, position, hasMore)
+    }
+}

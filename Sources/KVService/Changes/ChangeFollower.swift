@@ -1,0 +1,156 @@
+import Synchronization
+
+/// Reads the change stream for one client, page after page, and retries through a failover.
+///
+/// It reads only when it is asked for a page, so a slow client holds up nobody. Any thread, but one page at a time.
+package final class ChangeFollower: Sendable {
+    /// The time of an edge, in milliseconds.
+    package struct Timer: Sendable {
+        package var now: @Sendable () -> UInt64
+        package var after: @Sendable (_ delay: UInt64, _ body: @escaping @Sendable () -> Void) -> Void
+
+        package init(
+            now: @escaping @Sendable () -> UInt64,
+            after: @escaping @Sendable (_ delay: UInt64, _ body: @escaping @Sendable () -> Void) -> Void
+        ) {
+            (self.now, self.after) = (now, after)
+        }
+
+        /// For edges that run in tasks; code that the simulator runs must not use it.
+        package static let system = Timer(
+            now: { [start = ContinuousClock.now] in UInt64(start.duration(to: .now) / .milliseconds(1)) },
+            after: { delay, body in
+                Task {
+                    // Nobody can cancel this task.
+                    try? await Task.sleep(for: .milliseconds(delay))
+                    body()
+                }
+            }
+        )
+    }
+
+    /// How long retryable errors may last before the client is told, so that it tries another node.
+    package static let patienceMilliseconds: UInt64 = 15_000
+    package static let retryMilliseconds: UInt64 = 200
+
+    private struct State {
+        var query: ChangeQuery
+        /// Whether the last page had more behind it; nil before the first page.
+        var hasMore: Bool?
+        var isStopped = false
+        /// Counts the queries, so that a late `ChangeWait` does not replace that of a newer query.
+        var queryCount = 0
+        var wait: ChangeWait?
+    }
+
+    /// One request for a page, which can take several queries.
+    private struct Attempt {
+        /// How much longer to wait for an event; nil for no limit.
+        var waitLeft: UInt64?
+        var patience: UInt64
+        var failingSince: UInt64?
+        var completion: ChangeService.ChangeCompletion
+    }
+
+    private let service: any ChangeService
+    private let timer: Timer
+    private let state: Mutex<State>
+
+    /// Starts where the query does, and ignores the query's wait.
+    package init(_ service: any ChangeService, _ query: ChangeQuery, timer: Timer = .system) {
+        self.service = service
+        self.timer = timer
+        state = Mutex(State(query: query))
+    }
+
+    package var isStopped: Bool { state.withLock { $0.isStopped } }
+
+    /// Ends the present wait, and keeps later requests from waiting and retrying.
+    package func stop() {
+        let wait = state.withLock { state in
+            state.isStopped = true
+            return state.wait.take()
+        }
+        wait?.end()
+    }
+
+    /// Reads a page for a client that waits up to so long for an event, or without a limit for nil.
+    package func poll(waitMilliseconds wait: UInt64?, completion: @escaping ChangeService.ChangeCompletion) {
+        ask(Attempt(waitLeft: wait, patience: min(wait ?? .max, Self.patienceMilliseconds), completion: completion))
+    }
+
+    package func poll(waitMilliseconds wait: UInt64?) async throws(ChangeFailure) -> ChangePage {
+        try await page { poll(waitMilliseconds: wait, completion: $0) }
+    }
+
+    /// Reads the next page of a stream; a page without events tells progress.
+    ///
+    /// The first page does not wait, so that the client has a position or an error immediately. Neither does a page after one with
+    /// `hasMore`, so that the client learns when it has caught up.
+    package func next() async throws(ChangeFailure) -> ChangePage {
+        let hasMore = state.withLock { $0.hasMore }
+        let wait = hasMore == false ? ChangeLimits.progressMilliseconds : 0
+        let patience = hasMore == nil ? 0 : Self.patienceMilliseconds
+        return try await page { ask(Attempt(waitLeft: wait, patience: patience, completion: $0)) }
+    }
+
+    private func page(
+        _ start: (@escaping ChangeService.ChangeCompletion) -> Void
+    ) async throws(ChangeFailure) -> ChangePage {
+        try await withTaskCancellationHandler {
+            await withCheckedContinuation { continuation in start { continuation.resume(returning: $0) } }
+        } onCancel: {
+            stop()
+        }.get()
+    }
+
+    private func ask(_ attempt: Attempt) {
+        let share = min(attempt.waitLeft ?? .max, ChangeLimits.waitMillisecondsMax)
+        let (query, number, isAnchored) = state.withLock { state in
+            // If a query from `now` failed while it waited, its retry would skip the changes in between.
+            let isAnchored = state.query.start != .now && state.query.start != .oldest
+            // A retry does not wait, so that its success shows that the failure is over.
+            let waits = isAnchored && !state.isStopped && attempt.failingSince == nil
+            state.query.waitMilliseconds = waits ? share : 0
+            state.queryCount += 1
+            return (state.query, state.queryCount, isAnchored)
+        }
+        let wait = service.changes(query) { [self] result in
+            switch result {
+            case .success(let page): take(page, attempt, waited: isAnchored ? share : 0)
+            case .failure(let failure): retry(after: failure, attempt)
+            }
+        }
+        let isStopped = state.withLock { state in
+            if state.queryCount == number, !state.isStopped { state.wait = wait }
+            return state.isStopped
+        }
+        if isStopped { wait.end() }
+    }
+
+    private func take(_ page: ChangePage, _ attempt: Attempt, waited: UInt64) {
+        let isStopped = state.withLock { state in
+            (state.query.start, state.hasMore, state.wait) = (.after(page.position), page.hasMore, nil)
+            return state.isStopped
+        }
+        var attempt = attempt
+        attempt.waitLeft = attempt.waitLeft.map { $0 - waited }
+        attempt.failingSince = nil
+        if isStopped || !page.events.isEmpty || attempt.waitLeft == 0 {
+            attempt.completion(.success(page))
+        } else {
+            ask(attempt)
+        }
+    }
+
+    private func retry(after failure: ChangeFailure, _ attempt: Attempt) {
+        let now = timer.now()
+        let since = attempt.failingSince ?? now
+        guard failure.error.isRetryable, !isStopped, now - since < attempt.patience else {
+            return attempt.completion(.failure(failure))
+        }
+        var attempt = attempt
+        attempt.failingSince = since
+        timer.after(Self.retryMilliseconds) { [self, attempt] in ask(attempt) }
+    }
+}

@@ -1,0 +1,75 @@
+/// Asks for the changes after a position, and waits for some if there are none.
+package struct ChangeQuery: Sendable, Equatable {
+    package enum Start: Sendable, Equatable {
+        /// After every write that was acknowledged before the query, and before every write that begins after its answer.
+        ///
+        /// A stream should ask first without waiting, so that its consumer has a position immediately.
+        case now
+        /// At the oldest change that is kept.
+        case oldest
+        case after(ChangePosition)
+
+        /// Parses the forms that all protocols share: `now` (also `$`), `oldest` (also `0`), or the text of a position.
+        /// - Throws: `badPosition`.
+        package init(parsing text: some StringProtocol) throws(ServiceError) {
+            switch text {
+            case "now", "$": self = .now
+            case "oldest", "0": self = .oldest
+            default: self = .after(try ChangePosition(parsing: text))
+            }
+        }
+    }
+
+    package var filter: ChangeFilter
+    package var start: Start
+    /// How many events the page should have at most; it is clamped to 1 … `ChangeLimits.pageEventsMax`.
+    ///
+    /// Events that share a revision stay together, so a page can be slightly longer.
+    package var limit: Int
+    /// How long to wait for a matching change, up to `ChangeLimits.waitMillisecondsMax`; with 0, nothing waits.
+    package var waitMilliseconds: UInt64
+    /// Whether events carry `value`, `expiresAt` and `isSuperseded`.
+    package var wantsValues: Bool
+
+    package init(
+        _ filter: ChangeFilter = ChangeFilter(),
+        from start: Start = .now,
+        limit: Int = ChangeLimits.pageEventsDefault,
+        waitMilliseconds: UInt64 = 0,
+        wantsValues: Bool = true
+    ) {
+        (self.filter, self.start, self.limit) = (filter, start, limit)
+        (self.waitMilliseconds, self.wantsValues) = (waitMilliseconds, wantsValues)
+    }
+
+    /// Checks the size of the filter; the service does that for every query.
+    /// - Throws: `tooLarge`.
+    package func check() throws(ServiceError) {
+        let names = filter.keys + filter.prefixes
+        let bytes = names.reduce(0) { $0 + $1.count }
+        guard names.count > ChangeLimits.namesMax || bytes > ChangeLimits.nameBytesMax else { return }
+        throw ServiceError(
+            .tooLarge,
+            "a watch has \(names.count) keys and prefixes of \(bytes) bytes, but the limit is \(ChangeLimits.namesMax) of "
+                + "\(ChangeLimits.nameBytesMax) bytes in all; watch a common prefix instead"
+        )
+    }
+}
+
+/// The bounds of the change stream.
+package enum ChangeLimits {
+    package static let pageEventsDefault = 1_000
+    package static let pageEventsMax = 10_000
+    /// A page ends with the event that reaches this many bytes.
+    package static let pageBytesMax = 1 << 20
+    /// The wait of a stream's queries, and so the interval at which an idle stream tells progress.
+    package static let progressMilliseconds: UInt64 = 10_000
+    /// The longest wait of one query; a caller that wants to wait longer asks again from the page's position.
+    package static let waitMillisecondsMax: UInt64 = 60_000
+    /// How many keys and prefixes a filter may have together.
+    package static let namesMax = 256
+    /// How many bytes they may have together.
+    package static let nameBytesMax = 128 << 10
+    /// How many queries may be open at one node; further ones get `overloaded`.
+    package static let queriesMax = 10_000
+}
