@@ -38,7 +38,10 @@ package final class Node: KeyValueService, @unchecked Sendable {
     /// The cluster's feature level, and its shard map if it has several data groups, for other threads.
     let clusterLevel = Atomic<UInt8>(0)
     let dividedMap = Mutex<ShardMap?>(nil)
+    /// Whether the change stream is on, for other threads.
+    let isKeepingChanges = Atomic(false)
     var waits = Waits()
+    var changeFeed = ChangeFeed()
     var proxies: OutgoingProxies
     var remote: RemoteGroups
     var repliesReady: [IncomingProxy] = []
@@ -54,6 +57,8 @@ package final class Node: KeyValueService, @unchecked Sendable {
     var shutdown = Shutdown()
     var duties = ControllerDuties()
     var health = HealthReports()
+    var pulses = PulseRounds()
+    var readProcess: (@Sendable () -> NodePulse.Process)?
     var takeovers: [GroupID: PendingTakeover] = [:]
 
     /// The users and their permissions, for the protocol servers.
@@ -112,6 +117,7 @@ package final class Node: KeyValueService, @unchecked Sendable {
         peers = Peers(idleNanoseconds: settings.peerIdleNanoseconds)
         access = AccessControl(isDemanded: settings.demandsAuthentication)
         noteFeatureLevel()
+        noteRetention()
         if let position = parts.recovered.tornTail {
             log.warning("truncated a torn write at the end of the log", metadata: ["at": "\(position)"])
         }

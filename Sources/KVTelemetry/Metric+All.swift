@@ -33,6 +33,8 @@ extension Metric {
         .keys, .dataBytes, .orphanedBytes, .orphansFoundTotal, .leaderScriptsTotal, .blockedClients,
         .subscriptions, .messagesPublishedTotal, .messagesDeliveredTotal, .messageQueueBytes, .messageQueueDropsTotal,
         .trackedKeys, .invalidationsTotal,
+        .watches, .watchCompactedTotal, .watchEventsTotal, .watchReadsTotal, .watchTailBytes,
+        .historyBytes, .historyOldestTime, .historyTrimsTotal,
         .diskFreeBytes, .diskSizeBytes, .memoryLimitBytes, .processMaxDescriptors, .processThreads,
         .processVirtualBytes, .droppedTotal,
     ]

@@ -22,6 +22,7 @@ final class NodeMetrics: Sendable {
         .raftIsLeader, .raftLeaderID, .raftCommittedIndex, .raftAppliedIndex, .raftLogSize, .raftLogBytes,
         .raftElectionsTotal, .raftLeaderChangesTotal, .raftMessagesRefusedTotal, .raftLeaseReadsTotal,
         .writeStallSecondsTotal, .keys, .dataBytes, .orphanedBytes, .orphansFoundTotal, .leaderScriptsTotal,
+        .historyBytes, .historyOldestTime, .historyTrimsTotal,
     ]
 
     private let last = Mutex<Last?>(nil)
@@ -60,6 +61,15 @@ final class NodeMetrics: Sendable {
         showRequests(node, in: registry)
         showStorage(node, in: registry)
         showPlacement(node, in: registry)
+        showWatches(node.changes, in: registry)
+    }
+
+    private func showWatches(_ counts: ChangeCounts, in registry: MetricRegistry) {
+        registry.gauge(.watches).set(Double(counts.openQueries))
+        registry.gauge(.watchTailBytes).set(Double(counts.tailBytes))
+        registry.counter(.watchEventsTotal).set(counts.events)
+        registry.counter(.watchReadsTotal).set(counts.reads)
+        registry.counter(.watchCompactedTotal).set(counts.compacted)
     }
 
     private func showPlacement(_ node: NodeMeasurements, in registry: MetricRegistry) {
@@ -117,6 +127,11 @@ final class NodeMetrics: Sendable {
         registry.counter(.writeStallSecondsTotal, id).set(group.stalledNanoseconds)
         registry.counter(.leaderScriptsTotal, id).set(group.programs)
         registry.counter(.orphansFoundTotal, id).set(group.orphans)
+        if let history = group.history {
+            registry.gauge(.historyBytes, id).set(Double(history.bytes))
+            registry.counter(.historyTrimsTotal, id).set(history.trims)
+            if let time = history.oldestTime { registry.gauge(.historyOldestTime, id).set(Double(time) / 1_000) }
+        }
         guard let counts = group.keyCounts else { return }
         registry.gauge(.orphanedBytes, id).set(Double(counts.orphanedBytes))
         for type in ValueType.allCases {

@@ -16,8 +16,12 @@ enum CallTargets {
         roundTrip(payload, SurvivingReplica.init(decoding:), \.encoded)
         roundTrip(payload, NodeReport.init(decoding:), \.encoded)
         roundTrip(payload, ClusterPlacement.init(decoding:), \.encoded)
+        roundTrip(payload, NodePulse.init(decoding:), \.encoded)
         roundTrip(payload, WaitOrder.init(decoding:), \.encoded)
         roundTrip(payload, WaitAnswer.init(decoding:), \.encoded)
+        roundTrip(payload, HistoryReport.init(decoding:), \.encoded)
+        roundTrip(payload, ChangeRead.init(decoding:), \.encoded)
+        roundTrip(payload, [ShardChanges].init(decoding:), \.encoded)
         consume(try? LeadershipRequest(decoding: payload))
         consume(try? Introduction(decoding: payload))
         receiveMessages(payload)
@@ -34,8 +38,8 @@ enum CallTargets {
             LeaderClaims([GroupID(1): 2, GroupID(3): 400]).encoded,
             ShardQuery(scan: ScanRequest(start: [1], end: [2]), consistency: .linearizable, shards: shards).encoded,
             ShardFindings(shards, page: ScanPage(rows: [row, row], hasMore: true)).encoded,
-            messageSeed(),
-        ] + placementSeeds() + waitSeeds()
+            messageSeed(), [7, 3, 7, 10, 20, 100, 5],
+        ] + placementSeeds() + waitSeeds() + ChangeFeedTargets.callSeeds()
     }
 
     /// Whatever a peer has sent, the hub must be empty again once that peer is gone.
@@ -89,7 +93,11 @@ enum CallTargets {
         status.steps = [PlacementStep(.move, GroupID(1), from: NodeID(1), to: NodeID(2))]
         status.goals = [.init(.zones, isMet: true, "ok")]
         status.waiting = [.init(.bytes, isBlocked: false, "later")]
-        return [report.encoded, status.encoded]
+        var pulse = NodePulse()
+        pulse.process.latencyCounts = [1, 300]
+        pulse.alarms = [.init(name: "disk_low", text: "free some space")]
+        pulse.slowRequests = [.init(finishedAt: 1, operation: "put", key: "k", microseconds: 2, stage: "sync")]
+        return [report.encoded, status.encoded, pulse.encoded]
     }
 
     /// If the payload decodes, the value must survive being encoded and decoded again.

@@ -29,6 +29,14 @@ enum PeerTopic: UInt32 {
     case withdraw = 41
     /// A count by database over some shards.
     case census = 60
+    /// A read of some shards' changes.
+    case changes = 70
+    /// A question for the extent of the histories of changes that a node holds.
+    case histories = 78
+    /// An order to the leader of group 0 to set the retention of changes.
+    case retention = 79
+    /// A question for a node's health and counters, for the console.
+    case pulse = 80
 }
 
 extension PeerTopic {
@@ -47,12 +55,16 @@ extension Node {
         switch topic {
         case .leaders: noteClaims(try LeaderClaims(decoding: payload), of: node)
         case .shardQuery, .census: readAvailableShards(try ShardQuery(decoding: payload)) { reply($0.map(\.encoded)) }
+        case .changes: readChanges(try ChangeRead(decoding: payload)) { reply($0.map(\.encoded)) }
         case .messages: messageLinks.receive(payload, from: node, reply: reply)
         case .fact: try proposeFact(payload)
         case .leadership: handOverIfFit(try LeadershipRequest(decoding: payload))
         case .introduction: meet(try Introduction(decoding: payload))
+        case .pulse: reply(.success(makePulse().encoded))
         case .report: reply(.success(makeReport().encoded))
         case .placement: describePlacement(reply: reply)
+        case .histories: reply(.success(historyReport.encoded))
+        case .retention: try orderRetention(payload, reply: reply)
         case .wait: takeWait(try WaitOrder(decoding: payload), from: node, reply: reply)
         case .withdraw: try withdrawWait(payload)
         case .survivingReplica: reply(.success(try describeSurvivor(payload)))

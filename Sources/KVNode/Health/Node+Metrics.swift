@@ -33,6 +33,7 @@ extension Node {
         found.featureLevel = clusterFeatureLevel
         found.moves = (controller.state.moves.count, moving.finishedCount, moving.givenUpCount)
         found.placement = placing.numbers
+        found.changes = changeFeed.measured
         found.multiSlotRequests = remote.multiSlotRequests.values.reduce(0, +)
         found.queues.leader = parked.count(.leader)
         found.queues.proxied = proxies.count
@@ -58,7 +59,8 @@ extension Node {
                 stalledNanoseconds: group.stalledTicks * settings.group.tickNanoseconds,
                 programs: group.programsRun,
                 orphans: group.orphansFound,
-                keyCounts: group.keyCounts
+                keyCounts: group.keyCounts,
+                history: group.historyNumbers
             )
         )
         let queues = group.queues

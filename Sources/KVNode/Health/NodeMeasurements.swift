@@ -26,6 +26,8 @@ package struct NodeMeasurements: Sendable {
         package var orphans: UInt64
         /// The group's keys by type; nil unless this replica leads and has counted them.
         package var keyCounts: KeyCounts?
+        /// The history of changes of its shards; nil if they keep none.
+        package var history: HistoryNumbers?
     }
 
     /// One shard's tablet.
@@ -126,6 +128,8 @@ package struct NodeMeasurements: Sendable {
     package var placement = Placement()
     /// The atomic requests over several slots that this node served as a leader.
     package var multiSlotRequests: UInt64 = 0
+    /// The consumers of the change stream.
+    package var changes = ChangeCounts()
     /// The alarms that stand.
     package var alarms: Set<NodeAlarm>
     /// The groups, by id.

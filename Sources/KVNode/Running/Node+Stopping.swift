@@ -47,6 +47,7 @@ extension Node {
             }
             for client in blockedClients { client.abandon(because: stoppingError) }
             dismissMisplacedWaiters()
+            endWatches(with: stoppingError)
             drain(until: clock.monotonicNanoseconds + Self.drainNanosecondsMax, completion)
         }
     }

@@ -37,9 +37,7 @@ extension Node {
         _ completion: @escaping FindingsCompletion
     ) {
         onHome { [self] in
-            let shards = (0..<shardMap.shardCount).map { ShardID(UInt32($0)) }.filter {
-                slots?.overlaps(shardMap.slots(of: $0)) ?? true
-            }
+            let shards = allShards.filter { slots?.overlaps(shardMap.slots(of: $0)) ?? true }
             let query = ShardQuery(scan: scan, consistency: consistency, shards: shards, censusPrefix: censusPrefix)
             guard remote.isPlaced else { return read(query, pinAllShards, completion) }
             ScatteredQuery(query, at: self, completion).beginRound()

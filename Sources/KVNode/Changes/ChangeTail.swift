@@ -1,0 +1,49 @@
+import DequeModule
+import KVService
+
+/// The latest changes of one shard, without values, as this node's watches share them.
+///
+/// It has every change after `start` through `head`. It only needs to bridge the moment between two queries of one watch.
+struct ChangeTail {
+    private struct Batch {
+        let through: UInt64
+        let events: [ChangeEvent]
+        let bytes: Int
+    }
+
+    private(set) var start: UInt64
+    private(set) var head: UInt64
+    private(set) var bytes = 0
+    /// When the last read began that was linearizable and succeeded.
+    var confirmedAt: UInt64
+    private var batches: Deque<Batch> = []
+
+    init(at revision: UInt64, confirmedAt: UInt64) {
+        (start, head, self.confirmedAt) = (revision, revision, confirmedAt)
+    }
+
+    /// Adds all changes after `head` through a revision, and forgets the oldest beyond `bytesMax`.
+    mutating func append(_ events: [ChangeEvent], through: UInt64, bytesMax: Int) {
+        head = max(head, through)
+        guard !events.isEmpty else { return }
+        let size = events.reduce(0) { $0 + MemoryLayout<ChangeEvent>.stride + $1.pageBytes }
+        batches.append(Batch(through: through, events: events, bytes: size))
+        bytes += size
+        while bytes > bytesMax, let oldest = batches.popFirst() {
+            start = oldest.through
+            bytes -= oldest.bytes
+        }
+    }
+
+    /// The latest revision through which nothing after `revision` matches; it is `revision` if the tail cannot tell.
+    func skip(from revision: UInt64, for filter: ChangeFilter) -> UInt64 {
+        guard revision >= start, revision < head else { return revision }
+        let first = batches.lastIndex { $0.through <= revision }.map { $0 + 1 } ?? 0
+        for batch in batches[first...] {
+            if let match = batch.events.first(where: { $0.revision > revision && filter.matches($0) }) {
+                return match.revision - 1
+            }
+        }
+        return head
+    }
+}

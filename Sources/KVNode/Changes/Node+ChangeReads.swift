@@ -1,0 +1,122 @@
+import KVBase
+package import KVReplication
+import KVService
+import KVStorage
+
+// Runs a `ChangeRead`, from this node or a peer, on the local replicas.
+
+extension Node {
+    /// Takes the parts of the shards that this node can serve now, on any thread.
+    typealias ChangesReply = @Sendable (Result<[ShardChanges], ServiceError>) -> Void
+
+    func readChanges(_ read: ChangeRead, _ reply: @escaping ChangesReply) {
+        if let retirement { return reply(.failure(retirement)) }
+        let known = read.shards.filter { $0.rawValue < shardMap.shardCount }
+        let owners = Set(known.map { shardMap.owner(of: $0).group }).sorted().compactMap { groups[$0] }.filter(mayRead)
+        // A replica that seems to be behind must catch up before it can tell that a position is wrong, or the stream off.
+        let isBehind = served(read, by: owners).contains { !$0.history.isOn || $0.history.revision < $0.start.reached }
+        guard read.isLinearizable || isBehind else { return holdWhileQuiet(read, at: owners, reply) }
+        ParallelBarriers.wait(for: owners, nanoseconds: settings.leaderWaitNanoseconds, on: home) {
+            [self] passed, failure in
+            if let failure, passed.isEmpty { reply(.failure(failure)) } else { holdWhileQuiet(read, at: passed, reply) }
+        }
+    }
+
+    package func historyChanged(_ group: GroupReplica) {
+        guard !changeFeed.held.isEmpty else { return }
+        for id in changeFeed.held.filter({ $0.value.group == group.id }).keys.sorted() { resumeHeldRead(id) }
+    }
+
+    func resumeHeldRead(_ id: UInt64) {
+        guard let held = changeFeed.held.removeValue(forKey: id) else { return }
+        held.timer.cancel()
+        held.resume()
+    }
+
+    private struct ServedShard {
+        let start: ChangeRead.Start
+        let group: GroupReplica
+        let history: ShardHistory
+    }
+
+    /// A frozen tablet is left out, because its successor may have later changes.
+    private func served(_ read: ChangeRead, by replicas: [GroupReplica]) -> [ServedShard] {
+        read.starts.compactMap { start in
+            guard start.shard.rawValue < shardMap.shardCount,
+                let group = replicas.first(where: { $0.id == shardMap.owner(of: start.shard).group }), mayRead(group),
+                let history = group.history(of: start.shard), !history.isFrozen
+            else { return nil }
+            return ServedShard(start: start, group: group, history: history)
+        }
+    }
+
+    /// Answers when there may be something to tell.
+    private func holdWhileQuiet(_ read: ChangeRead, at replicas: [GroupReplica], _ reply: @escaping ChangesReply) {
+        let quiet = served(read, by: replicas).count { $0.history.isOn && $0.history.revision == $0.start.after }
+        guard read.holdMilliseconds > 0, replicas.count == 1, quiet == read.starts.count else {
+            return readHistories(read, from: replicas, reply)
+        }
+        let id = changeFeed.makeID()
+        let timer = home.schedule(afterNanoseconds: read.holdMilliseconds * 1_000_000) { [weak self] in
+            self?.resumeHeldRead(id)
+        }
+        changeFeed.held[id] = ChangeFeed.HeldRead(group: replicas[0].id, timer: timer) { [weak self] in
+            self?.readHistories(read, from: replicas, reply)
+        }
+    }
+
+    private func readHistories(_ read: ChangeRead, from replicas: [GroupReplica], _ reply: @escaping ChangesReply) {
+        let all = served(read, by: replicas)
+        // While the shards are still starting their histories, the caller asks again.
+        let shards = all.filter(\.history.isOn)
+        guard shards.count == all.count || keepsChanges else { return reply(.failure(.changesOff)) }
+        let ends = shards.map {
+            ShardChanges(
+                shard: $0.start.shard,
+                floor: $0.history.oldest,
+                newest: $0.history.revision,
+                through: $0.start.after
+            )
+        }
+        let jobs = shards.enumerated().compactMap { index, shard -> HistoryJob? in
+            guard read.eventsMax > 0, shard.start.after < shard.history.revision,
+                let pinned = shard.group.pinHistory(of: shard.start.shard)
+            else { return nil }
+            return HistoryJob(index: index, pinned: pinned, slots: ClosedRange(shardMap.slots(of: shard.start.shard)))
+        }
+        guard !jobs.isEmpty else { return reply(.success(ends)) }
+        environment.scanners.submit {
+            var (parts, budget) = (ends, HistoryBudget(events: 0, bytes: read.bytesMax))
+            do {
+                for job in jobs { try job.run(read, into: &parts[job.index], budget: &budget) }
+                reply(.success(parts))
+            } catch {
+                reply(.failure(ServiceError(.corruption, "the changes of a tablet cannot be read: \(error)")))
+            }
+        }
+    }
+}
+
+/// The reading of one shard's history, for a worker.
+private struct HistoryJob: Sendable {
+    /// The shard's place in the answer.
+    let index: Int
+    let pinned: PinnedHistory<Tablet>
+    let slots: ClosedRange<Int>
+
+    func run(_ read: ChangeRead, into part: inout ShardChanges, budget: inout HistoryBudget) throws {
+        budget.events = read.eventsMax
+        let found = try pinned.changes(
+            after: part.through,
+            matching: read.filter,
+            wantsValues: read.wantsValues,
+            slots: slots,
+            budget: &budget
+        )
+        switch found {
+        case .events(let events, let through, _): (part.events, part.through) = (events, through)
+        case .compacted: part.isCompacted = true
+        case .notApplied: break
+        }
+    }
+}

@@ -1,0 +1,208 @@
+import KVBase
+import KVEnvironment
+import KVService
+
+/// One `ChangeQuery` from its arrival at a node to its answer.
+///
+/// The query skips whatever the tails show to be of no interest, and reads the rest from replicas. When nothing is left to read,
+/// it waits. While it waits, no change in a tail after its position matches, so the tails' heads are its position.
+///
+/// SENDABLE: touched on the home scheduler only.
+final class OpenChangeQuery: @unchecked Sendable {
+    private enum Phase { case new, working, waiting, answered }
+
+    /// An empty page claims that nothing has changed, so it needs tails that were confirmed within this time.
+    private static let staleNanosecondsMax: UInt64 = 3_000_000_000
+    /// Once a page has events, it gets at most this many reads, in which busy shards use the shares of quiet ones.
+    private static let fillingReadsMax = 3
+
+    private(set) var id: UInt64 = 0
+    /// The shards that can have a matching key; the others keep their place in the position.
+    private(set) var shards: [ShardID] = []
+    private let node: Node
+    private let query: ChangeQuery
+    private let completion: ChangeService.ChangeCompletion
+    private var phase = Phase.new
+    private var draft: PageDraft
+    /// The revision that each shard had when this query last read it.
+    private var newest: [ShardID: UInt64] = [:]
+    private var fillingReads = 0
+    private var timer: (any ScheduledJob)?
+    private var isTimeUp: Bool
+    /// Whether the caller has ended the wait.
+    private var isEnded = false
+    /// Whether all shards were read linearizably after the time was up.
+    private var isConfirmed = false
+
+    var filter: ChangeFilter { query.filter }
+    var mayWait: Bool { query.waitMilliseconds > 0 }
+
+    init(_ query: ChangeQuery, at node: Node, _ completion: @escaping ChangeService.ChangeCompletion) {
+        (self.query, self.node, self.completion) = (query, node, completion)
+        draft = PageDraft(from: ChangePosition(cluster: node.identity.cluster, revisions: []), limit: query.limit)
+        isTimeUp = query.waitMilliseconds == 0
+    }
+
+    /// Starts the query, which the node has checked and counted as open.
+    func begin(id: UInt64) {
+        (self.id, phase, shards) = (id, .working, node.shards(matching: filter))
+        if mayWait {
+            let wait = min(query.waitMilliseconds, ChangeLimits.waitMillisecondsMax)
+            timer = node.home.schedule(afterNanoseconds: wait * 1_000_000) { [weak self] in
+                self?.endWait(byCaller: false)
+            }
+        }
+        if case .after(let position) = query.start {
+            draft.position = position
+            return proceed()
+        }
+        readEnds { [self] oldest, now in
+            draft.position = query.start == .now ? now : oldest
+            for shard in shards { newest[shard] = now[shard] }
+            if query.start == .now, isTimeUp { answer(hasMore: false) } else { proceed() }
+        }
+    }
+
+    func endWait(byCaller: Bool) {
+        isTimeUp = true
+        if byCaller { isEnded = true }
+        if wake() { proceed() }
+    }
+
+    /// Stops waiting, and returns false if the query was not waiting; otherwise, call `proceed` or `fail` next.
+    func wake() -> Bool {
+        guard phase == .waiting else { return false }
+        phase = .working
+        node.changeFeed.waiting.remove(id, filter)
+        for shard in shards {
+            draft.position[shard] = max(draft.position[shard], node.changeFeed.tails[shard]?.head ?? 0)
+        }
+        return true
+    }
+
+    /// Reads, waits or answers.
+    func proceed() {
+        guard phase == .working else { return }
+        let behind = skipQuietChanges()
+        if !draft.events.isEmpty {
+            fillingReads += 1
+            let known = behind.filter { draft.position[$0] < reached($0) }
+            let isDone = known.isEmpty || draft.isFull || fillingReads >= Self.fillingReadsMax || isEnded
+            return isDone ? answer(hasMore: !known.isEmpty) : read(known)
+        }
+        if isEnded || isConfirmed { return answer(hasMore: behind.contains { draft.position[$0] < reached($0) }) }
+        if isTimeUp {
+            guard mayWait, behind.isEmpty, areTailsFresh else { return read(shards, isLinearizable: true) }
+            return answer(hasMore: false)
+        }
+        guard behind.isEmpty else { return read(behind) }
+        phase = .waiting
+        node.changeFeed.waiting.add(id, filter)
+        if node.changeFeed.rounds.isEmpty { node.followChanges() }
+    }
+
+    func fail(_ failure: ChangeFailure) { finish(.failure(failure)) }
+
+    // MARK: Deciding
+
+    /// Moves the position along the tails, and returns the shards that must be read from a replica.
+    private func skipQuietChanges() -> [ShardID] {
+        shards.filter { shard in
+            if let tail = node.changeFeed.tails[shard] {
+                draft.position[shard] = tail.skip(from: draft.position[shard], for: filter)
+                if draft.position[shard] == tail.head { return draft.position[shard] < reached(shard) }
+            }
+            // A position that neither a tail nor a replica has shown may be compacted, or from the future.
+            return newest[shard] == nil || draft.position[shard] < reached(shard)
+        }
+    }
+
+    private func reached(_ shard: ShardID) -> UInt64 {
+        max(newest[shard] ?? 0, node.changeFeed.tails[shard]?.head ?? 0)
+    }
+
+    private var areTailsFresh: Bool {
+        let now = node.clock.monotonicNanoseconds
+        return shards.allSatisfy { shard in
+            node.changeFeed.tails[shard].map { now - $0.confirmedAt < Self.staleNanosecondsMax } ?? false
+        }
+    }
+
+    // MARK: Reading
+
+    private func read(_ wanted: [ShardID], isLinearizable: Bool = false) {
+        let starts = wanted.map {
+            ChangeRead.Start(shard: $0, after: draft.position[$0], reached: max(draft.position[$0], reached($0)))
+        }
+        let read = ChangeRead(
+            starts: starts.rotated(by: draft.position.revisions.reduce(0, &+)),
+            filter: filter,
+            eventsMax: (draft.eventsLeft + wanted.count - 1) / wanted.count,
+            bytesMax: draft.bytesLeft,
+            wantsValues: query.wantsValues,
+            isLinearizable: isLinearizable
+        )
+        fetch(read) { [self] found in
+            if isLinearizable { isConfirmed = true }
+            take(read.shards.compactMap { found[$0] })
+        }
+    }
+
+    private func take(_ parts: [ShardChanges]) {
+        if parts.contains(where: { draft.position[$0.shard] > $0.newest }) { return stop(for: .futurePosition) }
+        let lost = parts.filter(\.isCompacted)
+        guard lost.isEmpty || (query.start == .oldest && draft.events.isEmpty) else {
+            guard draft.events.isEmpty else { return answer(hasMore: true) }
+            return readEnds { [self] oldest, _ in fail(.compacted(oldest: oldest)) }
+        }
+        for part in lost { draft.position[part.shard] = part.floor }
+        for part in parts {
+            newest[part.shard] = part.newest
+            draft.add(part)
+        }
+        proceed()
+    }
+
+    private func readEnds(_ next: @escaping @Sendable (_ oldest: ChangePosition, _ now: ChangePosition) -> Void) {
+        let all = node.allShards
+        fetch(ChangeRead(starts: all.map { .init(shard: $0) }, isLinearizable: true)) {
+            [cluster = node.identity.cluster] found in
+            let parts = all.compactMap { found[$0] }
+            next(
+                ChangePosition(cluster: cluster, revisions: parts.map(\.floor)),
+                ChangePosition(cluster: cluster, revisions: parts.map(\.newest))
+            )
+        }
+    }
+
+    private func fetch(_ read: ChangeRead, _ next: @escaping @Sendable ([ShardID: ShardChanges]) -> Void) {
+        node.changeFeed.counts.reads += 1
+        ChangeFetch.run(read, at: node) { [self] result in
+            guard phase == .working else { return }
+            do throws(ServiceError) { next(try result.get()) } catch { stop(for: error) }
+        }
+    }
+
+    // MARK: Answering
+
+    /// Events that were already read are delivered; the next query meets the error again.
+    private func stop(for error: ServiceError) {
+        if draft.events.isEmpty { fail(ChangeFailure(error)) } else { answer(hasMore: true) }
+    }
+
+    private func answer(hasMore: Bool) {
+        node.changeFeed.counts.events += UInt64(draft.events.count)
+        finish(.success(ChangePage(events: draft.events, position: draft.position, hasMore: hasMore)))
+    }
+
+    private func finish(_ result: Result<ChangePage, ChangeFailure>) {
+        guard phase != .answered else { return }
+        _ = wake()
+        phase = .answered
+        timer.take()?.cancel()
+        node.changeFeed.queries[id] = nil
+        if mayWait { node.changeFeed.wantedAt = node.clock.monotonicNanoseconds }
+        if case .failure(let failure) = result, failure.oldest != nil { node.changeFeed.counts.compacted += 1 }
+        completion(result)
+    }
+}

@@ -1,0 +1,31 @@
+import KVBase
+import KVService
+
+/// A page that is being filled from the answers of shards, with the position that belongs to it.
+struct PageDraft {
+    var position: ChangePosition
+    private(set) var events: [ChangeEvent] = []
+    private(set) var eventsLeft: Int
+    private(set) var bytesLeft = ChangeLimits.pageBytesMax
+
+    init(from position: ChangePosition, limit: Int) {
+        self.position = position
+        eventsLeft = min(max(limit, 1), ChangeLimits.pageEventsMax)
+    }
+
+    var isFull: Bool { eventsLeft <= 0 || bytesLeft <= 0 }
+
+    /// Takes as many of a shard's events as fit, and moves the position past them; events of one revision stay together.
+    mutating func add(_ part: ShardChanges) {
+        for event in part.events {
+            guard !isFull || (event.revision == position[part.shard] && events.last?.shard == part.shard) else {
+                return
+            }
+            events.append(event)
+            position[part.shard] = event.revision
+            eventsLeft -= 1
+            bytesLeft -= event.pageBytes
+        }
+        position[part.shard] = max(position[part.shard], part.through)
+    }
+}
