@@ -68,7 +68,7 @@ extension KVClient {
                 failure = error
             }
         }
-        guard let ownView else { throw failure.namingOldVersion }
+        guard let ownView else { throw failure.namingOldVersion(without: "placement") }
         return ownView
     }
 
@@ -104,16 +104,8 @@ extension KVClient {
         } catch ClientError.unknownOutcome(let reason) where isReadOnly {
             throw .unavailable(reason)
         } catch {
-            throw (error as? ClientError)?.namingOldVersion
+            throw (error as? ClientError)?.namingOldVersion(without: "placement")
                 ?? .protocolViolation("cannot parse the placement plan: \(error)")
         }
-    }
-}
-
-extension ClientError {
-    /// Explains the answer of a node that does not know the routes of placement.
-    fileprivate var namingOldVersion: ClientError {
-        guard case .httpStatus(404, let message) = self, message.contains("unknown path") else { return self }
-        return .httpStatus(404, message: "not_found: the node runs a version without placement; upgrade all nodes")
     }
 }

@@ -36,6 +36,12 @@ extension ClientError {
     static let noHTTPEndpoint = ClientError.invalidArgument(
         "this request needs HTTP, but no HTTP endpoint was given; set httpEndpoints (kvctl: --http-endpoints)"
     )
+
+    /// Explains the answer of a node that does not know the routes of a feature.
+    func namingOldVersion(without feature: String) -> ClientError {
+        guard case .httpStatus(404, let message) = self, message.contains("unknown path") else { return self }
+        return .httpStatus(404, message: "not_found: the node runs a version without \(feature); upgrade all nodes")
+    }
 }
 
 extension ClientError: CustomStringConvertible {

@@ -15,6 +15,8 @@ enum ClientLimits {
     /// The longest HTTP body read, in bytes: a listing page ends after about 4 MiB of keys and values, which base64 and
     /// the text form beside it grow by 1.4 + 6 (a control byte is six characters of JSON) in the worst case.
     static let httpBodyBytesMax = 64 * 1024 * 1024
+    /// The most change streams that wait at one node; a node accepts no more either.
+    static let watchesMax = 10_000
     /// The longest record of an import, in bytes of input: a greatest key and value as base64, and their names.
     static let recordBytesMax = (Limits.valueBytesMax + Limits.keyBytesMax) / 3 * 4 + 64 * 1024
     /// The most records between the first unacknowledged one and the last sent, so that what an import remembers is bounded

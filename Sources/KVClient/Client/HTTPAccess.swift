@@ -22,7 +22,8 @@ final class HTTPAccess: Sendable {
     private let authorization: String?
     private let health = Mutex(EndpointHealth())
 
-    init(_ configuration: KVClient.Configuration) {
+    /// If `connectionsMax` connections to a node are busy, further requests wait for one.
+    init(_ configuration: KVClient.Configuration, connectionsMax: Int = 8) {
         endpoints = configuration.httpEndpoints
         timeout = configuration.requestTimeout
         attemptTimeout = KVClient.attemptTimeout(configuration, nodes: configuration.httpEndpoints.count)
@@ -31,6 +32,7 @@ final class HTTPAccess: Sendable {
         options.redirectConfiguration = .disallow
         // Who asks knows other nodes to go to, and that one is down is an answer.
         options.connectionPool.retryConnectionEstablishment = false
+        options.connectionPool.concurrentHTTP1ConnectionsPerHostSoftLimit = connectionsMax
         scheme = configuration.tls == nil ? "http" : "https"
         authorization = configuration.credentials?.httpAuthorization
         if let tls = configuration.tls { options.tlsConfiguration = tls.configuration }
@@ -125,6 +127,7 @@ final class HTTPAccess: Sendable {
             return try await exchange(request, within: limit)
         } catch let error as HTTPClientError {
             switch error {
+            case .alreadyShutdown: throw .closed
             case .connectTimeout: throw .cannotConnect("\(endpoint): the connection attempt timed out")
             case .deadlineExceeded: throw .timedOut("\(endpoint)\(path): no answer within \(limit)")
             case .remoteConnectionClosed:

@@ -65,6 +65,10 @@ public struct ScanPage: Sendable, Equatable {
     public var rows: [Row]
     /// Where the next page starts; nil after the last.
     public var cursor: String?
+    /// A change stream from here misses no change after this listing.
+    ///
+    /// Only the first page has a position, and only if the stream is on and the consistency is not `stale`.
+    public var position: ChangePosition?
 
     /// A page with these parts.
     public init(rows: [Row], cursor: String?) {
@@ -132,7 +136,7 @@ private struct ListingBody: Decodable {
         }
     }
 
-    let page: ScanPage
+    private(set) var page: ScanPage
 
     init(from decoder: any Decoder) throws {
         let container = try decoder.container(keyedBy: MemberName.self)
@@ -140,5 +144,6 @@ private struct ListingBody: Decodable {
         let items = try container.decode([Item].self, forKey: MemberName(name))
         let cursor = container.text("cursor")
         page = ScanPage(rows: items.map(\.row), cursor: cursor?.isEmpty == true ? nil : cursor)
+        page.position = container.text("position").map(ChangePosition.init)
     }
 }

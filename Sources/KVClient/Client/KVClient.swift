@@ -96,6 +96,8 @@ public final class KVClient: Sendable {
     private let preferred = Atomic<Int>(0)
     private let leaders: LeaderCache
     let http: HTTPAccess
+    /// Change streams occupy their connections, so they do not share those of `http`.
+    let watching: HTTPAccess
     let sessions = WriteSessions()
 
     /// A client of these nodes; connects when first used.
@@ -119,6 +121,7 @@ public final class KVClient: Sendable {
         )
         slots = configuration.endpoints.map { ConnectionSlot(endpoint: $0, options: options, group: eventLoopGroup) }
         http = HTTPAccess(configuration)
+        watching = HTTPAccess(configuration, connectionsMax: ClientLimits.watchesMax)
         leaders = LeaderCache(endpoints: slots.count, isUsed: configuration.findsLeaders)
     }
 
@@ -128,6 +131,7 @@ public final class KVClient: Sendable {
     public func shutdown() async {
         for slot in slots { slot.shutdown() }
         await http.shutdown()
+        await watching.shutdown()
     }
 
     // MARK: Data

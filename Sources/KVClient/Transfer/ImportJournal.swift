@@ -46,7 +46,7 @@ struct ImportJournal: Codable, Equatable {
 }
 
 /// Writes a file under another name and renames it, so that a reader sees the old bytes or the new ones, never half.
-func replaceFile(_ path: String, with bytes: [UInt8], synced: Bool) throws {
+package func replaceFile(_ path: String, with bytes: [UInt8], synced: Bool) throws {
     let temporary = path + ".new"
     let file = try FileDescriptor.create(temporary)
     try file.closeAfter {

@@ -1,0 +1,74 @@
+import FoundationEssentials
+
+/// The setting of the change stream, and the extent of its history.
+public struct ChangeStatus: Sendable, Equatable, Codable {
+    /// The limits of the history; a change is dropped when it is beyond either limit.
+    public struct Retention: Sendable, Equatable, Codable {
+        /// How long a change is kept.
+        public var milliseconds: UInt64
+        /// The size of the whole cluster's history, not counting replicas.
+        public var bytes: UInt64
+    }
+
+    /// Whether the stream is on.
+    public var enabled: Bool
+    /// The limits; nil while the stream is off.
+    public var retention: Retention?
+    /// The size of the changes that are kept, not counting replicas.
+    public var keptBytes: UInt64
+    /// The time of the oldest change that is kept, in milliseconds since 1970; nil if there is none.
+    public var oldestTime: UInt64?
+    /// The text of the oldest position; nil while the stream is off.
+    public var oldest: String?
+    /// The text of the newest position; nil while the stream is off.
+    public var newest: String?
+    /// How many consumers are waiting at the node that answered.
+    public var watches: Int
+}
+
+extension KVClient {
+    private static let changesPath = "/admin/v1/changes"
+
+    /// Reads the setting of the change stream, and the extent of its history.
+    /// - Throws: `ClientError`.
+    public func changeStatus() async throws(ClientError) -> ChangeStatus {
+        try Self.changeStatus(in: try await http.read(Self.changesPath))
+    }
+
+    /// Turns the change stream on, or changes its limits; a limit that is nil gets its default of one hour or 1 GiB.
+    /// - Throws: `ClientError`; `.httpStatus(409, …)` with the reason if the cluster refuses.
+    @discardableResult
+    public func keepChanges(for time: Duration? = nil, bytes: UInt64? = nil) async throws(ClientError) -> ChangeStatus {
+        let limits = [time.map { "time=\($0.milliseconds)ms" }, bytes.map { "bytes=\($0)" }].compactMap { $0 }
+        return try await setRetention("PUT", query: limits.isEmpty ? "" : "?" + limits.joined(separator: "&"))
+    }
+
+    /// Turns the change stream off and drops its history, which ends all consumers.
+    /// - Throws: `ClientError`.
+    @discardableResult
+    public func turnChangesOff() async throws(ClientError) -> ChangeStatus {
+        try await setRetention("DELETE", query: "")
+    }
+
+    private func setRetention(_ method: String, query: String) async throws(ClientError) -> ChangeStatus {
+        let answer: [UInt8]
+        do throws(ClientError) {
+            answer = try await order(method, Self.changesPath + query, nil).answer
+        } catch {
+            throw error.namingOldVersion(without: "the change stream")
+        }
+        return try Self.changeStatus(in: HTTPAccess.Answer(status: 200, body: answer))
+    }
+
+    private static func changeStatus(in answer: HTTPAccess.Answer) throws(ClientError) -> ChangeStatus {
+        guard answer.status == 200 else {
+            throw ClientError.httpStatus(answer.status, message: HTTPAccess.message(answer))
+                .namingOldVersion(without: "the change stream")
+        }
+        do {
+            return try JSONDecoder().decode(ChangeStatus.self, from: Data(answer.body))
+        } catch {
+            throw .protocolViolation("cannot parse the status of the change stream: \(error)")
+        }
+    }
+}

@@ -1,0 +1,75 @@
+import FoundationEssentials
+
+/// Reads the change stream page by page from one node, and moves to the next node if that one fails.
+package struct ChangeReader: Sendable {
+    package enum Step: Sendable {
+        case page(ChangePage)
+        case compacted(oldest: ChangePosition)
+        /// No node served the stream for the client's request timeout; the next call continues from the same position.
+        case failed(ClientError)
+    }
+
+    private struct Compacted: Decodable {
+        let oldest: String
+    }
+
+    private let client: KVClient
+    private let query: ChangeQuery
+    private var position: ChangePosition
+    /// Counts through the HTTP endpoints.
+    private var node = 0
+    /// Whether the last request was served; until then, requests do not wait, so that a position arrives immediately.
+    private var isConnected = false
+
+    package init(_ client: KVClient, _ query: ChangeQuery, from position: ChangePosition) {
+        self.client = client
+        self.query = query
+        self.position = position
+    }
+
+    /// Reads the next page; if `waits`, an empty page arrives only after the query's progress interval.
+    /// - Throws: an error that no other node and no later attempt would avoid.
+    package mutating func next(waits: Bool = true) async throws(ClientError) -> Step {
+        try query.check()
+        let configuration = client.configuration
+        let endpoints = configuration.httpEndpoints
+        guard !endpoints.isEmpty else { throw .noHTTPEndpoint }
+        var backOff = BackOff(from: configuration.backOffMin, to: configuration.backOffMax)
+        var deadline: ContinuousClock.Instant?
+        while true {
+            let step = try await attempt(at: endpoints[node], waits: waits && isConnected)
+            guard case .failed = step else { return step }
+            isConnected = false
+            node = (node + 1) % endpoints.count
+            let end = deadline ?? .now + configuration.requestTimeout
+            deadline = end
+            guard .now < end else { return step }
+            do { try await Task.sleep(for: backOff.next()) } catch { throw .closed }
+        }
+    }
+
+    private mutating func attempt(at endpoint: Endpoint, waits: Bool) async throws(ClientError) -> Step {
+        let http = client.watching
+        let limit = http.attemptTimeout + (waits ? query.progressInterval : .zero)
+        let answer: HTTPAccess.Answer
+        do throws(ClientError) {
+            answer = try await http.fetch(query.path(after: position, waits: waits), from: endpoint, within: limit)
+        } catch {
+            guard error != .closed, !Task.isCancelled else { throw .closed }
+            return .failed(error)
+        }
+        if answer.status == 429 || answer.status >= 500 {
+            return .failed(.unavailable("\(endpoint): \(HTTPAccess.message(answer))"))
+        }
+        if answer.status == 410, let body = try? JSONDecoder().decode(Compacted.self, from: Data(answer.body)) {
+            return .compacted(oldest: ChangePosition(body.oldest))
+        }
+        do throws(ClientError) {
+            let page: ChangePage = try KVClient.decode(answer, endpoint)
+            (position, isConnected) = (page.position, true)
+            return .page(page)
+        } catch {
+            throw error.namingOldVersion(without: "the change stream")
+        }
+    }
+}

@@ -1,0 +1,79 @@
+/// One element of a ``ChangeStream``.
+public enum ChangeUpdate: Sendable, Equatable {
+    /// A watched key has changed.
+    case change(ChangeEvent)
+    /// The position after all earlier changes; store it to resume later. `hasMore` says whether more changes are already waiting.
+    case progress(ChangePosition, hasMore: Bool)
+    /// No node has served the stream for the client's request timeout. If you keep reading, it resumes without a gap.
+    case interrupted(ClientError)
+    /// The next changes are no longer kept, and the stream ends. List the keys again, and watch from the listing's position.
+    case compacted(oldest: ChangePosition)
+}
+
+/// The changes to some keys, in order for each key.
+///
+/// If a node fails or stays silent, the stream resumes at another node, and neither misses nor repeats an event. It fetches a
+/// page only when the previous page has been consumed. To end it, leave the loop or cancel the task.
+public struct ChangeStream: AsyncSequence, Sendable {
+    /// The stream's elements.
+    public typealias Element = ChangeUpdate
+
+    let reader: ChangeReader
+
+    /// Starts reading at the stream's first position.
+    public func makeAsyncIterator() -> Iterator { Iterator(reader: reader) }
+
+    /// Reads a ``ChangeStream``.
+    public struct Iterator: AsyncIteratorProtocol {
+        /// Nil after the end.
+        private var reader: ChangeReader?
+        private var unread: ArraySlice<ChangeUpdate> = []
+        private var hasStarted = false
+
+        fileprivate init(reader: ChangeReader) { self.reader = reader }
+
+        /// The next update; nil after `compacted`, after an error, and if the task is cancelled.
+        /// - Throws: `ClientError` if the cluster refuses the stream, or if no node serves its first request in time.
+        public mutating func next() async throws(ClientError) -> ChangeUpdate? {
+            if let update = unread.popFirst() { return update }
+            guard var active = reader.take() else { return nil }
+            let step: ChangeReader.Step
+            do throws(ClientError) {
+                step = try await active.next()
+            } catch {
+                guard Task.isCancelled else { throw error }
+                return nil
+            }
+            switch step {
+            case .compacted(let oldest): return .compacted(oldest: oldest)
+            case .failed(let error):
+                guard hasStarted else { throw error }
+                unread = [.interrupted(error)]
+            case .page(let page):
+                hasStarted = true
+                unread = (page.events.map(ChangeUpdate.change) + [.progress(page.position, hasMore: page.hasMore)])[...]
+            }
+            reader = active
+            return unread.popFirst()
+        }
+    }
+}
+
+extension KVClient {
+    /// The changes that a query selects, after a position; nothing is sent until you read the stream.
+    ///
+    /// The stream goes over HTTP, so the client needs HTTP endpoints. Each stream that is being read uses one connection.
+    public func changes(_ query: ChangeQuery, from position: ChangePosition = .now) -> ChangeStream {
+        ChangeStream(reader: ChangeReader(self, query, from: position))
+    }
+
+    /// The changes to the keys with a prefix, after a position.
+    public func changes(prefix: some BytesConvertible, from position: ChangePosition = .now) -> ChangeStream {
+        changes(ChangeQuery(prefix: prefix.storedBytes), from: position)
+    }
+
+    /// The changes to one key, after a position.
+    public func changes(key: some BytesConvertible, from position: ChangePosition = .now) -> ChangeStream {
+        changes(ChangeQuery(key: key.storedBytes), from: position)
+    }
+}
