@@ -187,11 +187,16 @@ func milliseconds(_ duration: Duration) -> Int {
     return Int(seconds) * 1000 + Int(attoseconds / 1_000_000_000_000_000)
 }
 
+/// The bytes of a size such as `64MiB`; nil if the text is not a positive size.
+package func parseBytes(_ text: String) -> Int? {
+    if case .right(.bytes(let bytes)) = SettingKind.bytes(1...Int.max).parse(text) { bytes } else { nil }
+}
+
 /// A size in the greatest unit that divides it.
-func formatBytes(_ bytes: Int) -> String { format(bytes, sizeUnits) }
+package func formatBytes(_ bytes: Int) -> String { format(bytes, sizeUnits) }
 
 /// A duration in the greatest unit that divides it.
-func formatDuration(_ duration: Duration) -> String { format(milliseconds(duration), durationUnits) }
+package func formatDuration(_ duration: Duration) -> String { format(milliseconds(duration), durationUnits) }
 
 private func format(_ number: Int, _ units: [Unit]) -> String {
     var best = units[0]

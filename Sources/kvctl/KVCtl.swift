@@ -18,7 +18,7 @@ struct KVCtl: AsyncParsableCommand {
         version: ProductVersion.text,
         subcommands: [
             StatusCommand.self, GetCommand.self, PutCommand.self, DeleteCommand.self, IncrementCommand.self,
-            ScanCommand.self,
+            ScanCommand.self, WatchCommand.self, ChangesCommand.self,
             ImportCommand.self, ExportCommand.self, SnapshotCommand.self, DigestCommand.self, MemberCommand.self,
             RecoverCommand.self, AlarmCommand.self, LogLevelCommand.self, SlowCommand.self, UserCommand.self,
             AuthCommand.self,

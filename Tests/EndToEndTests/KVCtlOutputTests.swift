@@ -12,7 +12,8 @@ extension EndToEnd {
             let folder = try TemporaryFolder()
             defer { folder.remove() }
             let nodes = try [1, 2].map { node in
-                try FakeNode(pages: Script.pages(node: node).merging(PlacementScript.pages) { $1 }, words: Script.words)
+                let pages = Script.pages(node: node).merging(PlacementScript.pages) { $1 }
+                return try FakeNode(pages: pages.merging(ChangesScript.pages) { $1 }, words: Script.words)
             }
             defer { for node in nodes { node.stop() } }
             let dead = try TakenPort.free(1)[0]
@@ -35,7 +36,7 @@ extension EndToEnd {
                 "KVCTL_CONFIG": folder.file("none.json").path, "HOME": folder.url.path, "COLUMNS": "130",
             ]
             var text = ""
-            for line in Script.commands + PlacementScript.commands {
+            for line in Script.commands + PlacementScript.commands + ChangesScript.commands {
                 let (command, input) = line
                 environment["KVCTL_CONFIG"] =
                     folder.file(command.hasPrefix("context") ? "contexts.json" : "none.json").path

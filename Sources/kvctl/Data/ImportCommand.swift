@@ -9,7 +9,7 @@ import SystemPackage
 struct ImportCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "import",
-        abstract: "Import a TSV, CSV, JSON or RDB file, or a running Redis server.",
+        abstract: "Import a TSV, CSV, JSON or RDB file, a running Redis server, or another cluster.",
         discussion: """
             Separators, line endings, UTF-8, UTF-16 and JSON arrays are detected automatically. If a file is \
             ambiguous, the import stops and tells you which option to pass. In TSV, quotes are ordinary text; to read \
@@ -24,7 +24,8 @@ struct ImportCommand: AsyncParsableCommand {
 
             kvctl import Unihan_Readings.txt --comment '#' --key-column 1,2 --value-column 3
 
-            An RDB file is recognized by its content. For RDB files and --from, see docs/operations/from-redis.md.
+            An RDB file is recognized by its content. For RDB files and --from redis://, see \
+            docs/operations/from-redis.md. For --from kv://, see docs/kvctl.md.
             """
     )
 
@@ -71,19 +72,21 @@ struct ImportCommand: AsyncParsableCommand {
     var progressFile: String?
     @Option(
         help: ArgumentHelp(
-            "Save the progress for --resume in this file. Default: FILE.kvimport; none for standard input.",
+            "Save the progress for --resume in this file. Default: FILE.kvimport; none for standard input; cluster.kvimport for kv://.",
             valueName: "path"
         )
     )
     var stateFile: String?
-    @Flag(help: "Resume an interrupted import of the same file.") var resume = false
-    @OptionGroup(title: "Redis") var redis: RedisSourceOptions
+    @Flag(help: "Resume an interrupted import of the same file or cluster.") var resume = false
+    @OptionGroup(title: "Running servers") var server: ServerSourceOptions
+    @OptionGroup(title: "Another cluster") var cluster: ClusterSource
     @Argument(help: ArgumentHelp("Import this file; - means standard input.", valueName: "file")) var path: String?
 
     private var file: String { path ?? "-" }
 
     func validate() throws {
-        try redis.validate(hasFile: path != nil)
+        try server.validate(hasFile: path != nil)
+        try cluster.validate(from: server.from)
         guard (1...1_000_000).contains(inFlight) else { throw ValidationError("--in-flight takes 1 to 1000000") }
         if let comment {
             guard comment.utf8.count == 1 else { throw ValidationError("--comment takes one ASCII character") }
@@ -93,7 +96,7 @@ struct ImportCommand: AsyncParsableCommand {
                 throw ValidationError("--separator '\(separator)': expected one ASCII character, or tab")
             }
         }
-        guard !resume || file != "-" || stateFile != nil else {
+        guard !resume || file != "-" || stateFile != nil || server.from != nil else {
             throw ValidationError("--resume from standard input needs --state-file")
         }
     }
@@ -126,7 +129,8 @@ struct ImportCommand: AsyncParsableCommand {
 
     func run() async throws {
         try await global.perform(changing: .keys) { session in
-            guard redis.from == nil else { return try await importFromRedis(session) }
+            if let address = server.clusterAddress { return try await importFromCluster(session, at: address) }
+            guard server.from == nil else { return try await importFromRedis(session) }
             let isStandardInput = file == "-"
             let source = try FileSource(path: isStandardInput ? nil : file)
             if format == nil, try source.isRDB() { return try await importFromRedis(session, file: source) }

@@ -1,5 +1,6 @@
 public import ArgumentParser
 import FoundationEssentials
+import KVBase
 public import KVClient
 
 /// How keys are typed and shown.
@@ -36,6 +37,13 @@ enum KeyFormat: String, ExpressibleByArgument, CaseIterable {
         case .hex: key.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
         case .base64: Data(key).base64EncodedString()
         }
+    }
+
+    /// A stored key for messages: the start of its name, and its database.
+    func show(stored key: [UInt8]) -> String {
+        let (name, database) = (Database.name(of: key), Database(of: key))
+        let text = show(Array(name.prefix(100))) + (name.count > 100 ? "…" : "")
+        return database == .first ? text : "\(text) in database \(database.number)"
     }
 }
 

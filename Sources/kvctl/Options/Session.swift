@@ -46,9 +46,7 @@ struct Session {
         if let text = options.httpEndpoints ?? variables["KVCTL_HTTP_ENDPOINTS"] ?? context?.httpEndpoints {
             httpEndpoints = try Self.parse(text)
         } else {
-            httpEndpoints = endpoints.filter { (6400...6409).contains($0.port) }.map {
-                Endpoint(host: $0.host, port: $0.port - 6400 + 8080)
-            }
+            httpEndpoints = endpoints.compactMap(Self.impliedHTTP)
         }
         var configuration = KVClient.Configuration(
             endpoints: endpoints,
@@ -85,6 +83,11 @@ struct Session {
         throw ValidationError(
             "cannot derive the HTTP addresses from the RESP addresses; pass --http-endpoints"
         )
+    }
+
+    /// The HTTP address of a node that has one of the default RESP ports.
+    static func impliedHTTP(of endpoint: Endpoint) -> Endpoint? {
+        (6400...6409).contains(endpoint.port) ? Endpoint(host: endpoint.host, port: endpoint.port - 6400 + 8080) : nil
     }
 
     /// Reads `host:port,port,host:port`.

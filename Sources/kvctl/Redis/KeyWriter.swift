@@ -46,10 +46,20 @@ final class KeyWriter: Sendable {
 
     var isIdle: Bool { state.withLock { $0.inFlight == 0 } }
 
+    /// How many writes may be in flight after a number of writes.
+    ///
+    /// The window opens gradually, because each write that finds the client's sessions full opens another one.
+    static func window(atMost limit: Int, after writes: Int) -> Int { min(limit, 1 + writes / 8) }
+
+    /// The node's message if it refused a write because of its key or value.
+    static func refusal(in error: ClientError) -> String? {
+        guard case .rejected(let code, let message) = error else { return nil }
+        return ["ERR", "WRONGTYPE", "EXECABORT"].contains(code) ? message : nil
+    }
+
     var hasRoom: Bool {
         state.withLock {
-            // The window opens gradually, because each write that finds the client's sessions full opens another one.
-            $0.inFlight < min(inFlightMax, 1 + ($0.keysWritten + $0.keysDeleted) / 8)
+            $0.inFlight < Self.window(atMost: inFlightMax, after: $0.keysWritten + $0.keysDeleted)
                 && $0.bytesInFlight < Self.bytesInFlightMax
         }
     }
@@ -77,9 +87,12 @@ final class KeyWriter: Sendable {
                 switch (error, write) {
                 case (nil, .part(let part)): state.keysWritten += part.isLast ? 1 : 0
                 case (nil, .delete): state.keysDeleted += 1
-                case (.rejected(let code, let message), _) where ["ERR", "WRONGTYPE", "EXECABORT"].contains(code):
-                    state.refusals.append(Refusal(key: key, message: message))
-                case (let error?, _): state.failure = state.failure ?? error
+                case (let error?, _):
+                    if let message = Self.refusal(in: error) {
+                        state.refusals.append(Refusal(key: key, message: message))
+                    } else {
+                        state.failure = state.failure ?? error
+                    }
                 }
             }
             progressed.signal()
@@ -99,7 +112,7 @@ final class KeyWriter: Sendable {
                     },
                     mode: part.isFirst ? .replace : .extend,
                     // Every part carries the expiry, or a key that expires between two parts would come back for good.
-                    expiry: part.key.expiresAt == 0 ? .keep : .at(milliseconds: part.key.expiresAt)
+                    expiry: KeyExpiry(part.key.expiresAt)
                 )
             }
             return nil

@@ -1,4 +1,4 @@
-/// Counts and names everything that an import from Redis does not carry over, with bounded memory.
+/// Counts and names everything that an import of keys does not carry over, with bounded memory.
 struct LeftOut {
     struct Entry: Encodable, Equatable {
         let reason: String
@@ -13,6 +13,8 @@ struct LeftOut {
 
     static let functions = "functions are not imported; copy them with FUNCTION DUMP and FUNCTION RESTORE"
 
+    static let refused = "the cluster refused the write"
+    static let keptChanging = "the value kept changing while it was read, so its copy may be wrong"
     static let reservedName = "its name starts with the bytes that mark a database here"
 
     static func reason(_ database: UInt64) -> String { "database \(database) does not exist here" }

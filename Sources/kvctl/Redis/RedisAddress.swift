@@ -12,7 +12,7 @@ struct RedisAddress: Equatable {
 
     /// Errors do not repeat the text, because it may contain a password.
     init(_ text: String) throws(ValidationError) {
-        let malformed = ValidationError("--from takes redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE]")
+        let malformed = ValidationError("--from takes redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE] or kv://HOST:PORT")
         guard !text.hasPrefix("rediss://") else {
             throw ValidationError("--from does not support TLS; connect through a tunnel, or import an RDB file")
         }

@@ -36,9 +36,7 @@ final class RedisImport {
 
     /// Shows progress, and throws if the import must stop.
     func tick() throws {
-        guard signals.count < (isFollowing ? 2 : 1) else {
-            throw CtlFailure(.partial, "partial", "interrupted; the cluster has only a part of the data")
-        }
+        guard signals.count < (isFollowing ? 2 : 1) else { throw CtlFailure.interruptedImport }
         try keepAlive()
         line.show(count: UInt64(writer.counts.written), position: position, note: note)
     }
@@ -46,11 +44,7 @@ final class RedisImport {
     func tell(_ text: String) { line.insert("kvctl: \(text)\n") }
 
     /// A stored key for messages.
-    func shown(_ key: [UInt8]) -> String {
-        let (name, database) = (Database.name(of: key), Database(of: key))
-        let text = keyFormat.show(Array(name.prefix(100))) + (name.count > 100 ? "…" : "")
-        return database == .first ? text : "\(text) in database \(database.number)"
-    }
+    func shown(_ key: [UInt8]) -> String { keyFormat.show(stored: key) }
 
     /// Whether the keys of one of Redis's databases are imported.
     func imports(_ number: UInt64) -> Bool {
@@ -143,7 +137,7 @@ final class RedisImport {
     private func recordRefusals() {
         for refusal in writer.takeRefusals() {
             if refusal.key == incompleteKey { refusedKey = refusal.key }
-            leaveOut("\(shown(refusal.key)) (\(refusal.message))", because: "the cluster refused the write")
+            leaveOut("\(shown(refusal.key)) (\(refusal.message))", because: LeftOut.refused)
         }
     }
 

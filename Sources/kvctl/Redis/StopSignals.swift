@@ -9,6 +9,28 @@ final class StopSignals: Sendable {
     var count: Int { received.load(ordering: .relaxed) }
 
     func counting<Value>(during body: () -> Value) -> Value {
+        let restore = install()
+        defer { restore() }
+        return body()
+    }
+
+    /// Counts signals while `body` runs, and cancels it as soon as `shouldStop` holds; its error is then dropped.
+    func run(
+        cancellingIf shouldStop: @escaping @Sendable () async -> Bool,
+        _ body: @escaping @Sendable () async throws -> Void
+    ) async throws {
+        let restore = install()
+        defer { restore() }
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            group.addTask(operation: body)
+            group.addTask { while await !shouldStop() { try await Task.sleep(for: .milliseconds(50)) } }
+            defer { group.cancelAll() }
+            try await group.next()
+        }
+    }
+
+    /// Starts counting, and returns the function that restores the previous handlers.
+    private func install() -> () -> Void {
         let numbers = [SIGINT, SIGTERM]
         let handlers = numbers.map { signal($0, SIG_IGN) }
         let sources = numbers.map { DispatchSource.makeSignalSource(signal: $0, queue: .global()) }
@@ -16,10 +38,9 @@ final class StopSignals: Sendable {
             source.setEventHandler { self.received.add(1, ordering: .relaxed) }
             source.resume()
         }
-        defer {
+        return {
             for source in sources { source.cancel() }
             for (number, handler) in zip(numbers, handlers) { signal(number, handler) }
         }
-        return body()
     }
 }

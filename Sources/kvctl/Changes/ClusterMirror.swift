@@ -1,0 +1,177 @@
+import KVBase
+import KVClient
+
+/// Imports another cluster: it lists the source's keys, and then carries over the source's changes.
+///
+/// Every write gives a key a value that it has had in the source, and every later change to that key causes another write.
+/// So repeating changes after a restart does no harm, and the target equals the source once the stream has no more changes.
+actor ClusterMirror {
+    struct Options {
+        /// The state file; nil if the import does not follow.
+        var followsWith: String?
+        var resumes = false
+        var deletesOthers = false
+    }
+
+    /// The state file is written at most this often.
+    private static let saveInterval = Duration.seconds(1)
+
+    private let source: KVClient
+    private let target: KVClient
+    private let writer: MirrorWriter
+    private let options: Options
+    private let signals: StopSignals
+    private var state = MirrorState()
+    private var savedAt = ContinuousClock.now
+    private var line = ProgressLine(unit: "keys")
+    /// Whether a listing is complete; from then on, the first signal asks to catch up instead of stopping.
+    private(set) var isFollowing = false
+    private(set) var isComplete = false
+
+    init(source: KVClient, target: KVClient, writer: MirrorWriter, options: Options, signals: StopSignals) {
+        (self.source, self.target, self.writer) = (source, target, writer)
+        (self.options, self.signals) = (options, signals)
+    }
+
+    func run() async throws {
+        defer { line.end() }
+        let isResumed = try await prepare()
+        if options.followsWith == nil {
+            _ = try await list(deletesOthers: options.deletesOthers)
+        } else {
+            var deletesOthers = options.deletesOthers || isResumed
+            while true {
+                if state.position == nil { try save(try await list(deletesOthers: deletesOthers)) }
+                if try await follow() { break }
+                tell("the source no longer keeps the next changes; listing its keys again")
+                try save(nil)
+                deletesOthers = true
+            }
+        }
+        isComplete = true
+    }
+
+    /// Refuses an import that would destroy data; returns whether it continues an earlier one.
+    private func prepare() async throws -> Bool {
+        async let ids = [Self.clusterID(source), Self.clusterID(target)]
+        state = await MirrorState(source: ids[0], target: ids[1])
+        guard state.source == nil || state.source != state.target else {
+            throw CtlFailure(
+                .usage,
+                "bad_request",
+                "--from names the cluster that you import into; check the addresses"
+            )
+        }
+        guard let path = options.followsWith else { return false }
+        if options.resumes, let saved = try MirrorState.read(path) {
+            guard !saved.contradicts(state) else {
+                let remedy = "check the addresses, or start over without --resume"
+                throw CtlFailure(.error, "bad_state", "\(path) belongs to an import between other clusters; \(remedy)")
+            }
+            state = saved
+            return true
+        }
+        let first = try await target.scan(ScanQuery(pageSize: 100, keysOnly: true))
+        guard options.deletesOthers || first.rows.allSatisfy({ Database(of: $0.key) == .system }) else {
+            throw CtlFailure(
+                .error,
+                "not_empty",
+                "the target has keys, and --follow would delete those that the source lacks; pass --delete-others to "
+                    + "agree, or --resume to continue an earlier import"
+            )
+        }
+        try save(nil)
+        return false
+    }
+
+    private static func clusterID(_ client: KVClient) async -> String? {
+        let answers = await client.status(within: client.configuration.attemptTimeout)
+        return answers.compactMap { try? $0.result.get().cluster }.first { !$0.isEmpty }
+    }
+
+    /// Copies all keys, and returns the position of the listing.
+    private func list(deletesOthers: Bool) async throws -> ChangePosition? {
+        isFollowing = false
+        var page = try await sourcePage(at: nil)
+        let position = page.position
+        guard position != nil || options.followsWith == nil else {
+            let remedy = "run 'kvctl changes keep' on the source, or import without --follow"
+            throw CtlFailure(.error, "changes_off", "the source's change stream is off; \(remedy)")
+        }
+        var sweptThrough: [UInt8] = []
+        while true {
+            var actions: [[UInt8]: MirrorPlan.Action] = [:]
+            for row in page.rows where Database(of: row.key) != .system {
+                actions[row.key] = row.type == .string ? .put(row.value, expiresAt: row.expiresAt) : .copy
+            }
+            let last = page.cursor == nil ? nil : page.rows.last?.key ?? sweptThrough
+            if deletesOthers, last != sweptThrough {
+                // Both ends of the range are keys of the source, unless they are the ends of all keys.
+                try await writer.sweep(ScanQuery(start: sweptThrough, end: last)) { [actions, sweptThrough] key in
+                    actions[key] == nil && (key != sweptThrough || key.isEmpty)
+                }
+            }
+            try await writer.perform(actions)
+            await show("")
+            guard let last else { return position }
+            sweptThrough = last
+            page = try await sourcePage(at: page.cursor)
+        }
+    }
+
+    private func sourcePage(at cursor: String?) async throws -> ScanPage {
+        try await ClusterSource.reading { [source] in try await source.scan(ScanQuery(), cursor: cursor) }
+    }
+
+    /// Carries changes over until a signal asks to finish; returns false if the stream was compacted.
+    private func follow() async throws -> Bool {
+        var query = ChangeQuery()
+        query.database = nil
+        query.progressInterval = .seconds(1)
+        var reader = ChangeReader(source, query, from: state.position.map(ChangePosition.init) ?? .oldest)
+        isFollowing = true
+        tell("following changes. To finish, stop the writers and press Ctrl-C")
+        var isFinishing = false
+        while true {
+            if signals.count > 0, !exchange(&isFinishing, with: true) {
+                tell("carrying over the last changes; press Ctrl-C again to give up")
+            }
+            let step: ChangeReader.Step
+            // A request that does not wait sees every acknowledged write.
+            do { step = try await reader.next(waits: !isFinishing) } catch { throw ClusterSource.failure(error) }
+            switch step {
+            case .failed(let error): throw ClusterSource.failure(error)
+            case .compacted: return false
+            case .page(let page):
+                try await carry(MirrorPlan(page.events, hasMore: page.hasMore))
+                let isDone = isFinishing && !page.hasMore
+                if isDone || .now - savedAt >= Self.saveInterval { try save(page.position) }
+                if isDone { return true }
+                await show(page.hasMore ? ", catching up" : ", following")
+            }
+        }
+    }
+
+    private func carry(_ plan: MirrorPlan) async throws {
+        for database in plan.flushes.keys {
+            try await writer.sweep(ScanQuery(prefix: database.prefix)) {
+                Database(of: $0) == database && plan.isFlushed($0)
+            }
+        }
+        try await writer.perform(plan.actions)
+    }
+
+    private func save(_ position: ChangePosition?) throws {
+        guard let path = options.followsWith, position == nil || position?.description != state.position else { return }
+        state.position = position?.description
+        try state.write(path)
+        savedAt = .now
+    }
+
+    private func tell(_ text: String) { line.insert("kvctl: \(text)\n") }
+
+    private func show(_ note: String) async {
+        let count = await writer.keysWritten
+        line.show(count: UInt64(count), position: 0, note: note)
+    }
+}

@@ -1,0 +1,44 @@
+import KVBase
+import KVClient
+
+/// The writes that carry one page of changes over to another cluster.
+///
+/// The flushes come first. After them, each stored key is written at most once, so these writes need no order.
+struct MirrorPlan: Equatable {
+    enum Action: Equatable, Sendable {
+        case put([UInt8], expiresAt: UInt64)
+        case delete
+        /// The event has no value, so the key's present value is read from the source.
+        case copy
+    }
+
+    /// The slots that were flushed, by database.
+    private(set) var flushes: [Database: [ClosedRange<Int>]] = [:]
+    private(set) var actions: [[UInt8]: Action] = [:]
+
+    /// `hasMore` says whether more changes are already waiting.
+    init(_ events: [ChangeEvent], hasMore: Bool) {
+        for event in events {
+            guard let database = Database(event.database) else { continue }
+            if let slots = event.flushedSlots {
+                flushes[database, default: []].append(slots)
+                actions = actions.filter { Database(of: $0.key) != database || !slots.contains(Self.slot($0.key)) }
+            } else {
+                actions[database.stored(event.key)] = Self.action(for: event, hasMore: hasMore)
+            }
+        }
+    }
+
+    private static func action(for event: ChangeEvent, hasMore: Bool) -> Action? {
+        // A later event follows. Without a backlog the key is still copied, or a busy key might never be carried over.
+        if event.isSuperseded { return hasMore ? nil : .copy }
+        if event.isRemoval { return .delete }
+        return event.value.map { .put($0, expiresAt: event.expiresAt) } ?? .copy
+    }
+
+    func isFlushed(_ key: [UInt8]) -> Bool {
+        flushes[Database(of: key)]?.contains { $0.contains(Self.slot(key)) } == true
+    }
+
+    private static func slot(_ key: [UInt8]) -> Int { Int(Slot(key: key).rawValue) }
+}

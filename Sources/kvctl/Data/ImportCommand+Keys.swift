@@ -1,0 +1,99 @@
+import ArgumentParser
+import FoundationEssentials
+import KVClient
+import SystemPackage
+
+// Imports from Redis and from another cluster write whole keys instead of records, and share this code.
+
+/// The options of `kvctl import` for a running Redis server or cluster.
+struct ServerSourceOptions: ParsableArguments {
+    @Option(
+        help: ArgumentHelp(
+            "Import a running server instead of a file: redis://[USER:PASSWORD@]HOST:PORT[/DATABASE] for Redis, whose "
+                + "password may also be in $REDISCLI_AUTH, or kv://HOST:PORT,… with the HTTP addresses of another cluster.",
+            valueName: "address"
+        )
+    )
+    var from: String?
+    @Flag(help: "Keep copying the server's changes after its keys, until you press Ctrl-C.") var follow = false
+
+    /// The value of `--from` if it names a cluster.
+    var clusterAddress: String? { from?.hasPrefix(ClusterSource.scheme) == true ? from : nil }
+
+    func validate(hasFile: Bool) throws {
+        let sources = "--from redis://HOST:PORT or --from kv://HOST:PORT"
+        guard hasFile != (from != nil) else { throw ValidationError("pass either a file to import, or \(sources)") }
+        guard from != nil || !follow else { throw ValidationError("--follow needs \(sources)") }
+        if clusterAddress == nil { _ = try redisAddress() }
+    }
+
+    func redisAddress() throws -> RedisAddress? {
+        guard var address = try from.map({ try RedisAddress($0) }) else { return nil }
+        address.password =
+            address.password ?? ProcessInfo.processInfo.environment["REDISCLI_AUTH"].map { Array($0.utf8) }
+        return address
+    }
+}
+
+/// The outcome of an import from Redis or from another cluster.
+struct KeyImportSummary: Encodable {
+    let keysWritten: Int
+    let keysDeleted: Int
+    let seconds: Double
+    let leftOut: [LeftOut.Entry]
+    /// A key of which only the first elements are stored, because the import stopped.
+    let incompleteKey: String?
+}
+
+extension ImportCommand {
+    var hasOptionsForRecords: Bool {
+        let texts = [separator, keyColumn, valueColumn, comment, acknowledged, progressFile]
+        return format != nil || encoding != nil || texts.contains { $0 != nil } || header || noTitle || decodeBase64
+    }
+
+    /// The session's configuration, changed so that requests are retried until `--give-up-after`.
+    func patientConfiguration(_ session: Session) -> KVClient.Configuration {
+        var configuration = session.client.configuration
+        // Adding a part to a list twice would be wrong, and so would a late write from a node that was frozen.
+        configuration.repeatsWrites = true
+        configuration.findsLeaders = true
+        configuration.attemptTimeout = global.timeout.duration
+        configuration.requestTimeout = giveUpAfter.duration
+        return configuration
+    }
+
+    func report(_ summary: KeyImportSummary, _ stop: CtlFailure?) throws -> CtlExit {
+        let count = summary.leftOut.reduce(0) { $0 + $1.count }
+        let partial = CtlFailure(.partial, "partial", "left out \(counted(count, "item"))")
+        let failure = stop ?? (count > 0 ? partial : nil)
+        guard global.output == .table else {
+            try writeJSON(summary, ok: failure == nil, error: failure.map { .init(code: $0.code, message: $0.message) })
+            return failure?.exit ?? .ok
+        }
+        var text = "keys written    \(summary.keysWritten)\n"
+        if server.follow || cluster.deleteOthers { text += "keys deleted    \(summary.keysDeleted)\n" }
+        write(text + "left out        \(count)\ntime            \((summary.seconds * 10).rounded() / 10) s\n")
+        var problems = count > 0 ? "kvctl: \(partial.message):\n" : ""
+        for entry in summary.leftOut {
+            let more = entry.examples.count == LeftOut.examplesMax && entry.count > LeftOut.examplesMax ? ", …" : ""
+            problems += "  \(entry.count) because \(entry.reason): \(entry.examples.joined(separator: ", "))\(more)\n"
+        }
+        if let stop { problems += "kvctl: the import stopped: \(stop.message)\n" }
+        if let key = summary.incompleteKey { problems += "kvctl: the key \(key) may have only its first elements\n" }
+        write(problems, to: .standardError)
+        return failure?.exit ?? .ok
+    }
+}
+
+extension CtlFailure {
+    static let interruptedImport = CtlFailure(
+        .partial,
+        "partial",
+        "interrupted; the cluster has only a part of the data"
+    )
+}
+
+extension KeyExpiry {
+    /// The expiry at a time in milliseconds since 1970, or none for 0.
+    init(_ expiresAt: UInt64) { self = expiresAt == 0 ? .keep : .at(milliseconds: expiresAt) }
+}
