@@ -28,10 +28,11 @@ extension EndToEnd {
             #expect(run.text.contains("verdict: linearizable"), "\(run.everything)")
         }
 
-        @Test func `chaos while groups move between six nodes loses nothing`() throws {
-            let faults = ["--seed", "11", "--only", "move,drain,kill,cut,join-and-leave"]
+        @Test func `chaos while groups move between six nodes loses no key and no event`() throws {
+            let faults = ["--watch", "--seed", "11", "--only", "move,drain,kill,cut,join-and-leave"]
             let run = try script("chaos", ["--nodes", "6", "--placement", "--minutes", "0.35"] + faults, within: 300)
             #expect(try run.successfulText().contains("verdict: linearizable"), "\(run.everything)")
+            #expect(run.text.contains("were told to every consumer"), "\(run.everything)")
         }
 
         @Test func `a cluster's life from one node to a restored cluster loses nothing and reads as in the transcript`()

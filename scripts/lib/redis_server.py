@@ -57,10 +57,10 @@ class Client:
     A bulk string is bytes. An aggregate is a list that starts with its type's character. Any other reply is its line as text.
     """
 
-    def __init__(self, port, protocol=2):
+    def __init__(self, port, protocol=2, timeout=60):
         self.port = port
         try:
-            self.socket = socket.create_connection(("127.0.0.1", port), timeout=60)
+            self.socket = socket.create_connection(("127.0.0.1", port), timeout)
         except OSError as error:
             raise ClusterError(f"cannot connect to port {port}: {error}; is the server running?") from None
         self.stream = self.socket.makefile("rb")
