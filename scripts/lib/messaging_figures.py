@@ -14,7 +14,7 @@ import statistics
 import time
 
 from local_cluster import ClusterError
-from process_usage import processor_seconds, resident_bytes
+from process_usage import raise_file_limit, usage
 from redis_benchmark import SYNC_ALWAYS, bench_folder, redis_benchmark, three_nodes
 from redis_server import Client, encoded, redis_server
 
@@ -48,9 +48,7 @@ Servers = collections.namedtuple("Servers", "leader others pids")
 @contextlib.contextmanager
 def both_stores():
     """Yields the Servers of a new cluster, and those of a new Redis."""
-    # The servers inherit this limit.
-    hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-    resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+    raise_file_limit()
     with bench_folder() as folder, three_nodes(folder / "cluster") as cluster, \
             redis_server(*SYNC_ALWAYS, "--maxclients", str(2 * BLOCKED_CLIENTS), parent=folder) as port:
         leader = cluster.wait_leader()
@@ -158,13 +156,6 @@ def published_messages(chosen):
     batch = PUBLISHERS * PIPELINE
     messages = batch * max(10, int(200_000 * chosen.seconds / batch))
     return [relative_to_redis("messages to ten subscribers", 0.5, lambda servers: delivery_rate(servers, messages), chosen)]
-
-
-def usage(pids, seconds):
-    """The processes' memory in MB, and their share of one processor in percent."""
-    before, began = sum(map(processor_seconds, pids)), time.monotonic()
-    time.sleep(seconds)
-    return sum(map(resident_bytes, pids)) / 1e6, 100 * (sum(map(processor_seconds, pids)) - before) / (time.monotonic() - began)
 
 
 def blocking_cost(servers, count, seconds):

@@ -10,6 +10,7 @@ import tempfile
 from local_cluster import ROOT, ClusterError, LocalCluster
 from redis_server import require
 
+CONNECTIONS = 64
 SYNC_ALWAYS = ["--appendonly", "yes", "--appendfsync", "always"]
 
 
@@ -46,3 +47,28 @@ def redis_benchmark(port, words, keys, connections, pipeline, requests):
     if answer.returncode != 0 or not rows:
         raise ClusterError(f"redis-benchmark {' '.join(words)} on port {port} failed: {(answer.stdout + answer.stderr).strip()[-400:]}")
     return {name: float(rows[0][name]) for name in ("rps", "p50_latency_ms")}
+
+
+class OneCommand:
+    """A load of one command, which redis-benchmark sends. `data` makes the commands that prepare its keys."""
+
+    def __init__(self, words, keys, pipeline=1, data=tuple):
+        self.words = words
+        self.keys = keys
+        self.pipeline = pipeline
+        self.data = data
+        self.last_rates = {}
+
+    def rate(self, port, seconds):
+        """redis-benchmark runs a number of requests, so the rate of the run before determines that number."""
+        least = 4 * CONNECTIONS * self.pipeline
+        if port not in self.last_rates:
+            self.run(port, least)
+            self.run(port, max(least, self.last_rates[port] * seconds / 5))
+        return self.run(port, max(least, self.last_rates[port] * seconds))
+
+    def run(self, port, requests):
+        rate = redis_benchmark(port, self.words, self.keys, CONNECTIONS, self.pipeline, int(requests))["rps"]
+        # A run that is shorter than redis-benchmark's clock tick reports an infinite rate.
+        self.last_rates[port] = min(rate, requests * 1_000)
+        return self.last_rates[port]
