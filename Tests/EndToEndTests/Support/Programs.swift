@@ -21,6 +21,7 @@ enum Programs {
     static let sstdump = folder.appending(path: "sstdump").path
     static let walreplay = folder.appending(path: "walreplay").path
     static let quickstart = folder.appending(path: "kvquickstart").path
+    static let watchExamples = folder.appending(path: "kvwatchexamples").path
     static let cluster = root.appending(path: "scripts/cluster").path
 
     static let exist = [kvnode, kvctl].allSatisfy { FileManager.default.isExecutableFile(atPath: $0) }
