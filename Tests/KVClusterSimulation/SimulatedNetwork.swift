@@ -61,6 +61,8 @@ final class SimulatedNetwork: @unchecked Sendable {
     /// How long a piece of a snapshot takes on its way to a node, one after the other.
     var pieceNanoseconds: [NodeID: UInt64] = [:]
     private var lastPiece: [NodeID: UInt64] = [:]
+    /// Until when the queues toward a node are full, so that their senders are refused.
+    var fullUntil: [NodeID: UInt64] = [:]
     /// Until when a node receives no Raft message of a group.
     var deafUntil: [NodeID: [GroupID: UInt64]] = [:]
     /// Whether appends with entries are lost, and nothing else.
@@ -228,6 +230,7 @@ final class SimulatedNetwork: @unchecked Sendable {
 
     func send(_ messages: [PeerMessage], from: NodeID, to: NodeID) -> Bool {
         guard let connection = connections[Direction(from: from, to: to)] else { return false }
+        guard world.now >= fullUntil[to] ?? 0 else { return false }
         for message in messages { send(message, from, to, connection) }
         return true
     }

@@ -112,6 +112,9 @@ extension Node {
     private func send(_ call: PeerCall, to node: NodeID) {
         if node == settings.node {
             home.execute { [self] in receive(call, from: node) }
+        } else if UnsentWaits.concerns(call), waits.unsent.first(for: node) != nil {
+            waits.unsent.append(call, for: node)
+            turnEnd.ask()
         } else if canCall(node) {
             outbox.add(.call(call), to: node)
             turnEnd.ask()

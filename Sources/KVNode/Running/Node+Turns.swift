@@ -32,7 +32,7 @@ extension Node {
     private func dispatch() {
         // The disk goes first, so that it works while the messages are encoded.
         host.submitWork()
-        outbox.flush { [self] _, requests in takeBack(requests) }
+        flushOutbox()
     }
 
     private static let pollNanoseconds: UInt64 = 2_000_000

@@ -19,6 +19,7 @@ struct Waits {
     /// The waiters that came before that moment, with their probes.
     var gathered: [(ticket: WaitQueues.Ticket, probes: [[UInt8]])] = []
     var isCarryingOut = false
+    var unsent = UnsentWaits()
 }
 
 extension Node {

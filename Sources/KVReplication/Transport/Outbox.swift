@@ -31,14 +31,14 @@ package final class Outbox: @unchecked Sendable {
 
     /// Hands everything to the transport; what it does not take is lost, as on a network.
     ///
-    /// Proxied requests that it did not take are reported, because then it is certain that they were not delivered.
-    package func flush(undelivered: (NodeID, ProxiedRequests) -> Void) {
+    /// Messages that it did not take are reported, because then it is certain that they were not delivered.
+    package func flush(undelivered: (NodeID, PeerMessage) -> Void) {
         guard !queued.isEmpty else { return }
         let leaving = queued
         queued.removeAll(keepingCapacity: true)
         for node in leaving.keys.sorted() {
             guard let messages = leaving[node], !(transport?.send(messages, to: node) ?? false) else { continue }
-            for case .requests(let requests) in messages { undelivered(node, requests) }
+            for message in messages { undelivered(node, message) }
         }
     }
 }

@@ -162,6 +162,11 @@ package final class PlacedCluster: @unchecked Sendable {
     /// Repairs all links.
     package func heal() { cluster.network.heal() }
 
+    /// Makes the queues toward a node refuse all messages for a while.
+    package func fillQueues(to id: NodeID, for duration: Duration) {
+        cluster.network.fullUntil[id] = world.now + UInt64(duration / .nanoseconds(1))
+    }
+
     /// Drops the Raft messages of one group to one node for a while.
     package func deafen(_ id: NodeID, to group: GroupID, for duration: Duration) {
         cluster.network.deafUntil[id, default: [:]][group] = world.now + UInt64(duration / .nanoseconds(1))

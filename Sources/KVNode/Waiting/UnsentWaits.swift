@@ -1,0 +1,61 @@
+import DequeModule
+import KVBase
+import KVReplication
+
+/// The messages of blocked clients that did not fit into a peer's queue, in their order.
+///
+/// Other calls time out within seconds and are then repeated. A wait is open for a minute, so its messages are sent again.
+struct UnsentWaits {
+    /// Beyond this many bytes for one peer, a message is lost and its client waits until its call times out.
+    static let bytesMax = 64 << 20
+    private static let overheadBytes = 64
+
+    private var queues: [NodeID: (calls: Deque<PeerCall>, byteCount: Int)] = [:]
+
+    static func concerns(_ call: PeerCall) -> Bool {
+        call.topic == PeerTopic.wait.rawValue || call.topic == PeerTopic.withdraw.rawValue
+    }
+
+    var isEmpty: Bool { queues.isEmpty }
+    /// In a repeatable order.
+    var nodes: [NodeID] { queues.keys.sorted() }
+
+    func first(for node: NodeID) -> PeerCall? { queues[node]?.calls.first }
+
+    mutating func append(_ call: PeerCall, for node: NodeID) {
+        let size = call.payload.count + Self.overheadBytes
+        guard (queues[node]?.byteCount ?? 0) + size <= Self.bytesMax else { return }
+        queues[node, default: ([], 0)].calls.append(call)
+        queues[node]?.byteCount += size
+    }
+
+    mutating func removeFirst(for node: NodeID) {
+        guard let call = queues[node]?.calls.popFirst() else { return }
+        queues[node]?.byteCount -= call.payload.count + Self.overheadBytes
+        if first(for: node) == nil { forget(node) }
+    }
+
+    mutating func forget(_ node: NodeID) { queues[node] = nil }
+}
+
+extension Node {
+    /// Hands the turn's messages to the transport, after those of blocked clients that it refused earlier.
+    func flushOutbox() {
+        if !waits.unsent.isEmpty { resendWaits() }
+        outbox.flush { [self] node, message in
+            switch message {
+            case .requests(let requests): takeBack(requests)
+            case .call(let call) where UnsentWaits.concerns(call) && canCall(node): waits.unsent.append(call, for: node)
+            default: break
+            }
+        }
+    }
+
+    private func resendWaits() {
+        for node in waits.unsent.nodes {
+            while let call = waits.unsent.first(for: node), outbox.sendNow(.call(call), to: node) {
+                waits.unsent.removeFirst(for: node)
+            }
+        }
+    }
+}

@@ -1,0 +1,37 @@
+import KVBase
+import KVClusterSimulation
+import KVNode
+import KVService
+import Synchronization
+import Testing
+
+/// A client blocks at a follower, and one of its messages meets a full queue between the nodes.
+final class FullQueueTests: Sendable {
+    enum Message: CaseIterable { case wait, answer, withdrawal }
+
+    private let served = Mutex<[Int]?>(nil)
+
+    @Test(arguments: Message.allCases)
+    func `a blocked client is delayed only while the queue is full`(_ message: Message) throws {
+        let (placed, queue) = (try PlacedCluster(seed: 1, nodes: 3, spares: 0), JobQueue("{q}"))
+        let leader = try placed.leader(of: GroupID(1))
+        let follower = NodeID(leader == NodeID(1) ? 2 : 1)
+        let claim = ClaimStamp(client: 7, sequence: 0)
+        let request = BlockingRequest(claim: claim, sources: [queue.source()], timeoutMilliseconds: nil)
+
+        if message == .wait { placed.fillQueues(to: leader, for: .milliseconds(100)) }
+        try placed.node(follower).block(request) { [self] result in
+            served.withLock { $0 = (try? result.get())?.elements ?? [] }
+        }
+        try placed.run(for: .milliseconds(500))
+        if message == .withdrawal {
+            placed.fillQueues(to: leader, for: .milliseconds(100))
+            try placed.node(follower).withdraw(claim.client)
+        } else {
+            if message == .answer { placed.fillQueues(to: follower, for: .milliseconds(100)) }
+            _ = try placed.submit(queue.push([5]), at: leader)[0].get()
+        }
+        try placed.run(for: .seconds(1))
+        #expect(served.withLock { $0 } == (message == .withdrawal ? [] : [5]))
+    }
+}
