@@ -118,7 +118,10 @@ extension Call {
             $0 + 2 < suffix.endIndex ? $0 : nil
         }
         let key = Bytes(Array(pattern[..<star]) + member + suffix[..<(arrow ?? suffix.endIndex)])
-        guard key.count <= Limits.keyBytesMax, let row = try workspace.row(of: key) else { return nil }
+        // Permissions are checked for the bytes before the star, so a member could complete the name of a system key.
+        guard key.count <= Limits.keyBytesMax, Database(of: key) != .system, let row = try workspace.row(of: key) else {
+            return nil
+        }
         guard let arrow else { return row.kind.type == .string ? row.bytes[...] : nil }
         guard row.kind.type == .hash else { return nil }
         return try StoredCollection(key, row, workspace).value(ofField: suffix[(arrow + 2)...])
