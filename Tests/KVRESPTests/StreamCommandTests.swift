@@ -1,3 +1,4 @@
+import KVFakeService
 import Testing
 
 @testable import KVRESP
@@ -21,6 +22,15 @@ struct StreamCommandTests {
         _ = try call("HELLO 3")
         #expect(try call("XREAD STREAMS s +") == "%1\r\n$1\r\ns\r\n" + Self.entries)
         #expect(try call("XREAD STREAMS s 1") == "_\r\n")
+    }
+
+    @Test(arguments: ["", "BLOCK 1 "])
+    func `a consumer that finds nothing is no longer idle, but stays inactive`(_ option: String) throws {
+        _ = try harness.pipeline("XGROUP CREATE s g 0", "XREADGROUP GROUP g c STREAMS s >")
+        harness.service.advance(milliseconds: 500)
+        #expect(try call("XREADGROUP GROUP g c \(option)STREAMS s >") == "*-1\r\n")
+        harness.service.advance(milliseconds: 20)
+        #expect(try harness.pipeline("XINFO CONSUMERS s g").hasSuffix("pending :1 $4 idle :20 $8 inactive :520"))
     }
 
     @Test func `nothing blocks in a transaction`() throws {

@@ -104,7 +104,7 @@ extension Call {
             if options.expectsAcknowledgement { consumer.activeAt = current.now }
             count = ids.count
         }
-        // Polling an idle stream must not write rows, so it leaves the consumer's time alone.
+        // A read that finds nothing changes no row; the Redis listener resets the consumer's time with a request of its own.
         guard count > 0 else { return nil }
         consumer.seenAt = current.now
         try current.put(consumer)

@@ -14,6 +14,8 @@ private struct StreamRead: Sendable {
     let spans: Bool
     let group: [UInt8]?
     let milliseconds: UInt64
+    /// The requests that reset the idle time of a consumer that has found nothing.
+    var notes = RequestBatch()
 
     /// Whether an id stands for the stream's end at the time of the call.
     func isRelative(_ index: Int) -> Bool {
@@ -29,7 +31,7 @@ extension RESPConnection {
         }
         let words = (1..<arguments.count).map { Array(arguments[$0]) }
         let (keys, spans) = try blockingKeys(arguments, options.keys.map { $0 + 1 })
-        let read = StreamRead(
+        var read = StreamRead(
             command: command,
             options: Array(words[..<options.keys.lowerBound]),
             keys: keys,
@@ -38,7 +40,8 @@ extension RESPConnection {
             group: options.group.map { words[$0] },
             milliseconds: UInt64(options.blockMilliseconds ?? 0)
         )
-        beginBlocking { [unowned self] sequence in findEnds(for: read, sequence) }
+        Self.noteConsumer(options, arguments, in: &read.notes)
+        beginBlocking { [unowned self, read] sequence in findEnds(for: read, sequence) }
     }
 
     /// Reads the last ids that `$` and `+` stand for.
@@ -64,6 +67,7 @@ extension RESPConnection {
             guard replies[0].isEmptyHanded else {
                 return endBlocking(sequence, .success(replies[0]), Self.writeAsResult)
             }
+            if !first.notes.items.isEmpty { service.submit(first.notes, to: self) }
             let sources = zip(later.keys, later.ids).map { key, id in
                 var batch = RequestBatch()
                 add(.xready, [key, id] + (later.group.map { [$0] } ?? []), to: &batch)

@@ -53,7 +53,9 @@ private func readingCommand(_ command: CollectionCommand, _ summary: String) -> 
             throw .line(error.respLine)
         }
         guard options.blockMilliseconds != nil, client.capture == nil else {
-            return try plain.handler(client, arguments)
+            try plain.handler(client, arguments)
+            if client.capture == nil { RESPConnection.noteConsumer(options, arguments, in: &client.batch) }
+            return
         }
         try client.blockOnStreams(command, arguments)
     }
