@@ -103,6 +103,7 @@ final class RESPShared: Sendable {
     let scriptGate = ScriptGate()
     /// Scripts that were ended at a limit.
     let scriptOverruns: Counter
+    let dataLimitRefusals: Counter
     let functions = Mutex(KnownCatalog())
     let packing = PackingLimits()
     private let state = Mutex(State())
@@ -135,6 +136,7 @@ final class RESPShared: Sendable {
         protocolErrors = registry.counter(.rejectedTotal, "resp", "protocol_error")
         foreignProtocols = registry.counter(.rejectedTotal, "resp", "cross_protocol")
         scriptOverruns = registry.counter(.rejectedTotal, "resp", "script_limit")
+        dataLimitRefusals = registry.counter(.rejectedTotal, "resp", "maxmemory")
         acceptFailures = registry.counter(.rejectedTotal, "resp", "accept")
         outputOverflows = registry.counter(.rejectedTotal, "resp", "output_bound")
         inputOverflows = registry.counter(.rejectedTotal, "resp", "input_bound")

@@ -243,6 +243,7 @@ extension FakeService.State {
             let bounds = (place * Slot.count / leaders.count, (place + 1) * Slot.count / leaders.count - 1)
             return NodeStatus.SlotRange(first: bounds.0, last: bounds.1, group: GroupID(UInt32(place + 1)))
         }
+        status.storage.dataBytes = UInt64(rows.reduce(0) { $0 + $1.key.count + $1.value.value.count })
         status.addresses = ["resp": address(1), "http": "10.0.0.1:8080"]
         return status
     }

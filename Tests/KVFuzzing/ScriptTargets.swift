@@ -1,13 +1,22 @@
 import KVRedisFormat
 import KVScript
 
+@testable import KVRESP
+
 /// Scripts of strangers, which are compiled and run within bounds, and the data that scripts decode.
 enum ScriptTargets {
     static let all = [
         FuzzTarget(name: "script", seeds: { scripts }, run: runScript),
         FuzzTarget(name: "script-data", seeds: { data }, run: decode),
         FuzzTarget(name: "function-payload", seeds: { payloads }, run: restore),
+        FuzzTarget(name: "script-reads", seeds: { [ScriptReads([[1], [2, 3]]).prepended(to: [0x5f])] }, run: split),
     ]
+
+    private static func split(_ bytes: UnsafeRawBufferPointer) {
+        guard let (reads, reply) = try? ScriptReads.split(Array(bytes)), let reads else { return }
+        let again = try? ScriptReads.split(reads.prepended(to: reply))
+        require(again?.reads == reads && again?.reply == reply, "the reads of a script change on their way")
+    }
 
     private static var scripts: [[UInt8]] {
         [

@@ -32,6 +32,17 @@ import Testing
         #expect(try harness.call("EXISTS", "a", "b") == ":0\r\n")
     }
 
+    @Test func `SORT by a constant orders a set, but not a list`() throws {
+        let harness = try RESPHarness()
+        _ = try harness.pipeline("SELECT 2", "SADD s 9 b 10 a", "RPUSH l 9 b 10 a")
+        func sort(_ words: String) throws -> String {
+            try eval(harness, "return table.concat(redis.call(\(words)), ',')").split(separator: "\r\n")[1].description
+        }
+        #expect(try sort("'SORT', 's', 'BY', '_'") == "10,9,a,b")
+        #expect(try sort("'SORT_RO', 's', 'DESC', 'by', 'nosort', 'LIMIT', 0, 2, 'GET', '#'") == "b,a")
+        #expect(try sort("'SORT', 'l', 'BY', '_'") == "9,b,10,a")
+    }
+
     @Test func `the leader gets the source only once`() throws {
         let harness = try RESPHarness()
         for requests in [2, 3, 4] {

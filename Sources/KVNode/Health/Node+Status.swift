@@ -33,7 +33,15 @@ extension Node {
         )
         status.isRemoved = isRemoved
         status.disks = health.disks
-        status.snapshots = snapshots.deliveries.map { delivery in
+        status.snapshots = outgoingSnapshots
+        status.locations = groupLocations
+        status.slotRanges = slotRanges
+        status.addresses = settings.addresses
+        return status
+    }
+
+    var outgoingSnapshots: [NodeStatus.Snapshot] {
+        snapshots.deliveries.map { delivery in
             NodeStatus.Snapshot(
                 group: delivery.target.group,
                 node: delivery.target.node,
@@ -44,10 +52,6 @@ extension Node {
                 problem: delivery.problem
             )
         }
-        status.locations = groupLocations
-        status.slotRanges = slotRanges
-        status.addresses = settings.addresses
-        return status
     }
 
     private var groupLocations: [NodeStatus.GroupLocation] {
@@ -134,6 +138,7 @@ extension Node {
                 storage.compactions += statistics.compactions
                 storage.tables += UInt64(statistics.tablesPerLevel.reduce(0, +))
                 storage.tableBytes += statistics.bytesPerLevel.reduce(0, +)
+                storage.dataBytes += statistics.bytesPerLevel.reduce(UInt64(statistics.activeMemtableBytes), +)
             }
         }
         storage.logCuts = UInt64(host.log.segmentsDropped)

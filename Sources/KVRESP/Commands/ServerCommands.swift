@@ -361,7 +361,8 @@ extension RESPConnection {
             ("appendfsync", "always"), ("appendonly", "yes"), ("bind", info.localHost),
             ("cluster-enabled", shared.settings.isRedirecting ? "yes" : "no"), ("daemonize", "no"),
             ("databases", String(shared.settings.isRedirecting ? 1 : Database.count)),
-            ("maxclients", String(shared.connectionsMax.load(ordering: .relaxed))), ("maxmemory", "0"),
+            ("maxclients", String(shared.connectionsMax.load(ordering: .relaxed))),
+            (Self.dataLimitSetting, String(shared.oversight.dataLimit.bytesMax)),
             ("maxmemory-clients", "0"), ("maxmemory-policy", "noeviction"), ("maxmemory-samples", "5"),
             ("port", info.localPort), ("replicaof", ""), ("slaveof", ""),
             ("proto-max-bulk-len", String(shared.limits.valueBytesMax)), ("save", ""),
@@ -397,6 +398,7 @@ extension RESPConnection {
                 changes.append({ [number = try number(value, 1...Int64(shared.settings.connectionsMax), name)] in
                     connectionsMax(Int(number))
                 })
+            case Self.dataLimitSetting: changes.append(try dataLimitChange(to: value))
             case Self.keyspaceSetting: changes.append(try keyspaceChange(to: value))
             case Self.trackingSetting: changes.append(trackingChange(to: try number(value, 0...Int64.max, name)))
             // RESTORE always checks its payload.
@@ -416,6 +418,7 @@ extension RESPConnection {
             }
         }
         for change in changes { change() }
+        if named.contains(Self.dataLimitSetting), capture == nil { return replyWhenMeasured() }
         guard named.contains(Self.keyspaceSetting) else { return replyOK() }
         replyWhenSettled(holdingCommands: true) { output, _ in output.writeSimple("OK") }
     }

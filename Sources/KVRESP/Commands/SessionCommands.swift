@@ -118,6 +118,7 @@ extension RESPConnection {
         guard command.flags.contains(.write), command.keys.first > 0, !command.flags.contains(.transaction) else {
             throw .line("ERR '\(command.name)' does not write a key: send it without a session")
         }
+        if isOverDataLimit { try refuseIfGrowing(index, inner) }
         let first = batch.items.count
         let capture = Capture()
         capture.isSingle = true

@@ -97,6 +97,7 @@ extension RESPConnection {
         guard !queue.isRefused else {
             throw .line("EXECABORT Transaction discarded because of previous errors.")
         }
+        if isOverDataLimit { try refuseIfGrowing(queue) }
         if let survey = queue.commands.first, isSurvey(survey.index) {
             guard stamp == nil else { throw .line("EXECABORT a session cannot hold this command; send it on its own") }
             return runSurveys(queue)

@@ -5,11 +5,16 @@ struct CommandQueue {
         var bytes: [UInt8]
         var ranges: [ArgumentRange]
 
-        func withArguments(_ body: (Arguments) -> Void) {
-            bytes.withUnsafeBytes { bytes in
-                ranges.withUnsafeBufferPointer { ranges in
+        mutating func append(_ word: some Collection<UInt8>) {
+            ranges.append(ArgumentRange(offset: bytes.count, count: word.count))
+            bytes.append(contentsOf: word)
+        }
+
+        func withArguments(_ body: (Arguments) throws -> Void) rethrows {
+            try bytes.withUnsafeBytes { bytes in
+                try ranges.withUnsafeBufferPointer { ranges in
                     guard let base = bytes.baseAddress ?? UnsafeRawPointer(bitPattern: 1) else { return }
-                    body(Arguments(base: base, ranges: ranges))
+                    try body(Arguments(base: base, ranges: ranges))
                 }
             }
         }
@@ -25,10 +30,7 @@ struct CommandQueue {
     mutating func append(_ index: Int, _ arguments: Arguments, mayWrite: Bool) {
         if mayWrite { onlyReads = false }
         var queued = Queued(index: index, bytes: [], ranges: [])
-        for argument in 0..<arguments.count {
-            queued.ranges.append(ArgumentRange(offset: queued.bytes.count, count: arguments[argument].count))
-            queued.bytes.append(contentsOf: arguments[argument])
-        }
+        for argument in 0..<arguments.count { queued.append(arguments[argument]) }
         byteCount += Self.size(arguments)
         commands.append(queued)
     }

@@ -46,6 +46,7 @@ extension RESPConnection {
             if shared.oversight.pause.isOn, isHeldByPause(index, arguments) { return false }
             // EXEC runs a survey without further ordering, so earlier commands must end before it is queued.
             if queue != nil, !pending.isEmpty, isSurvey(index) { return false }
+            if entry.flags.contains(.write), isOverDataLimit, isRefusedByDataLimit(index, arguments) { return true }
             if entry.flags.contains(.admin) { audit(table.commands[index], arguments) }
             if queue != nil, !entry.flags.contains(.transaction) {
                 if entry.flags.contains(.publishes), submitted.writes + batched.writes > 0 { return false }
@@ -91,7 +92,10 @@ extension RESPConnection {
 
     private func unknownCommandLine(_ arguments: Arguments) -> String {
         let name = arguments.shown(0, bytesMax: 128)
-        if let line = shared.table.unsupportedLine(name.lowercased()) { return line }
+        if let line = shared.table.unsupportedLine(name.lowercased()) {
+            guard queue != nil, ["save", "shutdown", "sync", "psync"].contains(name.lowercased()) else { return line }
+            return "ERR Command not allowed inside a transaction. Outside one, \(line.dropFirst("ERR ".count))"
+        }
         var shown = ""
         for index in 1..<max(1, arguments.count) where shown.utf8.count < 128 {
             shown += "'\(arguments.shown(index, bytesMax: 128 - shown.utf8.count))' "

@@ -3,4 +3,5 @@ final class Oversight: Sendable {
     let pause = ClientPause()
     let monitors = Monitors()
     let denials = DenialLog()
+    let dataLimit = DataLimit()
 }

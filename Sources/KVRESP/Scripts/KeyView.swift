@@ -64,6 +64,9 @@ struct KeyView: ScriptKeys {
     /// All keys that were read or taken for absent.
     var keys: [[UInt8]] { Array(entries.keys) }
 
+    /// The keys to which the script gives a value.
+    var keysSet: [[UInt8]] { entries.filter { $0.value.isChanged && $0.value.row != nil }.map(\.key) }
+
     /// Takes in what a key was read with.
     mutating func learn(_ key: [UInt8], _ reply: OwnedReply) {
         guard reply.outcome == .found, let bytes = reply.value else {

@@ -60,7 +60,9 @@ extension RESPConnection {
             isReadOnly: input.isReadOnly || flags.contains(.noWrites),
             database: database,
             isRESP3: isRESP3,
-            isOfOneSlot: shared.settings.isRedirecting
+            isOfOneSlot: shared.settings.isRedirecting,
+            isOverDataLimit: try isOverDataLimit(for: script, flags, isReadOnly: input.isReadOnly),
+            trackingMark: listening?.tracker?.scriptMark
         )
     }
 
@@ -75,7 +77,9 @@ extension RESPConnection {
         let keys = order.storedKeys
         let program = try program(order, using: keys, withSource: true)
         let detail = Aggregate(parts: 1, keepsValues: false)
-        detail.convert = { reply, output, _ in output.writeBytes(reply.value ?? []) }
+        detail.convert = { [unowned self] answer, output, _ in
+            output.writeBytes(reply(in: answer.value ?? [], to: order))
+        }
         let tag = expect(.converted, .write, detail)
         (keys.first ?? []).withUnsafeBytes { batch.program(program, key: $0, tag: tag) }
     }

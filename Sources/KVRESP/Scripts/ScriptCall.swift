@@ -58,12 +58,14 @@ final class ScriptCall: @unchecked Sendable {
         }
     }
 
-    private func end(_ answer: [UInt8]) {
+    private func end(_ whole: [UInt8]) {
+        let answer = connection.reply(in: whole, to: order)
         connection.endScript(sequence, answer.first == UInt8(ascii: "-") ? .failed : .ok) { $0.writeBytes(answer) }
         leaveGate()
     }
 
     private func fail(_ line: String) {
+        connection.distrustOwnWrites()
         connection.endScript(sequence, .failed) { $0.writeError(line) }
         leaveGate()
     }
@@ -136,8 +138,10 @@ final class ScriptCall: @unchecked Sendable {
         }
         // All slots are equal, so they can be joined.
         _ = batch.joinAsTransaction(from: 0, flags: .allOrNothing, tag: 0)
+        if connection.listening != nil { connection.trackWrites(to: view.keysSet) }
         submit(batch) { [self] replies in
             guard replies.first?.outcome == .conditionFailed else { return succeed() }
+            connection.distrustOwnWrites()
             tries += 1
             guard tries < Self.triesMax else {
                 return fail("TRYAGAIN the script's keys changed \(tries) times while it ran; nothing was done")
@@ -149,6 +153,7 @@ final class ScriptCall: @unchecked Sendable {
     // MARK: At the leader
 
     private func moveToLeader(of key: [UInt8]) {
+        connection.distrustOwnWrites()
         order.script.needsLeader.store(true, ordering: .relaxed)
         leaveGate()
         sendToLeader(of: key)

@@ -1,11 +1,12 @@
 /// The flags of a script or a function, as in Redis 7; the numbers are stored with libraries.
 ///
-/// Those that allow something have no effect: it is allowed here anyway, or cannot be allowed.
+/// The flags `allow-stale` and `allow-cross-slot-keys` have no effect.
 struct ScriptFlags: OptionSet, Sendable {
     /// In the order of the bits.
     private static let names = ["no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"]
 
     static let noWrites = ScriptFlags(rawValue: 1 << 0)
+    static let allowOOM = ScriptFlags(rawValue: 1 << 1)
     static let noCluster = ScriptFlags(rawValue: 1 << 3)
 
     let rawValue: UInt8
@@ -27,9 +28,11 @@ struct ScriptHeader {
     /// The source from the end of that line on, so that line numbers stay right.
     let text: [UInt8]
 
+    static func begins(_ source: [UInt8]) -> Bool { source.starts(with: "#!".utf8) }
+
     /// Returns nil if the source has no such line.
     init?(_ source: [UInt8]) throws(RESPError) {
-        guard source.starts(with: "#!".utf8) else { return nil }
+        guard Self.begins(source) else { return nil }
         guard let end = source.firstIndex(of: 0x0a) else { throw .line("ERR Invalid script shebang") }
         text = Array(source[end...])
         // Errors quote the line, so its length is bounded.

@@ -27,6 +27,8 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     private let limits: ScriptLimits
     private var actions: [@Sendable () -> Void] = []
     private var argumentBytes = 0
+    private var reads: ScriptReads?
+    private var refusesGrowth: Bool
     /// Why the script was interrupted.
     private var earlyEnd: ScriptOutcome?
     // All commands share these, to save allocations.
@@ -36,6 +38,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
 
     init(_ order: ScriptOrder, _ connection: RESPConnection, _ keys: Keys, _ limits: ScriptLimits) {
         (self.order, self.connection, self.keys, self.limits) = (order, connection, keys, limits)
+        (reads, refusesGrowth) = (order.trackingMark == nil ? nil : ScriptReads(), order.isOverDataLimit)
     }
 
     /// Runs the script; the same seed gives the same random numbers.
@@ -47,7 +50,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         defer { (connection.batch, connection.isRESP3, connection.database) = before }
         connection.database = order.database
         switch engine.run(job, self) {
-        case .returned(let answer): return .answer(answer, actions: actions)
+        case .returned(let answer): return .answer(reads?.prepended(to: answer) ?? answer, actions: actions)
         case .malformed(let reason): return .failure("ERR Error compiling script (new function): \(reason)")
         case .failed(let error, let line): return .failure(error + place(line))
         case .exceeded(.reply, _): return .failure(longReplyLine)
@@ -141,9 +144,22 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         if order.isReadOnly, table.entries[index].flags.contains(.write) {
             throw RESPError.line("ERR Write commands are not allowed from read-only scripts.")
         }
+        if refusesGrowth, table.entries[index].flags.contains(.write) {
+            try connection.refuseIfGrowing(index, arguments)
+            // As in Redis, so that a worker can still move a job out of its queue.
+            refusesGrowth = false
+        }
+        if reads != nil { for key in connection.keysRead(by: index, arguments) { reads?.add(key) } }
         connection.showToMonitors(fromScript: index, arguments)
         if listsKeys { return try keys.list(arguments, in: connection.database, to: &output) }
-        let capture = translate(index, arguments, isRESP3: isRESP3)
+        if let ordered = try keys.orderedSort(index, arguments, in: connection.database) {
+            return try ordered.withArguments { try serve(translate(index, $0, isRESP3: isRESP3), isRESP3: isRESP3) }
+        }
+        try serve(translate(index, arguments, isRESP3: isRESP3), isRESP3: isRESP3)
+    }
+
+    /// Serves the requests in the connection's batch, and writes their command's reply.
+    private func serve(_ capture: Capture, isRESP3: Bool) throws {
         replies.removeAll(keepingCapacity: true)
         try connection.batch.bytes.withUnsafeBytes { bytes in
             for (tag, item) in connection.batch.items.enumerated() {

@@ -15,6 +15,10 @@ struct ScriptOrder: Sendable {
     let isRESP3: Bool
     /// Whether all keys must be in one slot, as for clients of Redis Cluster.
     let isOfOneSlot: Bool
+    /// Whether commands that add data are refused until the script has written something.
+    var isOverDataLimit = false
+    /// Set if the answer must name the keys that were read; the number has a meaning only at the client's node.
+    var trackingMark: UInt64?
 
     var storedKeys: [[UInt8]] { database == .first ? keys : keys.map(database.stored) }
 }
@@ -23,7 +27,7 @@ struct ScriptOrder: Sendable {
 //
 //   u8 flags · u8 database · digest · source · function · user · varint credential version · varint key count ·
 //   repeated: key or argument
-//   flags   1 read-only · 2 RESP3 · 4 one slot · 8 brief limits · 16 has source
+//   flags   1 read-only · 2 RESP3 · 4 one slot · 8 brief limits · 16 has source · 32 reports reads · 64 over the data limit
 //
 // Each text has a varint length before it.
 
@@ -36,6 +40,8 @@ struct ScriptProgram {
         static let oneSlot = Flags(rawValue: 4)
         static let brief = Flags(rawValue: 8)
         static let hasSource = Flags(rawValue: 16)
+        static let reportsReads = Flags(rawValue: 32)
+        static let overDataLimit = Flags(rawValue: 64)
     }
 
     let order: ScriptOrder
@@ -85,7 +91,9 @@ struct ScriptProgram {
             isReadOnly: flags.contains(.readOnly),
             database: database,
             isRESP3: flags.contains(.resp3),
-            isOfOneSlot: flags.contains(.oneSlot)
+            isOfOneSlot: flags.contains(.oneSlot),
+            isOverDataLimit: flags.contains(.overDataLimit),
+            trackingMark: flags.contains(.reportsReads) ? 0 : nil
         )
         user = name.isEmpty ? nil : Principal(name, credentialVersion: credentialVersion)
         isBrief = flags.contains(.brief)
@@ -96,6 +104,8 @@ struct ScriptProgram {
         if order.isReadOnly { flags.insert(.readOnly) }
         if order.isRESP3 { flags.insert(.resp3) }
         if order.isOfOneSlot { flags.insert(.oneSlot) }
+        if order.isOverDataLimit { flags.insert(.overDataLimit) }
+        if order.trackingMark != nil { flags.insert(.reportsReads) }
         if isBrief { flags.insert(.brief) }
         var bytes: [UInt8] = []
         bytes.reserveCapacity(512)

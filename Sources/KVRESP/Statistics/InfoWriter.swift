@@ -64,7 +64,8 @@ struct InfoWriter: Sendable {
                 ]
             }
             let lua = shared.scripts.engine.idleByteCount
-            let sizes = (usage ?? []) + [("used_memory_lua", .init(lua)), ("maxmemory", 0)]
+            let data = [("data_bytes", status.storage.dataBytes), ("maxmemory", shared.oversight.dataLimit.bytesMax)]
+            let sizes = (usage ?? []) + [("used_memory_lua", .init(lua))] + data
             return sizes.map { ($0, String($1)) } + sizes.map { ("\($0)_human", human(bytes: $1)) }
                 + [("number_of_cached_scripts", String(shared.scripts.count))]
                 + [("maxmemory_policy", "noeviction")]

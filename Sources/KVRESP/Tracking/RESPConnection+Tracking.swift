@@ -104,6 +104,7 @@ extension RESPConnection {
     func trackReads(_ index: Int, _ arguments: Arguments) {
         guard let tracker = listening?.tracker else { return }
         if pending.isEmpty { tracker.ownWrites.confirm() }
+        tracker.scriptMark = nil
         let remembers = tracker.remembersReads
         let flags = shared.table.entries[index].flags
         let isExec = flags.isSuperset(of: [.transaction, .write])
@@ -116,14 +117,13 @@ extension RESPConnection {
         for queued in queue?.commands ?? [] { queued.withArguments { remember(queued.index, $0, for: tracker) } }
     }
 
-    /// A script counts as reading the keys that it declares.
     private func remember(_ index: Int, _ arguments: Arguments, for tracker: Tracker) {
-        let command = shared.table.commands[index]
-        let reads = !command.flags.isDisjoint(with: [.readOnly, .script]) && !command.flags.contains(.transaction)
-        guard reads, let positions = try? keyIndices(command, arguments) else { return }
-        for key in positions.map({ arguments[$0] }) where key.count <= shared.limits.keyBytesMax && service.mayRead(key)
-        {
-            station.tracked.remember(Array(key), for: tracker)
+        guard !shared.table.entries[index].flags.contains(.script) else {
+            (tracker.scriptMark, tracker.mayHaveCached) = (station.tracked.recent.mark(), true)
+            return
+        }
+        for key in keysRead(by: index, arguments) where key.withUnsafeBytes(isTrackable) {
+            station.tracked.remember(key, for: tracker)
         }
     }
 

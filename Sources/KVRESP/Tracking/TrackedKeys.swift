@@ -8,6 +8,7 @@ final class TrackedKeys {
     private static let keyOverheadBytes = 128
     private static let itemBytes = 16
 
+    var recent = RecentChanges()
     private let center: MessageCenter
     private let outlet: MessageOutlet
     private var trackers: [ObjectIdentifier: Tracker] = [:]
@@ -103,6 +104,7 @@ final class TrackedKeys {
 
     func keyChanged(_ name: UnsafeRawBufferPointer) {
         let key = Array(name)
+        recent.note(key)
         var spared: [Tracker] = []
         for (id, tracker) in writers {
             let mayFail = tracker.connection?.pending.isEmpty == false

@@ -20,6 +20,8 @@ final class Tracker {
     /// Whether the client may have cached something since it was last told to forget everything.
     var mayHaveCached = false
     var ownWrites = OwnWrites()
+    /// The mark in `RecentChanges` at which the present command began, if it runs scripts whose reads are tracked.
+    var scriptMark: UInt64?
     /// The invalidations that the station's present batch has caused.
     var due: [Invalidation] = []
     /// For BCAST: the keys of the present batch, by the position of their prefix.

@@ -120,6 +120,8 @@ package struct NodeStatus: Sendable, Equatable {
         package var tables: UInt64 = 0
         /// Bytes of tables now.
         package var tableBytes: UInt64 = 0
+        /// Bytes of tables and of the memtables that take writes, including deleted data that is not compacted yet.
+        package var dataBytes: UInt64 = 0
         /// Snapshots installed from a peer.
         package var snapshotsInstalled: UInt64 = 0
 

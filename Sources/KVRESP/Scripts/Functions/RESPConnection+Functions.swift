@@ -77,6 +77,7 @@ extension RESPConnection {
             throw .line("ERR Unknown option given: \(arguments.shown(index, bytesMax: 128))")
         }
         try permitChange("LOAD")
+        if isOverDataLimit { throw dataLimitRefusal() }
         let library = try FunctionLibrary(Array(arguments[arguments.count - 1]), shared.scripts.engine)
         let (replaces, acceptsRepeat) = (arguments.count > 3, acceptsRepeatedChanges)
         replyAfterChange(name: library.name) { known throws(RESPError) in
@@ -123,6 +124,7 @@ extension RESPConnection {
             throw .line("ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.")
         }
         try permitChange("RESTORE")
+        if isOverDataLimit { throw dataLimitRefusal() }
         let restored = try libraries(in: Array(arguments[2]))
         replyAfterChange { [acceptsRepeat = acceptsRepeatedChanges] known throws(RESPError) in
             var catalog = policy == "flush" ? FunctionCatalog() : try known.intact()

@@ -1,0 +1,36 @@
+import KVBase
+import KVService
+
+extension ScriptKeys {
+    /// The alphabetic SORT that replaces a SORT of a set by a constant; nil for any other command.
+    ///
+    /// A set has no order of its own, so Redis gives scripts its members in this order.
+    mutating func orderedSort(
+        _ index: Int,
+        _ arguments: Arguments,
+        in database: Database
+    ) throws -> CommandQueue.Queued? {
+        guard arguments.matches(0, "SORT") || arguments.matches(0, "SORT_RO") else { return nil }
+        // These positions do not count the command's name, so here they are those of the words BY and GET.
+        let options = SortKeys(count: arguments.count - 1) { arguments[$0 + 1] }.patterns
+        let weights = Set(options.filter { arguments.matches($0, "BY") })
+        guard weights.contains(where: { !arguments[$0 + 1].contains(UInt8(ascii: "*")) }),
+            try holdsSet(database.stored(arguments[1]))
+        else { return nil }
+        var ordered = CommandQueue.Queued(index: index, bytes: [], ranges: [])
+        for position in 0..<arguments.count where !weights.contains(position) && !weights.contains(position - 1) {
+            ordered.append(arguments[position])
+            if position == 1 { ordered.append("ALPHA".utf8) }
+        }
+        return ordered
+    }
+
+    private mutating func holdsSet(_ key: [UInt8]) throws -> Bool {
+        guard key.count <= Limits.keyBytesMax else { return false }
+        var (batch, replies, isSet) = (RequestBatch(), [UInt8](), false)
+        key.withUnsafeBytes { batch.head($0, tag: 0) }
+        try batch.bytes.withUnsafeBytes { try serve($0, tag: 0, &replies) }
+        try replies.withUnsafeBytes { try ReplyFormat.decode($0) { _, reply in isSet = reply.type == .set } }
+        return isSet
+    }
+}

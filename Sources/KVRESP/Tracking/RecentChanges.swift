@@ -1,0 +1,29 @@
+import KVBase
+
+/// Tells whether a key may have changed since a mark, in constant memory.
+///
+/// Keys share buckets, so it can report a change that was another key's. It never misses one.
+struct RecentChanges {
+    private static let bucketCount = 16_384
+
+    /// The number of changes so far.
+    private var count: UInt64 = 0
+    /// The number of each bucket's latest change; empty until the first mark.
+    private var latest: [UInt64] = []
+
+    mutating func mark() -> UInt64 {
+        if latest.isEmpty { latest = Array(repeating: 0, count: Self.bucketCount) }
+        return count
+    }
+
+    mutating func note(_ key: [UInt8]) {
+        guard !latest.isEmpty else { return }
+        count += 1
+        latest[Self.bucket(of: key)] = count
+    }
+
+    /// - Precondition: `mark()` has returned the mark.
+    func mayHaveChanged(_ key: [UInt8], since mark: UInt64) -> Bool { latest[Self.bucket(of: key)] > mark }
+
+    private static func bucket(of key: [UInt8]) -> Int { Int(CRC32C.checksum(key)) % bucketCount }
+}
