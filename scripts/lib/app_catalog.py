@@ -43,7 +43,7 @@ class Framework:
         return [program + [word.format(apps=APPS, url=url) for word in command.split()] for command in self.commands]
 
 
-# After a reconnection, the default pool can stop running the jobs that it receives (see Celery's issue 10096).
+# The default pool can hang if its connections break during a job, with redis-server too. See docs/frameworks.md.
 CELERY_WORKER = "-m celery -A celery_app worker --pool solo --concurrency 1 --loglevel INFO"
 # The position in this list is the number of the framework's database.
 FRAMEWORKS = [
