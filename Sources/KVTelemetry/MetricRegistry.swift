@@ -97,6 +97,11 @@ package final class MetricRegistry: Sendable {
         }
     }
 
+    /// The instruments of one metric.
+    func series(of metric: Metric) -> [MetricFamily.Series] {
+        state.withLock { $0.families[metric.name]?.series ?? [] }
+    }
+
     /// Runs the collectors, then hands out all families by name.
     func families() -> [MetricFamily] {
         // One after the other: a collector may take instruments away to put them back, which no other scrape must see. Lock order: this

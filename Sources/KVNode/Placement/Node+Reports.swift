@@ -51,12 +51,15 @@ extension Node {
 
     // MARK: This node's report
 
+    /// The size of this node's tablets.
+    var usedBytes: UInt64 { sortedGroups.reduce(0) { shardBytes(of: $1).values.reduce($0, +) } }
+
     func makeReport() -> NodeReport {
         let now = clock.monotonicNanoseconds
         placing.noteMultiSlotRequests(remote.multiSlotRequests, now: now)
         var report = NodeReport()
         report.zone = settings.zone
-        report.usedBytes = sortedGroups.reduce(0) { shardBytes(of: $1).values.reduce($0, +) }
+        report.usedBytes = usedBytes
         report.capacityBytes = capacityBytes(holding: report.usedBytes)
         report.isStopping = shutdown.phase != .running
         report.isLogFull = host.log.isDiskFull

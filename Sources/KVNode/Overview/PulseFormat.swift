@@ -1,0 +1,84 @@
+import KVBase
+import KVService
+
+// The answer to a call of the topic `pulse`. docs/formats/peer-call.md
+
+extension NodePulse {
+    var encoded: [UInt8] {
+        var bytes: [UInt8] = []
+        bytes.append(text: softwareVersion)
+        bytes.append(text: zone)
+        bytes.append(bits: isReady)
+        bytes.append(varints: dataBytes, diskFreeBytes, diskSizeBytes)
+        bytes.append(varints: process.uptimeMilliseconds, process.processorMicroseconds, process.residentBytes)
+        bytes.append(varints: process.requests, process.failures)
+        bytes.append(list: process.latencyCounts) { $0.append(varint: $1) }
+        bytes.append(list: alarms) { bytes, alarm in
+            bytes.append(text: alarm.name)
+            bytes.append(text: alarm.text)
+        }
+        bytes.append(list: snapshots) { bytes, one in
+            bytes.append(varints: UInt64(one.group.rawValue), one.node.rawValue)
+            bytes.append(varints: one.totalBytes, one.arrivedBytes, one.reusedBytes, one.bytesPerSecond)
+            bytes.append(text: one.problem)
+        }
+        bytes.append(list: slowRequests) { bytes, slow in
+            bytes.append(varint: slow.finishedAt)
+            bytes.append(text: slow.operation)
+            bytes.append(text: slow.key)
+            bytes.append(varint: slow.microseconds)
+            bytes.append(text: slow.stage)
+        }
+        return bytes
+    }
+
+    /// Decodes all of `payload`.
+    init(decoding payload: [UInt8]) throws(DecodingError) {
+        self = try ByteReader.decode(payload) { reader throws(DecodingError) in
+            var pulse = NodePulse()
+            (pulse.softwareVersion, pulse.zone) = try (reader.readText(), reader.readText())
+            pulse.isReady = try reader.readBits().0
+            pulse.dataBytes = try reader.readVarint()
+            (pulse.diskFreeBytes, pulse.diskSizeBytes) = try (reader.readVarint(), reader.readVarint())
+            pulse.process = try reader.readProcess()
+            for _ in 0..<(try reader.readListCount()) {
+                pulse.alarms.append(try Alarm(name: reader.readText(), text: reader.readText()))
+            }
+            for _ in 0..<(try reader.readListCount()) { pulse.snapshots.append(try reader.readSnapshot()) }
+            for _ in 0..<(try reader.readListCount()) { pulse.slowRequests.append(try reader.readSlow()) }
+            return pulse
+        }
+    }
+}
+
+extension ByteReader {
+    fileprivate mutating func readProcess() throws(DecodingError) -> NodePulse.Process {
+        var process = NodePulse.Process()
+        (process.uptimeMilliseconds, process.processorMicroseconds) = try (readVarint(), readVarint())
+        (process.residentBytes, process.requests, process.failures) = try (readVarint(), readVarint(), readVarint())
+        for _ in 0..<(try readListCount()) { process.latencyCounts.append(try readVarint()) }
+        return process
+    }
+
+    fileprivate mutating func readSnapshot() throws(DecodingError) -> NodeStatus.Snapshot {
+        try NodeStatus.Snapshot(
+            group: readID(),
+            node: readID(),
+            totalBytes: readVarint(),
+            arrivedBytes: readVarint(),
+            reusedBytes: readVarint(),
+            bytesPerSecond: readVarint(),
+            problem: readText()
+        )
+    }
+
+    fileprivate mutating func readSlow() throws(DecodingError) -> NodePulse.Slow {
+        try NodePulse.Slow(
+            finishedAt: readVarint(),
+            operation: readText(),
+            key: readText(),
+            microseconds: readVarint(),
+            stage: readText()
+        )
+    }
+}

@@ -1,0 +1,74 @@
+import KVBase
+import KVService
+
+/// Decides which peers to ask for their pulse, and keeps the answers.
+///
+/// All callers share one round, and a round asks a bounded number of peers. So the work between nodes grows neither with the
+/// number of open consoles nor with the cluster.
+struct PulseRounds {
+    typealias Waiter = @Sendable () -> Void
+
+    /// How a question ended.
+    enum Answer {
+        case pulse(NodePulse)
+        case timedOut
+        /// The connection was lost, or the peer runs an older version.
+        case refused
+    }
+
+    /// The outcome of the last question to a peer.
+    struct Known {
+        var pulse: NodePulse?
+        var isSilent = false
+        var askedAt: UInt64
+    }
+
+    static let askedMax = 32
+    static let waitersMax = 256
+    /// No round begins this soon after the previous one.
+    static let pauseNanoseconds: UInt64 = 500_000_000
+
+    private(set) var known: [NodeID: Known] = [:]
+    /// This node's own size, which takes a walk over all tablets, and the time until which it may be reused.
+    var ownSize: (bytes: UInt64, validUntil: UInt64) = (0, 0)
+    private var begunAt: UInt64?
+    private var missingCount = 0
+    private var waiters: [Waiter] = []
+
+    /// Begins a round if one is due, and returns the peers to ask; those that were asked longest ago come first.
+    mutating func begin(among peers: [NodeID], now: UInt64) -> [NodeID] {
+        guard missingCount == 0, begunAt.map({ now >= $0 + Self.pauseNanoseconds }) ?? true else { return [] }
+        let ranked = peers.map { (known[$0]?.askedAt ?? 0, $0) }.sorted { $0 < $1 }
+        let asked = ranked.prefix(Self.askedMax).map(\.1)
+        for peer in asked { known[peer, default: Known(askedAt: now)].askedAt = now }
+        (begunAt, missingCount) = (now, asked.count)
+        return asked
+    }
+
+    /// Keeps a caller until the round ends; returns false if there is no round or too many wait.
+    mutating func hold(_ waiter: @escaping Waiter) -> Bool {
+        guard missingCount > 0, waiters.count < Self.waitersMax else { return false }
+        waiters.append(waiter)
+        return true
+    }
+
+    /// Takes one peer's answer, and returns the callers if that ends the round.
+    mutating func take(_ answer: Answer, from peer: NodeID) -> [Waiter] {
+        switch answer {
+        case .pulse(let pulse):
+            known[peer]?.pulse = pulse
+            known[peer]?.isSilent = false
+        case .timedOut: known[peer]?.isSilent = true
+        case .refused: known[peer] = known[peer].map { Known(askedAt: $0.askedAt) }
+        }
+        missingCount -= 1
+        guard missingCount == 0 else { return [] }
+        defer { waiters = [] }
+        return waiters
+    }
+
+    /// Forgets the nodes that have left the cluster.
+    mutating func keep(where isMember: (NodeID) -> Bool) {
+        for peer in known.keys where !isMember(peer) { known[peer] = nil }
+    }
+}

@@ -1,0 +1,78 @@
+package import KVBase
+
+/// Describes the whole cluster cheaply enough to be asked every second.
+package protocol OverviewService: AnyObject, Sendable {
+    /// Asks the peers how they are, and answers within a second; any node answers, also without a majority.
+    ///
+    /// The layout is left out if its tag is `knownLayout`. Any thread.
+    func overview(knownLayout: String?, completion: @escaping @Sendable (ClusterOverview) -> Void)
+}
+
+/// The cluster as one node sees it.
+package struct ClusterOverview: Sendable, Equatable {
+    /// Whether a member answers the node that describes the cluster.
+    package enum Contact: String, Sendable {
+        case up
+        /// Connected, but the last question timed out.
+        case silent
+        case down
+    }
+
+    /// A node of the cluster.
+    package struct Member: Sendable, Equatable {
+        package var id: NodeID
+        package var contact: Contact
+        package var zone = ""
+        /// The advertised address of its HTTP listener; empty if unknown.
+        package var httpAddress = ""
+        /// `awaited`, `leaving` or `draining`; empty if no such change is under way.
+        package var change = ""
+        /// The groups that it leads, ascending.
+        package var leads: [GroupID] = []
+        /// Nil if the node is not up, was not asked yet, or runs an older version.
+        package var pulse: NodePulse?
+
+        package init(id: NodeID, contact: Contact) {
+            self.id = id
+            self.contact = contact
+        }
+    }
+
+    /// The nodes of one group, each list ascending.
+    package struct Group: Sendable, Equatable {
+        package var id: GroupID
+        /// All nodes with a replica.
+        package var nodes: [NodeID] = []
+        /// The nodes that count for the majority.
+        package var voters: [NodeID] = []
+        package var arriving: [NodeID] = []
+        package var leaving: [NodeID] = []
+
+        package init(id: GroupID) { self.id = id }
+    }
+
+    /// The part that is large and changes rarely.
+    package struct Layout: Sendable, Equatable {
+        package var groups: [Group]
+        /// The group of each shard.
+        package var owners: [GroupID]
+        package var moves: [ShardMove]
+
+        package init(groups: [Group], owners: [GroupID], moves: [ShardMove]) {
+            self.groups = groups
+            self.owners = owners
+            self.moves = moves
+        }
+    }
+
+    /// The node that describes the cluster.
+    package var node: NodeID
+    package var clusterName = ""
+    /// Ascending by id.
+    package var members: [Member] = []
+    /// Changes whenever the layout does.
+    package var layoutTag = ""
+    package var layout: Layout?
+
+    package init(node: NodeID) { self.node = node }
+}

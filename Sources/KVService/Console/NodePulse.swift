@@ -1,0 +1,69 @@
+/// One node's health and counters at one moment; rates are the differences between two pulses.
+package struct NodePulse: Sendable, Equatable {
+    /// The numbers that only the host process knows; all count from its start.
+    package struct Process: Sendable, Equatable {
+        package var uptimeMilliseconds: UInt64 = 0
+        package var processorMicroseconds: UInt64 = 0
+        package var residentBytes: UInt64 = 0
+        /// The operations that this node's own clients sent, over all protocols.
+        package var requests: UInt64 = 0
+        /// How many of them failed or have an unknown outcome.
+        package var failures: UInt64 = 0
+        /// The operations that never wait on purpose, counted by `Distribution.latencyBounds`.
+        package var latencyCounts: [UInt64] = []
+
+        package init() {}
+    }
+
+    /// An alarm that is raised.
+    package struct Alarm: Sendable, Equatable {
+        package var name: String
+        /// The problem and its remedy.
+        package var text: String
+
+        package init(name: String, text: String) {
+            self.name = name
+            self.text = text
+        }
+    }
+
+    /// A slow request, with names as text so that any release can show them.
+    package struct Slow: Sendable, Equatable {
+        /// In milliseconds since 1970.
+        package var finishedAt: UInt64
+        package var operation: String
+        package var key: String
+        package var microseconds: UInt64
+        /// The stage that took longest.
+        package var stage: String
+
+        package init(finishedAt: UInt64, operation: String, key: String, microseconds: UInt64, stage: String) {
+            self.finishedAt = finishedAt
+            self.operation = operation
+            self.key = key
+            self.microseconds = microseconds
+            self.stage = stage
+        }
+    }
+
+    /// The most alarms, and the most snapshots, that a pulse lists.
+    package static let listedMax = 16
+    package static let slowMax = 5
+
+    package var softwareVersion = ""
+    package var zone = ""
+    package var isReady = false
+    package var process = Process()
+    /// The size of the node's tablets.
+    package var dataBytes: UInt64 = 0
+    /// The free space and the size of the data's disk; 0 if unknown.
+    package var diskFreeBytes: UInt64 = 0
+    package var diskSizeBytes: UInt64 = 0
+    package var alarms: [Alarm] = []
+    /// The snapshots that it sends.
+    package var snapshots: [NodeStatus.Snapshot] = []
+    /// Newest first.
+    package var slowRequests: [Slow] = []
+
+    package init() {}
+}

@@ -1,0 +1,59 @@
+import KVBase
+import KVService
+import Testing
+
+@testable import KVNode
+
+@Suite struct PulseRoundsTests {
+    private let second: UInt64 = 1_000_000_000
+    private let peers = [NodeID(2), NodeID(3)]
+
+    @Test func `callers share a round, and the next one begins only after a pause`() {
+        var rounds = PulseRounds()
+        #expect(rounds.begin(among: peers, now: second) == peers)
+        #expect(rounds.begin(among: peers, now: 9 * second) == [])
+        let held = (0..<300).count { _ in rounds.hold {} }
+        #expect(held == 256)
+        #expect(rounds.take(.refused, from: peers[0]).count == 0)
+        #expect(rounds.take(.refused, from: peers[1]).count == 256)
+        #expect(rounds.begin(among: peers, now: second + second / 4) == [])
+        let isHeld = rounds.hold {}
+        #expect(!isHeld)
+        #expect(rounds.begin(among: peers, now: 2 * second) == peers)
+    }
+
+    @Test func `in a cluster of 100, four rounds of 32 reach every peer`() {
+        var (rounds, reached) = (PulseRounds(), Set<NodeID>())
+        let all = (2...100).map { NodeID(UInt64($0)) }
+        for number in 1...UInt64(4) {
+            let asked = rounds.begin(among: all, now: number * second)
+            #expect(asked.count == 32)
+            for peer in asked { _ = rounds.take(.pulse(NodePulse()), from: peer) }
+            reached.formUnion(asked)
+        }
+        #expect(reached == Set(all))
+        rounds.keep { $0 == all[0] }
+        #expect(Array(rounds.known.keys) == [all[0]])
+    }
+
+    @Test func `a peer is silent from a timeout until its next answer, but an older version is not`() {
+        var rounds = PulseRounds()
+        var silence: [Bool?] = []
+        for (number, answer) in [PulseRounds.Answer.timedOut, .pulse(NodePulse()), .timedOut, .refused].enumerated() {
+            _ = rounds.begin(among: [peers[0]], now: UInt64(number + 1) * second)
+            _ = rounds.take(answer, from: peers[0])
+            silence.append(rounds.known[peers[0]]?.isSilent)
+        }
+        #expect(silence == [true, false, true, false])
+    }
+
+    @Test func `a pulse has the documented bytes`() throws {
+        var pulse = NodePulse()
+        (pulse.softwareVersion, pulse.isReady, pulse.dataBytes) = ("1", true, 300)
+        (pulse.process.requests, pulse.process.latencyCounts) = (7, [3, 4])
+        pulse.alarms = [NodePulse.Alarm(name: "a", text: "b")]
+        let bytes: [UInt8] = [1, 0x31, 0, 1, 0xac, 2, 0, 0, 0, 0, 0, 7, 0, 2, 3, 4, 1, 1, 0x61, 1, 0x62, 0, 0]
+        #expect(pulse.encoded == bytes)
+        #expect(try NodePulse(decoding: bytes) == pulse)
+    }
+}
