@@ -36,6 +36,11 @@ package final class RESPServer: Sendable {
     /// A runner for the scripts that any node's listener sends to this node's leaders; it never uses the event loop's thread.
     package func makeScriptRunner(_ eventLoop: any EventLoop) -> any ProgramRunner { ScriptRunner(shared, eventLoop) }
 
+    /// A runner for commands that arrive over another protocol; they count as clients of this listener.
+    package func makeCommandRunner(_ eventLoop: any EventLoop) -> any CommandRunner {
+        InProcessCommands(shared: shared, loop: loop(of: eventLoop))
+    }
+
     /// Listens.
     ///
     /// May be called for several addresses.

@@ -10,12 +10,18 @@ import NIOCore
 enum NetworkTargets {
     static let all = [
         FuzzTarget(name: "resp", seeds: NetworkSeeds.requests) { readRequests($0) },
+        FuzzTarget(name: "resp-reply", seeds: replies) { consume(ReplyReader.replies(in: Array($0))) },
         FuzzTarget(name: "peer-frame", seeds: NetworkSeeds.frames) { readFrames($0) },
         FuzzTarget(name: "peer-message", seeds: NetworkSeeds.envelopes) { readEnvelope($0) },
         FuzzTarget(name: "yaml", seeds: NetworkSeeds.configurations) { readConfiguration($0) },
     ]
 
     // MARK: RESP
+
+    @Sendable private static func replies() -> [[UInt8]] {
+        ["+OK\r\n-ERR no\r\n:1\r\n_\r\n", "%1\r\n$1\r\na\r\n~2\r\n,1.5\r\n#t\r\n", "=6\r\ntxt:ab\r\n*-1\r\n"]
+            .map { Array($0.utf8) }
+    }
 
     private struct Parsed: Equatable {
         var commands: [[[UInt8]]] = []

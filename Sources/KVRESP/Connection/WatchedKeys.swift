@@ -7,6 +7,9 @@ struct WatchedKeys {
     /// The approximate memory that the keys take.
     private(set) var byteCount = 0
 
+    /// Starts with keys whose versions are already known.
+    init(seen keys: [(key: [UInt8], version: UInt64)] = []) { self.keys = keys }
+
     /// Whether versions are on their way.
     var isAsking: Bool { !asked.isEmpty }
     var count: Int { keys.count + asked.count }

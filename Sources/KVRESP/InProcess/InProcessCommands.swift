@@ -1,0 +1,129 @@
+import KVAccess
+import KVBase
+import KVService
+import NIOCore
+
+/// Runs commands for other protocols through an ordinary `RESPConnection` that has no socket.
+///
+/// Permissions, limits, transactions, scripts and the audit log are therefore the same as for any Redis client.
+struct InProcessCommands: CommandRunner {
+    /// The most bytes that the replies of one series may have.
+    static let replyBytesMax = 8 << 20
+    static let timeoutSeconds: Int64 = 30
+
+    let shared: RESPShared
+    let loop: LoopContext
+
+    func run(_ series: CommandSeries, completion: @escaping @Sendable (Result<CommandResults, ServiceError>) -> Void) {
+        if let reason = series.commands.lazy.compactMap(refusal).first {
+            return completion(.failure(ServiceError(.badRequest, "\(reason). No command was run")))
+        }
+        guard series.watched.count <= shared.settings.watchedKeysMax,
+            series.watched.allSatisfy({ shared.limits.allows(key: series.database.stored($0.name)) })
+        else {
+            let limits = "\(shared.settings.watchedKeysMax) keys of at most \(shared.limits.keyBytesMax) bytes"
+            return completion(.failure(ServiceError(.badRequest, "at most \(limits) can be watched")))
+        }
+        loop.eventLoop.execute { start(series, completion) }
+    }
+
+    private func start(
+        _ series: CommandSeries,
+        _ completion: @escaping @Sendable (Result<CommandResults, ServiceError>) -> Void
+    ) {
+        guard let info = shared.admit(remoteAddress: series.address, localAddress: "http:0") else {
+            let text = "the node is stopping, or has reached limits.connections; try again or use another node"
+            return completion(.failure(ServiceError(.overloaded, text)))
+        }
+        let connection = RESPConnection(shared, loop, info)
+        connection.begin(series)
+        let channel = CapturingChannel(on: loop.eventLoop, outputBytesMax: Self.replyBytesMax)
+        let deadline = loop.eventLoop.scheduleTask(in: .seconds(Self.timeoutSeconds)) { channel.close(promise: nil) }
+        channel.onClose = {
+            deadline.cancel()
+            let watched = connection.watch.keys.map {
+                CommandSeries.Watched(name: Array(Database.name(of: $0.key)), version: $0.version)
+            }
+            completion(
+                Self.replies(of: channel, count: series.commands.count).map { .init(replies: $0, watched: watched) }
+            )
+        }
+        let pipeline = channel.pipeline.syncOperations
+        do { try pipeline.addHandler(connection) } catch { preconditionFailure("a new pipeline refused: \(error)") }
+        shared.attach(connection)
+        var input = ByteBuffer()
+        for words in series.commands {
+            input.writeString("*\(words.count)\r\n")
+            for word in words { word.withUnsafeBytes { input.writeBulk($0) } }
+        }
+        pipeline.fireChannelRead(NIOAny(input))
+        pipeline.fireChannelReadComplete()
+        // The connection answers everything that it has read, and then closes.
+        pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
+    }
+
+    private static func replies(of channel: CapturingChannel, count: Int) -> Result<[CommandReply], ServiceError> {
+        guard !channel.hasOverflowed else {
+            let text = "the replies exceed \(replyBytesMax >> 20) MiB; ask for less, or use a Redis client"
+            return .failure(ServiceError(.tooLarge, "\(text). Writes among the commands may have been applied"))
+        }
+        guard let replies = ReplyReader.replies(in: Array(channel.output.readableBytesView)), replies.count == count
+        else {
+            let text =
+                "the commands took over \(timeoutSeconds) s, lost their connection, or nested a reply over"
+                + " \(ReplyReader.depthMax) levels deep. Writes among them may have been applied; check before you retry"
+            return .failure(ServiceError(.unknownOutcome, text))
+        }
+        return .success(replies)
+    }
+
+    /// Why a command cannot run in a connection that ends with the request; nil if it can.
+    private func refusal(of words: [[UInt8]]) -> String? {
+        func word(_ bytes: [UInt8]) -> String { String(decoding: bytes.prefix(32), as: UTF8.self).uppercased() }
+        let name = words.first.map(word) ?? ""
+        let remedy = "use a Redis client such as redis-cli"
+        switch name {
+        case "SUBSCRIBE", "PSUBSCRIBE", "SSUBSCRIBE", "UNSUBSCRIBE", "PUNSUBSCRIBE", "SUNSUBSCRIBE", "MONITOR":
+            return "\(name) needs a lasting connection, but an HTTP request gets one answer; \(remedy)"
+        case "AUTH", "HELLO", "RESET", "QUIT":
+            return "\(name) changes a connection, but each HTTP request has its own connection and login; leave it out"
+        case "CLIENT":
+            guard let part = words.dropFirst().first.map(word), part == "REPLY" || part == "TRACKING" else {
+                return nil
+            }
+            return "CLIENT \(part) needs a lasting connection; \(remedy)"
+        // The connection would take these for an attack, and close.
+        case "POST", "HOST:": return "\(name) is not a command; see COMMAND LIST"
+        case "KV.CHANGES": return "\(name) needs a lasting connection; use GET /v1/changes/page"
+        case "XREAD", "XREADGROUP":
+            guard words.lazy.map(word).prefix(while: { $0 != "STREAMS" }).contains("BLOCK") else { return nil }
+            return "\(name) with BLOCK waits for data, which is not possible over HTTP; leave BLOCK out, or \(remedy)"
+        default:
+            guard let index = words.first?.withUnsafeBytes({ shared.table.find($0) }),
+                shared.table.entries[index].flags.contains(.blocking)
+            else { return nil }
+            return "\(name) waits for data, which is not possible over HTTP; try \(name.dropFirst()), or \(remedy)"
+        }
+    }
+}
+
+extension RESPConnection {
+    /// Gives a new connection the state that HELLO, AUTH, SELECT and WATCH would.
+    fileprivate func begin(_ series: CommandSeries) {
+        service.begin(as: series.user)
+        (isRESP3, database) = (true, series.database)
+        watch = WatchedKeys(seen: series.watched.map { (series.database.stored($0.name), $0.version) })
+        activity.commandAt = NIODeadline.now().uptimeNanoseconds
+        info.names.withLock { names in
+            (names.name, names.user) = ("http", series.user?.name ?? "default")
+            (names.isRESP3, names.database) = (true, series.database.number)
+        }
+    }
+}
+
+extension RESPServer {
+    /// The commands whose latency includes waiting for data.
+    package static var waitingCommandNames: Set<String> {
+        Set(commandTable.commands.filter { $0.flags.contains(.blocking) }.map(\.name))
+    }
+}
