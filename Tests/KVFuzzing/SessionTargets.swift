@@ -18,6 +18,7 @@ enum SessionTargets {
     /// Every command is taken or refused, whatever its arguments are.
     static func converse(_ bytes: UnsafeRawBufferPointer) {
         let service = FakeService()
+        service.startChanges()
         let channel = EmbeddedChannel()
         let server = RESPServer(
             service: service,
@@ -46,6 +47,7 @@ enum SessionTargets {
             "COMMAND DOCS get\r\nCOMMAND GETKEYS MSET a 1 b 2\r\nCONFIG SET maxclients 1x\r\nCONFIG GET *\r\nSLOWLOG GET -2\r\n",
             "CLUSTER GETKEYSINSLOT 99999 -1\r\nCLUSTER KEYSLOT {}{a}\r\nMEMORY USAGE k SAMPLES 9\r\nOBJECT FREQ k\r\n",
             "SETRANGE k 536870911 x\r\nGETRANGE k -9223372036854775808 9223372036854775807\r\nEXPIRE k -1 GT LT\r\n",
+            "SET k v\r\nKV.CHANGES 0 PREFIX k KEY a COUNT 5 NOVALUES ALLDBS\r\nKV.CHANGES $ BLOCK 9223372036854775807\r\n",
             "KV.SESSION DO 1 18446744073709551615 0 SET k v\r\nKV.SESSION OPEN -5\r\nCOPY a{x} b{x} DB 0 REPLACE\r\n",
             "*3\r\n$3\r\nSET\r\n$0\r\n\r\n$2\r\n\r\n\r\nKEYS [a-\\\r\nKEYS ?*[^z]\\*\r\nGETDEL \"\\x00\\n\"\r\nQUIT\r\n",
         ].map { Array($0.utf8) }

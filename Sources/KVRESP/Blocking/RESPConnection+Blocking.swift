@@ -15,6 +15,8 @@ struct Blocking {
     /// Whether the wait was ended early, and with which error instead of a null reply.
     var isInterrupted = false
     var errorLine: String?
+    /// Set while KV.CHANGES waits.
+    var follower: ChangeFollower?
 }
 
 extension RESPConnection {
@@ -60,25 +62,33 @@ extension RESPConnection {
             timeoutMilliseconds: milliseconds == 0 ? nil : milliseconds
         )
         request.endsWithProbeError = endsWithProbeError
-        let noteBlocked: @Sendable (Bool) -> Void = { [info, shared, keys = sources.map(\.key.hashValue)] isBlocked in
-            info.names.withLock { $0.isBlocked = isBlocked }
-            shared.blocked.note(isBlocked: isBlocked, keyHashes: keys, isGroupRead: endsWithProbeError)
-        }
-        noteBlocked(true)
+        let keyHashes = sources.map(\.key.hashValue)
+        noteBlocked(true, keyHashes: keyHashes, isGroupRead: endsWithProbeError)
         service.block(request) { [self] result in
             let end: @Sendable () -> Void = { [self] in
-                noteBlocked(false)
+                noteBlocked(false, keyHashes: keyHashes, isGroupRead: endsWithProbeError)
                 endBlocking(sequence, result, write)
             }
             if loop.eventLoop.inEventLoop { end() } else { loop.eventLoop.execute(end) }
         }
     }
 
-    func endBlocking(_ sequence: UInt64, _ result: Result<OwnedReply?, ServiceError>, _ write: @escaping ElementWriter)
-    {
+    /// Shows in CLIENT LIST, INFO and the metrics that the client has begun or ceased to wait.
+    func noteBlocked(_ isBlocked: Bool, keyHashes: [Int] = [], isGroupRead: Bool = false) {
+        info.names.withLock { $0.isBlocked = isBlocked }
+        shared.blocked.note(isBlocked: isBlocked, keyHashes: keyHashes, isGroupRead: isGroupRead)
+    }
+
+    /// Marks the wait as over; the caller then answers the command.
+    func leaveBlocking(_ sequence: UInt64) {
         blocking.sequence = nil
         // The time spent waiting says nothing about the node's speed.
         if !isClosed, pending.contains(sequence) { pending[sequence].startedAt = loop.turnTime() }
+    }
+
+    func endBlocking(_ sequence: UInt64, _ result: Result<OwnedReply?, ServiceError>, _ write: @escaping ElementWriter)
+    {
+        leaveBlocking(sequence)
         switch result {
         case .failure(let error): fail(sequence, error)
         case .success(let reply?): finish(sequence) { write(reply, &$0, $1) }
@@ -98,6 +108,7 @@ extension RESPConnection {
         guard isBlocked else { return false }
         (blocking.isInterrupted, blocking.errorLine) = (true, errorLine)
         if let claim = blocking.claim { service.withdraw(claim.client) }
+        blocking.follower?.stop()
         return true
     }
 

@@ -51,6 +51,9 @@ extension ServiceError {
         case .cursorExpired: "ERR cursor expired, start again at 0"
         case .badRequest where Self.ownPrefixes.contains(where: message.hasPrefix): message
         case .badRequest, .tooLarge, .notFound, .conflict: "ERR \(message)"
+        case .compacted: "COMPACTED \(message)"
+        case .badPosition: "BADPOSITION \(message)"
+        case .changesOff: "CHANGESOFF \(message)"
         case .moved: "MOVED \(message)"
         case .unauthenticated: "NOAUTH \(message)"
         case .permissionDenied: "NOPERM \(message)"

@@ -26,9 +26,13 @@ package enum KeyEvent: UInt8, Sendable, CaseIterable {
     case xgroupDelconsumer
 
     /// The name in notifications.
-    package var name: String {
-        let separator = eventClass == "t" ? "-" : "_"
-        return "\(self)".map { $0.isUppercase ? separator + $0.lowercased() : String($0) }.joined()
+    package var name: String { Self.names[Int(rawValue)] }
+
+    /// By number; deriving a name takes too long to do for each event.
+    private static let names = (0...UInt8.max).map { number in
+        guard let event = KeyEvent(rawValue: number) else { return "" }
+        let separator = event.eventClass == "t" ? "-" : "_"
+        return "\(event)".map { $0.isUppercase ? separator + $0.lowercased() : String($0) }.joined()
     }
 
     /// The letter that turns it on in `notify-keyspace-events`; nil if Redis has no such notification.

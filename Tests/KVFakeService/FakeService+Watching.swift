@@ -1,0 +1,20 @@
+import KVBase
+import KVService
+
+// Short forms for the edges' tests of the change stream.
+extension FakeService {
+    /// The text of the position after a revision.
+    package static func position(_ revision: UInt64) -> String {
+        ChangePosition(cluster: ClusterID(high: 1, low: 2), revisions: [revision]).text
+    }
+
+    /// Adds a `set` with this value to the history.
+    package func tell(set key: [UInt8], to value: [UInt8]) {
+        tell(ChangeEvent(shard: ShardID(0), revision: 0, key: key, kind: .set, type: .string, time: 7, value: value))
+    }
+
+    /// Returns once so many queries wait; the test's time limit ends it otherwise.
+    package func untilWaitingQueryCount(is count: Int) async throws {
+        while waitingQueryCount != count { try await Task.sleep(for: .milliseconds(2)) }
+    }
+}
