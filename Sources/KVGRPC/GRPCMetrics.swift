@@ -104,6 +104,8 @@ enum GRPCMethod: String, CaseIterable {
     case increment = "Increment"
     case batch = "Batch"
     case scan = "Scan"
+    /// The store's Watch; `watch` is that of the health service.
+    case watchChanges = "WatchChanges"
     case pipeline = "Pipeline"
     case openSession = "OpenSession"
     case keepSession = "KeepSession"
@@ -118,11 +120,21 @@ enum GRPCMethod: String, CaseIterable {
     case watch = "Watch"
     case reflection = "ServerReflectionInfo"
 
+    /// The method that a call names; nil if it is not served.
+    init?(_ descriptor: MethodDescriptor) {
+        if descriptor == Kv_V1_KV.Method.Watch.descriptor {
+            self = .watchChanges
+        } else {
+            self.init(rawValue: descriptor.method)
+        }
+    }
+
     /// The path that clients ask for.
     var path: String {
         switch self {
         case .check, .watch: "/grpc.health.v1.Health/\(rawValue)"
         case .reflection: "/grpc.reflection.v1.ServerReflection/\(rawValue)"
+        case .watchChanges: "/kv.v1.KV/Watch"
         default: "/kv.v1.KV/\(rawValue)"
         }
     }
@@ -142,6 +154,14 @@ enum GRPCMethod: String, CaseIterable {
 
     /// Whether everybody may call it, as with `/readyz`.
     var isOpen: Bool { self == .check || self == .watch }
+
+    /// Whether a call can last long without being slow.
+    var isStream: Bool {
+        switch self {
+        case .watch, .watchChanges, .pipeline, .scan, .reflection: true
+        default: false
+        }
+    }
 
     /// Whether it may change something.
     var isWrite: Bool {

@@ -5,8 +5,6 @@ Usage: grpcio_transcript.py PORT OTHER_PORT    (the gRPC ports of two nodes)
 For a secured cluster, set KV_CA (the CA certificate file), KV_USER and KV_PASSWORD.
 """
 
-import base64
-import os
 import queue
 import re
 import sys
@@ -200,20 +198,8 @@ def standard(channel):
     print(f">>> methods of kv.v1.KV\n{[method.name for method in service.methods]}")
 
 
-def connect(port):
-    address, authority = f"127.0.0.1:{port}", os.environ.get("KV_CA")
-    if not authority:
-        return grpc.insecure_channel(address)
-    proof = base64.b64encode(f"{os.environ['KV_USER']}:{os.environ['KV_PASSWORD']}".encode()).decode()
-    with open(authority, "rb") as file:
-        tls = grpc.ssl_channel_credentials(file.read())
-    # Sent with every call.
-    user = grpc.metadata_call_credentials(lambda context, done: done((("authorization", f"Basic {proof}"),), None))
-    return grpc.secure_channel(address, grpc.composite_channel_credentials(tls, user))
-
-
 def main():
-    channels = [connect(port) for port in sys.argv[1:3]]
+    channels = [grpcio_stubs.connect(port) for port in sys.argv[1:3]]
     node, other = (stubs.KVStub(channel) for channel in channels)
     keys(node, other)
     errors(node)

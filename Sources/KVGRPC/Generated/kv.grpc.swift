@@ -98,6 +98,19 @@ internal enum Kv_V1_KV: Sendable {
                 type: .serverStreaming
             )
         }
+        /// Namespace for "Watch" metadata.
+        internal enum Watch: Sendable {
+            /// Request type for "Watch".
+            internal typealias Input = Kv_V1_WatchRequest
+            /// Response type for "Watch".
+            internal typealias Output = Kv_V1_WatchResponse
+            /// Descriptor for "Watch".
+            internal static let descriptor = GRPCCore.MethodDescriptor(
+                service: GRPCCore.ServiceDescriptor(fullyQualifiedService: "kv.v1.KV"),
+                method: "Watch",
+                type: .serverStreaming
+            )
+        }
         /// Namespace for "Pipeline" metadata.
         internal enum Pipeline: Sendable {
             /// Request type for "Pipeline".
@@ -236,6 +249,7 @@ internal enum Kv_V1_KV: Sendable {
             Increment.descriptor,
             Batch.descriptor,
             Scan.descriptor,
+            Watch.descriptor,
             Pipeline.descriptor,
             OpenSession.descriptor,
             KeepSession.descriptor,
@@ -395,6 +409,24 @@ extension Kv_V1_KV {
             request: GRPCCore.StreamingServerRequest<Kv_V1_ScanRequest>,
             context: GRPCCore.ServerContext
         ) async throws -> GRPCCore.StreamingServerResponse<Kv_V1_ScanResponse>
+
+        /// Handle the "Watch" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Reports the changes to some keys, from now or from a position, until the client cancels the call. See docs/changes.md.
+        ///
+        /// - Parameters:
+        ///   - request: A streaming request of `Kv_V1_WatchRequest` messages.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A streaming response of `Kv_V1_WatchResponse` messages.
+        func watch(
+            request: GRPCCore.StreamingServerRequest<Kv_V1_WatchRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.StreamingServerResponse<Kv_V1_WatchResponse>
 
         /// Handle the "Pipeline" method.
         ///
@@ -710,6 +742,24 @@ extension Kv_V1_KV {
             context: GRPCCore.ServerContext
         ) async throws -> GRPCCore.StreamingServerResponse<Kv_V1_ScanResponse>
 
+        /// Handle the "Watch" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Reports the changes to some keys, from now or from a position, until the client cancels the call. See docs/changes.md.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Kv_V1_WatchRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A streaming response of `Kv_V1_WatchResponse` messages.
+        func watch(
+            request: GRPCCore.ServerRequest<Kv_V1_WatchRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.StreamingServerResponse<Kv_V1_WatchResponse>
+
         /// Handle the "Pipeline" method.
         ///
         /// > Source IDL Documentation:
@@ -1023,6 +1073,25 @@ extension Kv_V1_KV {
             context: GRPCCore.ServerContext
         ) async throws
 
+        /// Handle the "Watch" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Reports the changes to some keys, from now or from a position, until the client cancels the call. See docs/changes.md.
+        ///
+        /// - Parameters:
+        ///   - request: A `Kv_V1_WatchRequest` message.
+        ///   - response: A response stream of `Kv_V1_WatchResponse` messages.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        func watch(
+            request: Kv_V1_WatchRequest,
+            response: GRPCCore.RPCWriter<Kv_V1_WatchResponse>,
+            context: GRPCCore.ServerContext
+        ) async throws
+
         /// Handle the "Pipeline" method.
         ///
         /// > Source IDL Documentation:
@@ -1278,6 +1347,17 @@ extension Kv_V1_KV.StreamingServiceProtocol {
             }
         )
         router.registerHandler(
+            forMethod: Kv_V1_KV.Method.Watch.descriptor,
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Kv_V1_WatchRequest>(),
+            serializer: GRPCProtobuf.ProtobufSerializer<Kv_V1_WatchResponse>(),
+            handler: { request, context in
+                try await self.watch(
+                    request: request,
+                    context: context
+                )
+            }
+        )
+        router.registerHandler(
             forMethod: Kv_V1_KV.Method.Pipeline.descriptor,
             deserializer: GRPCProtobuf.ProtobufDeserializer<Kv_V1_PipelineRequest>(),
             serializer: GRPCProtobuf.ProtobufSerializer<Kv_V1_PipelineResponse>(),
@@ -1453,6 +1533,17 @@ extension Kv_V1_KV.ServiceProtocol {
         context: GRPCCore.ServerContext
     ) async throws -> GRPCCore.StreamingServerResponse<Kv_V1_ScanResponse> {
         let response = try await self.scan(
+            request: GRPCCore.ServerRequest(stream: request),
+            context: context
+        )
+        return response
+    }
+
+    internal func watch(
+        request: GRPCCore.StreamingServerRequest<Kv_V1_WatchRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.StreamingServerResponse<Kv_V1_WatchResponse> {
+        let response = try await self.watch(
             request: GRPCCore.ServerRequest(stream: request),
             context: context
         )
@@ -1635,6 +1726,23 @@ extension Kv_V1_KV.SimpleServiceProtocol {
             metadata: [:],
             producer: { writer in
                 try await self.scan(
+                    request: request.message,
+                    response: writer,
+                    context: context
+                )
+                return [:]
+            }
+        )
+    }
+
+    internal func watch(
+        request: GRPCCore.ServerRequest<Kv_V1_WatchRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.StreamingServerResponse<Kv_V1_WatchResponse> {
+        return GRPCCore.StreamingServerResponse<Kv_V1_WatchResponse>(
+            metadata: [:],
+            producer: { writer in
+                try await self.watch(
                     request: request.message,
                     response: writer,
                     context: context

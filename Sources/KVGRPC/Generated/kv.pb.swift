@@ -1380,6 +1380,10 @@ nonisolated struct Kv_V1_ScanResponse: Sendable {
 
   var rows: [Kv_V1_ScanResponse.Row] = []
 
+  /// Only in the first message, which may then have no rows: a Watch from here misses no change after this listing.
+  /// Empty if the change stream is off, or the listing is stale.
+  var position: String = String()
+
   var unknownFields = SwiftProtobuf.UnknownStorage()
 
   nonisolated struct Row: Sendable {
@@ -1405,6 +1409,151 @@ nonisolated struct Kv_V1_ScanResponse: Sendable {
   }
 
   init() {}
+}
+
+/// Without keys and prefixes, all keys are watched. Both together may have 256 entries.
+nonisolated struct Kv_V1_WatchRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  var keys: [Data] = []
+
+  var prefixes: [Data] = []
+
+  /// The position of a ScanResponse or a WatchResponse, or "now", or "oldest". Empty: "now".
+  var position: String = String()
+
+  /// Leaves out value, expires_at_milliseconds and superseded.
+  var keysOnly: Bool = false
+
+  /// The numbers of Redis's databases, 0 to 15. None: database 0.
+  var databases: [UInt32] = []
+
+  var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  init() {}
+}
+
+/// A message with a position and no events reports progress. The first one comes immediately if there are no changes yet.
+nonisolated struct Kv_V1_WatchResponse: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// The events of each key are in order.
+  var events: [Kv_V1_WatchResponse.Event] = []
+
+  /// Resume from here once these events are handled. If it is empty, keep the previous position.
+  var position: String = String()
+
+  /// Whether more changes are already waiting.
+  var hasMore_p: Bool = false
+
+  /// The changes after the position are no longer kept. The call then fails with OUT_OF_RANGE and the reason COMPACTED.
+  var compacted: Kv_V1_WatchResponse.Compacted {
+    get {_compacted ?? Kv_V1_WatchResponse.Compacted()}
+    set {_compacted = newValue}
+  }
+  /// Returns true if `compacted` has been explicitly set.
+  var hasCompacted: Bool {self._compacted != nil}
+  /// Clears the value of `compacted`. Subsequent reads from it will return its default value.
+  mutating func clearCompacted() {self._compacted = nil}
+
+  var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  nonisolated struct Event: Sendable {
+    // SwiftProtobuf.Message conformance is added in an extension below. See the
+    // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+    // methods supported on all messages.
+
+    /// "set" for any write to the value, "expire", "persist", "del", "expired" or "flush".
+    var kind: String = String()
+
+    /// Empty for a flush.
+    var key: Data = Data()
+
+    /// Whether the key is gone after the change, whatever the kind is.
+    var removed: Bool = false
+
+    /// The type of the value, unless the key was removed.
+    var type: Kv_V1_ValueType = .string
+
+    /// The string after the change. None for a collection, a removal, a superseded event, and with keys_only.
+    var value: Data {
+      get {_value ?? Data()}
+      set {_value = newValue}
+    }
+    /// Returns true if `value` has been explicitly set.
+    var hasValue: Bool {self._value != nil}
+    /// Clears the value of `value`. Subsequent reads from it will return its default value.
+    mutating func clearValue() {self._value = nil}
+
+    /// The key has changed again, so a later event follows.
+    var superseded: Bool = false
+
+    /// The shard's revision after the change; for a write, the key's new version.
+    var revision: UInt64 = 0
+
+    var shard: UInt32 = 0
+
+    /// When the change was logged, in milliseconds since 1970.
+    var timeMilliseconds: UInt64 = 0
+
+    /// In milliseconds since 1970; 0 for never, and if the event is superseded.
+    var expiresAtMilliseconds: UInt64 = 0
+
+    var database: UInt32 = 0
+
+    /// Only for a flush: the database's keys in these hash slots are gone.
+    var slots: Kv_V1_WatchResponse.Slots {
+      get {_slots ?? Kv_V1_WatchResponse.Slots()}
+      set {_slots = newValue}
+    }
+    /// Returns true if `slots` has been explicitly set.
+    var hasSlots: Bool {self._slots != nil}
+    /// Clears the value of `slots`. Subsequent reads from it will return its default value.
+    mutating func clearSlots() {self._slots = nil}
+
+    var unknownFields = SwiftProtobuf.UnknownStorage()
+
+    init() {}
+
+    fileprivate var _value: Data? = nil
+    fileprivate var _slots: Kv_V1_WatchResponse.Slots? = nil
+  }
+
+  /// Hash slots, with both ends included.
+  nonisolated struct Slots: Sendable {
+    // SwiftProtobuf.Message conformance is added in an extension below. See the
+    // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+    // methods supported on all messages.
+
+    var first: UInt32 = 0
+
+    var last: UInt32 = 0
+
+    var unknownFields = SwiftProtobuf.UnknownStorage()
+
+    init() {}
+  }
+
+  nonisolated struct Compacted: Sendable {
+    // SwiftProtobuf.Message conformance is added in an extension below. See the
+    // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+    // methods supported on all messages.
+
+    /// The oldest position from which a Watch can start.
+    var oldest: String = String()
+
+    var unknownFields = SwiftProtobuf.UnknownStorage()
+
+    init() {}
+  }
+
+  init() {}
+
+  fileprivate var _compacted: Kv_V1_WatchResponse.Compacted? = nil
 }
 
 /// What makes a write of a pipeline take effect once, however often it is sent.
@@ -4053,7 +4202,7 @@ nonisolated extension Kv_V1_ScanRequest: SwiftProtobuf.Message, SwiftProtobuf._M
 
 nonisolated extension Kv_V1_ScanResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   static let protoMessageName: String = _protobuf_package + ".ScanResponse"
-  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}rows\0")
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}rows\0\u{1}position\0")
 
   mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -4062,6 +4211,7 @@ nonisolated extension Kv_V1_ScanResponse: SwiftProtobuf.Message, SwiftProtobuf._
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
       case 1: try { try decoder.decodeRepeatedMessageField(value: &self.rows) }()
+      case 2: try { try decoder.decodeSingularStringField(value: &self.position) }()
       default: break
       }
     }
@@ -4071,11 +4221,15 @@ nonisolated extension Kv_V1_ScanResponse: SwiftProtobuf.Message, SwiftProtobuf._
     if !self.rows.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.rows, fieldNumber: 1)
     }
+    if !self.position.isEmpty {
+      try visitor.visitSingularStringField(value: self.position, fieldNumber: 2)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   static func ==(lhs: Kv_V1_ScanResponse, rhs: Kv_V1_ScanResponse) -> Bool {
     if lhs.rows != rhs.rows {return false}
+    if lhs.position != rhs.position {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -4126,6 +4280,259 @@ nonisolated extension Kv_V1_ScanResponse.Row: SwiftProtobuf.Message, SwiftProtob
     if lhs.version != rhs.version {return false}
     if lhs.expiresAtMilliseconds != rhs.expiresAtMilliseconds {return false}
     if lhs.type != rhs.type {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Kv_V1_WatchRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  static let protoMessageName: String = _protobuf_package + ".WatchRequest"
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}keys\0\u{1}prefixes\0\u{1}position\0\u{3}keys_only\0\u{1}databases\0")
+
+  mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeRepeatedBytesField(value: &self.keys) }()
+      case 2: try { try decoder.decodeRepeatedBytesField(value: &self.prefixes) }()
+      case 3: try { try decoder.decodeSingularStringField(value: &self.position) }()
+      case 4: try { try decoder.decodeSingularBoolField(value: &self.keysOnly) }()
+      case 5: try { try decoder.decodeRepeatedUInt32Field(value: &self.databases) }()
+      default: break
+      }
+    }
+  }
+
+  func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.keys.isEmpty {
+      try visitor.visitRepeatedBytesField(value: self.keys, fieldNumber: 1)
+    }
+    if !self.prefixes.isEmpty {
+      try visitor.visitRepeatedBytesField(value: self.prefixes, fieldNumber: 2)
+    }
+    if !self.position.isEmpty {
+      try visitor.visitSingularStringField(value: self.position, fieldNumber: 3)
+    }
+    if self.keysOnly != false {
+      try visitor.visitSingularBoolField(value: self.keysOnly, fieldNumber: 4)
+    }
+    if !self.databases.isEmpty {
+      try visitor.visitPackedUInt32Field(value: self.databases, fieldNumber: 5)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  static func ==(lhs: Kv_V1_WatchRequest, rhs: Kv_V1_WatchRequest) -> Bool {
+    if lhs.keys != rhs.keys {return false}
+    if lhs.prefixes != rhs.prefixes {return false}
+    if lhs.position != rhs.position {return false}
+    if lhs.keysOnly != rhs.keysOnly {return false}
+    if lhs.databases != rhs.databases {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Kv_V1_WatchResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  static let protoMessageName: String = _protobuf_package + ".WatchResponse"
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}events\0\u{1}position\0\u{3}has_more\0\u{1}compacted\0")
+
+  mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeRepeatedMessageField(value: &self.events) }()
+      case 2: try { try decoder.decodeSingularStringField(value: &self.position) }()
+      case 3: try { try decoder.decodeSingularBoolField(value: &self.hasMore_p) }()
+      case 4: try { try decoder.decodeSingularMessageField(value: &self._compacted) }()
+      default: break
+      }
+    }
+  }
+
+  func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    if !self.events.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.events, fieldNumber: 1)
+    }
+    if !self.position.isEmpty {
+      try visitor.visitSingularStringField(value: self.position, fieldNumber: 2)
+    }
+    if self.hasMore_p != false {
+      try visitor.visitSingularBoolField(value: self.hasMore_p, fieldNumber: 3)
+    }
+    try { if let v = self._compacted {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 4)
+    } }()
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  static func ==(lhs: Kv_V1_WatchResponse, rhs: Kv_V1_WatchResponse) -> Bool {
+    if lhs.events != rhs.events {return false}
+    if lhs.position != rhs.position {return false}
+    if lhs.hasMore_p != rhs.hasMore_p {return false}
+    if lhs._compacted != rhs._compacted {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Kv_V1_WatchResponse.Event: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  static let protoMessageName: String = Kv_V1_WatchResponse.protoMessageName + ".Event"
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}kind\0\u{1}key\0\u{1}removed\0\u{1}type\0\u{1}value\0\u{1}superseded\0\u{1}revision\0\u{1}shard\0\u{3}time_milliseconds\0\u{3}expires_at_milliseconds\0\u{1}database\0\u{1}slots\0")
+
+  mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.kind) }()
+      case 2: try { try decoder.decodeSingularBytesField(value: &self.key) }()
+      case 3: try { try decoder.decodeSingularBoolField(value: &self.removed) }()
+      case 4: try { try decoder.decodeSingularEnumField(value: &self.type) }()
+      case 5: try { try decoder.decodeSingularBytesField(value: &self._value) }()
+      case 6: try { try decoder.decodeSingularBoolField(value: &self.superseded) }()
+      case 7: try { try decoder.decodeSingularUInt64Field(value: &self.revision) }()
+      case 8: try { try decoder.decodeSingularUInt32Field(value: &self.shard) }()
+      case 9: try { try decoder.decodeSingularUInt64Field(value: &self.timeMilliseconds) }()
+      case 10: try { try decoder.decodeSingularUInt64Field(value: &self.expiresAtMilliseconds) }()
+      case 11: try { try decoder.decodeSingularUInt32Field(value: &self.database) }()
+      case 12: try { try decoder.decodeSingularMessageField(value: &self._slots) }()
+      default: break
+      }
+    }
+  }
+
+  func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    if !self.kind.isEmpty {
+      try visitor.visitSingularStringField(value: self.kind, fieldNumber: 1)
+    }
+    if !self.key.isEmpty {
+      try visitor.visitSingularBytesField(value: self.key, fieldNumber: 2)
+    }
+    if self.removed != false {
+      try visitor.visitSingularBoolField(value: self.removed, fieldNumber: 3)
+    }
+    if self.type != .string {
+      try visitor.visitSingularEnumField(value: self.type, fieldNumber: 4)
+    }
+    try { if let v = self._value {
+      try visitor.visitSingularBytesField(value: v, fieldNumber: 5)
+    } }()
+    if self.superseded != false {
+      try visitor.visitSingularBoolField(value: self.superseded, fieldNumber: 6)
+    }
+    if self.revision != 0 {
+      try visitor.visitSingularUInt64Field(value: self.revision, fieldNumber: 7)
+    }
+    if self.shard != 0 {
+      try visitor.visitSingularUInt32Field(value: self.shard, fieldNumber: 8)
+    }
+    if self.timeMilliseconds != 0 {
+      try visitor.visitSingularUInt64Field(value: self.timeMilliseconds, fieldNumber: 9)
+    }
+    if self.expiresAtMilliseconds != 0 {
+      try visitor.visitSingularUInt64Field(value: self.expiresAtMilliseconds, fieldNumber: 10)
+    }
+    if self.database != 0 {
+      try visitor.visitSingularUInt32Field(value: self.database, fieldNumber: 11)
+    }
+    try { if let v = self._slots {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 12)
+    } }()
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  static func ==(lhs: Kv_V1_WatchResponse.Event, rhs: Kv_V1_WatchResponse.Event) -> Bool {
+    if lhs.kind != rhs.kind {return false}
+    if lhs.key != rhs.key {return false}
+    if lhs.removed != rhs.removed {return false}
+    if lhs.type != rhs.type {return false}
+    if lhs._value != rhs._value {return false}
+    if lhs.superseded != rhs.superseded {return false}
+    if lhs.revision != rhs.revision {return false}
+    if lhs.shard != rhs.shard {return false}
+    if lhs.timeMilliseconds != rhs.timeMilliseconds {return false}
+    if lhs.expiresAtMilliseconds != rhs.expiresAtMilliseconds {return false}
+    if lhs.database != rhs.database {return false}
+    if lhs._slots != rhs._slots {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Kv_V1_WatchResponse.Slots: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  static let protoMessageName: String = Kv_V1_WatchResponse.protoMessageName + ".Slots"
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}first\0\u{1}last\0")
+
+  mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularUInt32Field(value: &self.first) }()
+      case 2: try { try decoder.decodeSingularUInt32Field(value: &self.last) }()
+      default: break
+      }
+    }
+  }
+
+  func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.first != 0 {
+      try visitor.visitSingularUInt32Field(value: self.first, fieldNumber: 1)
+    }
+    if self.last != 0 {
+      try visitor.visitSingularUInt32Field(value: self.last, fieldNumber: 2)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  static func ==(lhs: Kv_V1_WatchResponse.Slots, rhs: Kv_V1_WatchResponse.Slots) -> Bool {
+    if lhs.first != rhs.first {return false}
+    if lhs.last != rhs.last {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Kv_V1_WatchResponse.Compacted: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  static let protoMessageName: String = Kv_V1_WatchResponse.protoMessageName + ".Compacted"
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}oldest\0")
+
+  mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.oldest) }()
+      default: break
+      }
+    }
+  }
+
+  func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.oldest.isEmpty {
+      try visitor.visitSingularStringField(value: self.oldest, fieldNumber: 1)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  static func ==(lhs: Kv_V1_WatchResponse.Compacted, rhs: Kv_V1_WatchResponse.Compacted) -> Bool {
+    if lhs.oldest != rhs.oldest {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -72,12 +72,12 @@ struct GRPCFailure: Error, Equatable {
     /// Nothing that clients try again by themselves is ever a write that may have taken effect: that is `UNKNOWN`.
     private static func status(of code: ServiceError.Code) -> RPCError.Code {
         switch code {
-        case .badRequest, .tooLarge, .cursorExpired: .invalidArgument
+        case .badRequest, .tooLarge, .cursorExpired, .badPosition: .invalidArgument
         case .unauthenticated: .unauthenticated
         case .permissionDenied: .permissionDenied
         case .notFound, .accessNotFound: .notFound
-        case .notAnInteger, .notANumber, .wrongType, .conflict, .accessConflict: .failedPrecondition
-        case .outOfRange: .outOfRange
+        case .notAnInteger, .notANumber, .wrongType, .conflict, .accessConflict, .changesOff: .failedPrecondition
+        case .outOfRange, .compacted: .outOfRange
         case .noLeader, .notLeader, .moving, .unavailable: .unavailable
         case .overloaded, .diskFull: .resourceExhausted
         case .unknownOutcome: .unknown

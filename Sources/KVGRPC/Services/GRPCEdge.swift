@@ -193,11 +193,13 @@ final class GRPCEdge: Sendable {
         since started: NIODeadline
     ) {
         let nanoseconds = UInt64(max(0, (NIODeadline.now() - started).nanoseconds))
+        // Cancelling is the normal way to end a watch.
+        let failure = method == .watchChanges && failure == .endedEarly ? nil : failure
         metrics.record(method, failure, nanoseconds: nanoseconds)
         if let operation = method.operation {
             metrics.record(operation, failure?.outcome ?? .ok, nanoseconds: nanoseconds)
         }
-        let isStream = method == .watch || method == .pipeline || method == .scan || method == .reflection
+        let isStream = method.isStream
         let isSlow = !isStream && settings.slowNanoseconds > 0 && nanoseconds >= settings.slowNanoseconds
         let isBroken = failure.map { $0.code == .internalError || $0.code == .dataLoss } ?? false
         guard isSlow || isBroken || logger.logLevel <= .debug else { return }

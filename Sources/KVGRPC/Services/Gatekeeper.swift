@@ -17,7 +17,7 @@ struct Gatekeeper: ServerInterceptor {
             @Sendable (StreamingServerRequest<Input>, ServerContext) async throws -> StreamingServerResponse<Output>
     ) async throws -> StreamingServerResponse<Output> {
         guard let authenticator = edge.authenticator, authenticator.control.isRequired,
-            let method = GRPCMethod(rawValue: context.descriptor.method), !method.isOpen
+            let method = GRPCMethod(context.descriptor), !method.isOpen
         else { return try await next(request, context) }
         let started = NIODeadline.now()
         let session: ClientSession

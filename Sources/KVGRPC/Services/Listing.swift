@@ -44,6 +44,12 @@ struct Listing: Sendable {
         isOver: @Sendable () -> Bool
     ) async throws {
         var (scan, left) = (scan, left)
+        var position: ChangePosition?
+        do throws(ServiceError) {
+            position = try await call.session.listingPosition(scan.consistency)
+        } catch {
+            throw GRPCFailure(error)
+        }
         while true {
             scan.limit = left.map { Int(min($0, UInt64(pageLimit))) } ?? pageLimit
             let page: ScanPage
@@ -53,7 +59,7 @@ struct Listing: Sendable {
                 throw GRPCFailure(error)
             }
             if isOver() { throw call.endedEarly }
-            try await send(page.rows, writer)
+            try await send(page.rows, position.take(), writer)
             if let wanted = left {
                 left = wanted - min(wanted, UInt64(page.rows.count))
                 if left == 0 { return }
@@ -63,8 +69,13 @@ struct Listing: Sendable {
         }
     }
 
-    private func send(_ rows: [ScanPage.Row], _ writer: RPCWriter<Kv_V1_ScanResponse>) async throws {
+    private func send(
+        _ rows: [ScanPage.Row],
+        _ position: ChangePosition?,
+        _ writer: RPCWriter<Kv_V1_ScanResponse>
+    ) async throws {
         var message = Kv_V1_ScanResponse()
+        message.position = position?.text ?? ""
         var bytes = 0
         for row in rows {
             var sent = Kv_V1_ScanResponse.Row()
@@ -79,6 +90,6 @@ struct Listing: Sendable {
             try await writer.write(message)
             (message, bytes) = (Kv_V1_ScanResponse(), 0)
         }
-        if !message.rows.isEmpty { try await writer.write(message) }
+        if !message.rows.isEmpty || !message.position.isEmpty { try await writer.write(message) }
     }
 }
