@@ -107,6 +107,7 @@ let modules: [Module] = [
     Module("CMemory", .c),
     Module("CEpoll", .c),
     Module("CLua", .c),
+    Module("CConsole", .c),
 
     // MARK: The core, which the simulator runs
 
@@ -161,7 +162,7 @@ let modules: [Module] = [
         "KVHTTP",
         .library,
         [
-            "KVAccess", "KVBase", "KVListening", "KVService", "KVTelemetry", "HTTPTypes", "Hummingbird",
+            "CConsole", "KVAccess", "KVBase", "KVListening", "KVService", "KVTelemetry", "HTTPTypes", "Hummingbird",
             "HummingbirdCore", "Logging", "NIOCore", "NIOHTTP1", "NIOHTTPTypes", "NIOHTTPTypesHTTP1",
             "ServiceLifecycle",
         ]
@@ -271,7 +272,8 @@ let modules: [Module] = [
         ["KVBase", "KVClusterSimulation", "KVNode", "KVRaft", "ArgumentParser"],
         in: "Tests/kvsim"
     ),
-    // The example is a package of its own; it is also a target here so that tests can run it.
+    // The examples are packages of their own; they are also targets here so that tests can run them.
+    Module("kvwatchexamples", .executable, ["KVClient"], in: "Examples/Watch/Sources/watch"),
     Module("kvquickstart", .executable, ["KVClient"], in: "Examples/Quickstart/Sources/quickstart"),
 
     // MARK: Tests
@@ -279,7 +281,7 @@ let modules: [Module] = [
     Module("CrashTests", .test),
     Module("EndToEndTests", .test, ["KVClient", "KVHistoryClient", "KVLinearizability", "KVPeer", "NIOCore"]),
     Module("FuzzTests", .test, ["KVFuzzing"]),
-    Module("KVAccessTests", .test, ["KVAccess", "KVBase", "KVService"]),
+    Module("KVAccessTests", .test, ["KVAccess", "KVBase", "KVFakeService", "KVService"]),
     Module(
         "KVBackupTests",
         .test,
@@ -294,7 +296,7 @@ let modules: [Module] = [
     Module("KVCollectionsTests", .test, ["KVBase", "KVCollections", "KVFakeService", "KVService"]),
     Module("KVConfigurationTests", .test, ["KVBase", "KVConfiguration"]),
     Module("KVControllerTests", .test, ["KVBase", "KVController"]),
-    Module("KVCtlTests", .test, ["KVClient", "kvctl", "ArgumentParser"]),
+    Module("KVCtlTests", .test, ["KVBase", "KVClient", "kvctl", "ArgumentParser"]),
     Module("KVEnvironmentTests", .test, ["KVEnvironment", "KVPosix", "KVSimulation"]),
     Module(
         "KVGRPCTests",
@@ -460,6 +462,7 @@ let targets: [Target] = (modules + extras).filter { needed.contains($0.name) }.m
         .target(
             name: name,
             path: path,
+            exclude: name == "CConsole" ? ["Page"] : [],
             cSettings: fuzzes && name == "CLua" ? [.unsafeFlags(["-fsanitize=fuzzer-no-link"])] : nil
         )
     case .library: .target(name: name, dependencies: imports, path: path, swiftSettings: settings)

@@ -123,6 +123,14 @@ http:
   # Takes text of 1 to 4096 bytes. Environment: KVNODE_HTTP_CORS_ORIGINS.
   # Default: None.
   # cors_origins: "https://app.example.com"
+  # Serves the console at /, and Redis commands at POST /v1/commands.
+  # Takes true or false. Environment: KVNODE_HTTP_CONSOLE.
+  console: true
+  # More host names that browsers may use without TLS and authentication, separated by spaces. IP addresses,
+  # localhost and the advertised name always work.
+  # Takes text of 1 to 4096 bytes. Environment: KVNODE_HTTP_HOST_NAMES.
+  # Default: None.
+  # host_names: "kv.example.com"
   # How long a connection may be idle between requests. Set it higher than your load balancer's idle timeout. An
   # unfinished request may pause for this long, but at most for 60s.
   # Takes a duration from 100ms to 1h. Environment: KVNODE_HTTP_IDLE_TIMEOUT.

@@ -60,6 +60,7 @@ package enum ConfigurationWriter {
             "kv1.example.net:" + (examplePorts.first { setting.path.hasPrefix($0.prefix) }?.port ?? "7400")
         case .members: "1=127.0.0.1:7400"
         case .text where setting.path == "http.cors_origins": "https://app.example.com"
+        case .text where setting.path == "http.host_names": "kv.example.com"
         case .text where setting.path == "node.zone": "rack-a"
         case .flag, .count, .bytes, .duration, .text, .choice:
             setting.path.hasPrefix("tls.")

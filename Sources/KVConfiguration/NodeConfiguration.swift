@@ -127,6 +127,10 @@ package struct NodeConfiguration: Sendable, Equatable {
         package var queryRoutes = false
         /// The value of `http.cors_origins`: origins with spaces between them.
         package var corsOrigins: String?
+        /// The value of `http.console`.
+        package var servesConsole = true
+        /// The value of `http.host_names`: names with spaces between them.
+        package var hostNames: String?
         /// The value of `http.idle_timeout`.
         package var idleTimeout: Duration = .seconds(620)
         /// The value of `http.body_timeout`.

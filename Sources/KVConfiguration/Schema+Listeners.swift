@@ -74,6 +74,20 @@ extension Schema {
             "The origins that browsers may call this listener from, separated by spaces, such as "
                 + "https://app.example.com. * allows any origin."
         ),
+        .flag(
+            "http.console",
+            \.httpLimits.servesConsole,
+            "true",
+            "Serves the console at /, and Redis commands at POST /v1/commands."
+        ),
+        .optionalText(
+            "http.host_names",
+            \.httpLimits.hostNames,
+            .none("None."),
+            bytesMax: 4096,
+            "More host names that browsers may use without TLS and authentication, separated by spaces. "
+                + "IP addresses, localhost and the advertised name always work."
+        ),
         .duration(
             "http.idle_timeout",
             \.httpLimits.idleTimeout,

@@ -1,6 +1,5 @@
 import HTTPTypes
 import Hummingbird
-import KVService
 
 /// Which pages of other sites may call this listener from a browser (CORS): none, unless configured.
 struct CrossOrigin {
@@ -24,23 +23,14 @@ struct CrossOrigin {
             headers: [
                 .accessControlAllowMethods: "GET, HEAD, PUT, POST, DELETE",
                 .accessControlAllowHeaders: "authorization, content-type, if-match, if-none-match, idempotency-key, "
-                    + "kv-session, kv-sequence, kv-redirect, x-request-id",
+                    + "kv-session, kv-sequence, kv-redirect, last-event-id, x-request-id",
                 .accessControlMaxAge: "600",
             ]
         )
     }
 
-    /// Refuses what a page of another site sends without asking first, as forms and plain requests may: only the answer would be kept from it.
-    func check(_ request: Request) throws(HTTPFailure) {
-        guard ![.get, .head, .options].contains(request.method), let origin = request.headers[.origin],
-            allowed(request) == nil
-        else { return }
-        let host = origin.split(separator: "/", omittingEmptySubsequences: true).dropFirst().first
-        if let host, let own = request.head.authority, host.lowercased() == own.lowercased() { return }
-        throw HTTPFailure(
-            ServiceError(.permissionDenied, "writes from the origin '\(origin)' are not allowed; see http.cors_origins")
-        )
-    }
+    /// Whether the settings let the page behind this request in.
+    func admits(_ request: Request) -> Bool { origins.contains("*") || allowed(request) != nil }
 
     /// Lets the browser show an answer to the page that asked.
     func mark(_ response: inout Response, to request: Request) {

@@ -20,16 +20,20 @@ extension HTTPEdge {
         _ endpoint: inout Endpoint
     ) async throws(HTTPFailure) -> Response {
         if let response = crossOrigin.preflight(request) { return response }
-        try crossOrigin.check(request)
         // The very path that is routed by, whatever form the target has: nothing may pass for another here.
         let target = try Target(request.head.path ?? "/")
         let path = String(target.path)
+        try browsers.check(request, path: path, isLoginRequired: authenticator?.control.isRequired == true)
         if settings.servesMetricsOnly, path != "/metrics", !Self.openPaths.contains(path) {
             throw HTTPFailure(
                 .notFound,
                 "not_found",
                 "this listener serves only /metrics, /livez, /readyz and /healthz"
             )
+        }
+        if settings.servesConsole, let file = ConsoleFiles.response(to: request, path: path) {
+            endpoint = .console
+            return file
         }
         let session = ClientSession(service, authenticator?.control)
         var edge = self
@@ -53,6 +57,7 @@ extension HTTPEdge {
         // Who removes itself is nobody afterwards.
         let user = session.name
         edge.user = user
+        edge.requestID = requestID
         let isChange = path.hasPrefix("/admin/") && request.method != .get && request.method != .head
         // HEAD of a page is GET without what it says; a key has one of its own, which reads no value.
         let isHead = request.method == .head && !path.hasPrefix("/v1/kv/")

@@ -19,16 +19,21 @@ struct HTTPEdge: HTTPResponder {
     let users: (any AccessAdministration)?
     /// Within a request: its client's name; `default` where nobody is asked.
     var user = "default"
+    /// Within a request: its id.
+    var requestID = ""
     /// Within a request: whether its client may see what concerns operators.
     var isKnown = true
     let admin: (any AdminService)?
     let backup: (any BackupService)?
     let operations: (any OperationsService)?
+    /// Runs Redis commands; nil if the node serves none.
+    var commands: (any CommandRunner)?
     let settings: HTTPSettings
     let registry: MetricRegistry
     let metrics: HTTPMetrics
     let scrapes: ScrapeCache
     let crossOrigin: CrossOrigin
+    let browsers: BrowserGuard
     /// The bodies that are being read.
     let bodies: ByteBudget
     let logger: Logger
@@ -58,13 +63,14 @@ struct HTTPEdge: HTTPResponder {
         self.logger = logger
         metrics = HTTPMetrics(registry)
         crossOrigin = CrossOrigin(settings.crossOrigins)
+        browsers = BrowserGuard(settings)
         bodies = ByteBudget(bytesMax: settings.bodyBytesTotalMax)
         scrapes = ScrapeCache(registry, lifetime: settings.scrapeLifetime)
     }
 
     func respond(to request: Request, context: HTTPContext) async throws -> Response {
         let started = NIODeadline.now()
-        let requestID = requestID(request)
+        let requestID = Self.requestID(request)
         var endpoint = Endpoint.unknown
         var response: Response
         do throws(HTTPFailure) {
@@ -77,6 +83,7 @@ struct HTTPEdge: HTTPResponder {
         response.headers[.requestID] = requestID
         response.headers[.cacheControl] = Self.cacheControl
         crossOrigin.mark(&response, to: request)
+        browsers.mark(&response, to: request)
         let elapsed = UInt64(max(0, (NIODeadline.now() - started).nanoseconds))
         metrics.record(endpoint, request.method, response.status, nanoseconds: elapsed)
         logIfNotable(request.method, endpoint, response.status, requestID, elapsed)
@@ -109,6 +116,7 @@ struct HTTPEdge: HTTPResponder {
         }
         if let response = try await collectionRoute(request, context, target, &endpoint) { return response }
         if let response = try await dataRoute(request, context, target, &endpoint) { return response }
+        if let response = try await changeRoute(request, context, target, &endpoint) { return response }
         if let found = adminEndpoint(path) {
             endpoint = found
             return try await administer(found, request, context, target)
@@ -139,6 +147,7 @@ struct HTTPEdge: HTTPResponder {
         case .digest:
             try target.check([])
             return try await digest()
+        case .overview: return try await overview(target)
         case .livez: return text(.ok, "ok\n")
         case .readyz, .healthz: return await health()
         case .metrics:
@@ -146,8 +155,8 @@ struct HTTPEdge: HTTPResponder {
             return text(.ok, scrapes.text(format), contentType: format.contentType)
         case .key, .increment, .batch, .session, .openapi, .query, .members, .member, .leadership, .stop, .users, .user,
             .shards, .shardMoves, .groups, .groupRecovery, .authentication, .unknown, .logLevel, .slowRequests,
-            .snapshots, .snapshot,
-            .log, .config, .compact, .placement, .placementPlan, .collection, .collectionByQuery:
+            .snapshots, .snapshot, .changes, .changePage, .retention,
+            .console, .commands, .log, .config, .compact, .placement, .placementPlan, .collection, .collectionByQuery:
             throw HTTPFailure(.notFound, "not_found", "unknown path '\(target.path)'")
         }
     }
@@ -200,7 +209,7 @@ struct HTTPEdge: HTTPResponder {
     }
 
     /// The client's `X-Request-Id` where it is one, else one of our own.
-    private func requestID(_ request: Request) -> String {
+    private static func requestID(_ request: Request) -> String {
         if let given = request.headers[.requestID], RequestID.isOne(given) { return given }
         // Not the logger's: a handler that keeps no metadata has none.
         return RequestID.make()

@@ -12,6 +12,12 @@ enum Endpoint: String, CaseIterable {
     case collectionByQuery = "/v1/collections"
     case batch = "/v1/batch"
     case session = "/v1/session"
+    case overview = "/v1/overview"
+    case commands = "/v1/commands"
+    case console = "/console/{file}"
+    case changes = "/v1/changes"
+    case changePage = "/v1/changes/page"
+    case retention = "/admin/v1/changes"
     case openapi = "/openapi.json"
     case query = "/query"
     case status = "/status"
@@ -71,7 +77,7 @@ final class HTTPMetrics: Sendable {
             }
         )
         operations = Dictionary(
-            uniqueKeysWithValues: ["get", "put", "delete", "increment", "scan", "batch"].map {
+            uniqueKeysWithValues: ["get", "put", "delete", "increment", "scan", "batch", "collection"].map {
                 ($0, OperationMetrics(registry, transport: "http", operation: $0))
             }
         )
@@ -114,6 +120,7 @@ final class HTTPMetrics: Sendable {
         case (.increment, .post): "increment"
         case (.scan, .get): "scan"
         case (.batch, .post): "batch"
+        case (.collection, _), (.collectionByQuery, .get): "collection"
         default: nil
         }
     }

@@ -31,6 +31,7 @@ package struct HTTPServer: Service {
         users: (any AccessAdministration)? = nil,
         backup: (any BackupService)? = nil,
         operations: (any OperationsService)? = nil,
+        commands: (any CommandRunner)? = nil,
         settings: HTTPSettings = HTTPSettings(),
         metrics: MetricRegistry,
         on group: any EventLoopGroup,
@@ -39,7 +40,7 @@ package struct HTTPServer: Service {
         logger: Logger,
         onListening: @escaping @Sendable (SocketAddress) -> Void = { _ in }
     ) {
-        edge = HTTPEdge(
+        var edge = HTTPEdge(
             service,
             admin: admin,
             authenticator: authenticator,
@@ -50,6 +51,8 @@ package struct HTTPServer: Service {
             metrics,
             logger
         )
+        edge.commands = commands
+        self.edge = edge
         self.settings = settings
         self.group = group
         self.host = host

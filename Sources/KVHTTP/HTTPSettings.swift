@@ -19,6 +19,10 @@ package struct HTTPSettings: Sendable {
     package var lingerTimeout: Duration = .seconds(5)
     /// The origins whose pages may call from a browser; `*` is any.
     package var crossOrigins: [String] = []
+    /// The names, besides `localhost`, under which browsers may reach a listener that has neither TLS nor logins.
+    package var hostNames: [String] = []
+    /// Whether the console and `POST /v1/commands` are served.
+    package var servesConsole = true
     /// Whether `GET /put`, `/get` and `/delete` with the key in the query are served, for load tools that can only send GET.
     package var queryRoutes = false
     /// How clients reach the other nodes' listeners for HTTP: `http` or `https`.

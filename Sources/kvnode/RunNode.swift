@@ -56,6 +56,7 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
         home: machine.home,
         log: log
     )
+    node.reportProcess(metrics, clock)
     try await consensus.start()
     security.start()
     let resp = makeRESPServices(configuration, node, machine.home, security, metrics, log)
@@ -73,6 +74,7 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
         users: node,
         backup: node,
         operations: operations,
+        commands: resp[0].makeCommandRunner(machine.home),
         settings: configuration.httpSettings(security),
         metrics: metrics,
         on: group,

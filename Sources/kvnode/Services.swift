@@ -4,6 +4,7 @@ import KVHTTP
 import KVNode
 import KVPeer
 import KVRESP
+import KVService
 import KVTelemetry
 import Logging
 import NIOCore
@@ -91,6 +92,8 @@ struct RESPService: Service {
         self.address = address
         self.server = server
     }
+
+    func makeCommandRunner(_ loop: any EventLoop) -> any CommandRunner { server.makeCommandRunner(loop) }
 
     /// Changes how many clients may be connected at once.
     func limitConnections(to count: Int) { server.limitConnections(to: count) }

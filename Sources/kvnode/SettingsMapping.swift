@@ -128,6 +128,9 @@ extension NodeConfiguration {
         settings.connectionsMax = limits.connections
         settings.queryRoutes = httpLimits.queryRoutes
         settings.crossOrigins = (httpLimits.corsOrigins ?? "").split(separator: " ").map(String.init)
+        settings.servesConsole = httpLimits.servesConsole
+        settings.hostNames =
+            [http.advertised.host] + (httpLimits.hostNames ?? "").split(separator: " ").map(String.init)
         settings.idleTimeout = httpLimits.idleTimeout
         settings.bodyTimeout = httpLimits.bodyTimeout
         settings.writeTimeout = httpLimits.writeTimeout

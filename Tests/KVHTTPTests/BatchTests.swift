@@ -186,7 +186,7 @@ private let json: HTTPFields = [.contentType: "application/json"]
                 return
             }
             #expect(description["openapi"] == .string("3.1.0"))
-            let others: Set<Endpoint> = [.unknown, .query, .digest, .session]
+            let others: Set<Endpoint> = [.unknown, .console, .query, .digest, .session]
             for endpoint in Endpoint.allCases where !others.contains(endpoint) {
                 #expect(paths[endpoint.rawValue] != nil, "\(endpoint.rawValue)")
             }

@@ -30,6 +30,7 @@ struct HTTPHarness: Sendable {
         settings: HTTPSettings = HTTPSettings(),
         authenticator: Authenticator? = nil,
         users: (any AccessAdministration)? = nil,
+        commands: (any CommandRunner)? = nil,
         _ body: @escaping @Sendable (HTTPHarness) async throws -> Void
     ) async throws {
         let service = FakeService(limits: limits)
@@ -39,6 +40,7 @@ struct HTTPHarness: Sendable {
             admin: admin,
             authenticator: authenticator,
             users: users,
+            commands: commands,
             settings: settings,
             metrics: registry,
             on: MultiThreadedEventLoopGroup.singleton,

@@ -37,6 +37,10 @@ import Testing
         #expect(read(.DELETE, "/v1/kv/a", [("Content-Length", "0")])?.operation == .delete)
     }
 
+    @Test func `a browser's request is left to the edge, which checks its host`() {
+        #expect(read(.GET, "/v1/kv/a", [("User-Agent", browserAgent)]) == nil)
+    }
+
     @Test func `an offer of HTTP/2, as Java's client makes it with each request, changes nothing`() {
         let offer = [
             ("Connection", "Upgrade, HTTP2-Settings"), ("HTTP2-Settings", "AAEAAEAAAAIAAAAB"), ("Upgrade", "h2c"),

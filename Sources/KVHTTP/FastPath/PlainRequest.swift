@@ -51,8 +51,10 @@ struct PlainRequest {
             // By its length first, so that each name is compared with one or two others.
             switch name.utf8.count {
             case 4 where name.isField("host"): hosts += 1
+            // A browser gets the checks and headers of `BrowserGuard`.
+            case 10 where name.isField("user-agent"): if BrowserGuard.isBrowser(userAgent: value) { return nil }
             // The fields that no route for one key looks at.
-            case 6 where name.isField("accept"), 10 where name.isField("user-agent"),
+            case 6 where name.isField("accept"),
                 12 where name.isField("content-type"), 13 where name.isField("cache-control"),
                 14 where name.isField("http2-settings"), 15 where name.isField("accept-encoding"),
                 15 where name.isField("accept-language"):

@@ -75,6 +75,8 @@ let openAPIComponents = #"""
       },
       "schemas": {
         \#(openAPIPlacementSchemas),
+        \#(openAPIChangeSchemas),
+        \#(openAPIConsoleSchemas),
         \#(openAPICollectionSchemas),
         "Error": {
           "type": "object",
@@ -84,6 +86,7 @@ let openAPIComponents = #"""
             "message": {"type": "string"},
             "retryable": {"type": "boolean"},
             "leader": {"type": "object", "properties": {"id": {"type": "string"}}},
+            "oldest": {"type": "string", "description": "With compacted, the oldest position of the change stream"},
             "condition": {"type": "integer"},
             "operation": {"type": "integer"},
             "requestId": {"type": "string"}
@@ -186,7 +189,8 @@ let openAPIComponents = #"""
               }
             },
             "hasMore": {"type": "boolean"},
-            "cursor": {"type": ["string", "null"]}
+            "cursor": {"type": ["string", "null"]},
+            "position": {"type": "string", "description": "In the first page, if the change stream is on: where to watch from"}
           }
         },
         "Batch": {

@@ -15,9 +15,9 @@ let openAPIDescription = """
       },
       "servers": [{"url": "/"}],
       "security": [{}, {"basic": []}, {"token": []}],
-      "tags": [{"name": "keys"}, {"name": "collections"}, {"name": "sessions"}, {"name": "node"}, {"name": "administration"}],
+      "tags": [{"name": "keys"}, {"name": "collections"}, {"name": "sessions"}, {"name": "changes"}, {"name": "node"}, {"name": "administration"}],
       "paths": {
-    \(withRefusals([openAPIKeyPaths, openAPICollectionPaths, openAPISessionPaths, openAPINodePaths, openAPIOperatorPaths, openAPIMemberPaths, openAPIPlacementPaths, openAPIUserPaths].joined(separator: ",\n")))
+    \(withRefusals([openAPIKeyPaths, openAPICollectionPaths, openAPISessionPaths, openAPIChangePaths, openAPINodePaths, openAPIConsolePaths, openAPIOperatorPaths, openAPIMemberPaths, openAPIPlacementPaths, openAPIUserPaths].joined(separator: ",\n")))
       },
     \(openAPIComponents)
     }

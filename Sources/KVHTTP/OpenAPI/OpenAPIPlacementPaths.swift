@@ -5,7 +5,7 @@ let openAPIPlacementPaths = #"""
         "operationId": "placement",
         "tags": ["administration"],
         "summary": "Shows the nodes of each group, and the goals and steps of the placement driver",
-        "responses": {\#(responses(200, "The current placement", schema: "Placement"))}
+        "responses": {\#(openAPIResponses(200, "The current placement", schema: "Placement"))}
       },
       "post": {
         "operationId": "changePlacement",
@@ -19,7 +19,7 @@ let openAPIPlacementPaths = #"""
             }
           }
         },
-        "responses": {\#(responses(202, "The consequences of the order. A dry run records nothing", schema: "PlacementPlan"))}
+        "responses": {\#(openAPIResponses(202, "The consequences of the order. A dry run records nothing", schema: "PlacementPlan"))}
       }
     },
     "/admin/v1/placement/plan": {
@@ -27,7 +27,7 @@ let openAPIPlacementPaths = #"""
         "operationId": "placementPlan",
         "tags": ["administration"],
         "summary": "Lists all steps until the placement driver is at rest; only the leader of group 0 answers",
-        "responses": {\#(responses(200, "The plan", schema: "PlacementPlan"))}
+        "responses": {\#(openAPIResponses(200, "The plan", schema: "PlacementPlan"))}
       }
     }
     """#
@@ -124,7 +124,8 @@ let openAPIPlacementSchemas = #"""
     }
     """#
 
-private func responses(_ status: Int, _ description: String, schema: String) -> String {
+/// One successful response with a schema, and the usual errors.
+func openAPIResponses(_ status: Int, _ description: String, schema: String) -> String {
     let content = ##"{"application/json": {"schema": {"$ref": "#/components/schemas/\##(schema)"}}}"##
     let errors = [400, 404, 409, 413, 429, 500, 503, 504].map {
         ##", "\##($0)": {"$ref": "#/components/responses/Error"}"##

@@ -18,6 +18,10 @@ extension HTTPEdge {
             endpoint = .batch
             guard request.method == .post else { throw notAllowed("POST") }
             return try await batch(request, context, target)
+        case "/v1/commands":
+            endpoint = .commands
+            guard request.method == .post else { throw notAllowed("POST") }
+            return try await runCommands(request, context, target)
         case "/v1/session":
             endpoint = .session
             guard request.method == .post else { throw notAllowed("POST") }

@@ -96,16 +96,6 @@ extension JSONText {
         if let value { field(name, value.description) } else { null(name) }
     }
 
-    fileprivate mutating func field(_ name: String, strings values: [some CustomStringConvertible]) {
-        key(name)
-        array(values) { $0.string($1.description) }
-    }
-
-    fileprivate mutating func field<Value>(_ name: String, objects: [Value], _ write: (inout JSONText, Value) -> Void) {
-        key(name)
-        array(objects) { json, value in json.object { write(&$0, value) } }
-    }
-
     fileprivate mutating func steps(_ steps: [PlacementStep]) {
         field("steps", objects: steps) { json, step in
             json.field("kind", step.kind.rawValue)

@@ -95,7 +95,7 @@ extension NodeStatus {
 }
 
 extension NodeStatus.Snapshot {
-    fileprivate func write(to json: inout JSONText) {
+    func write(to json: inout JSONText) {
         json.object {
             $0.field("group", group.description)
             $0.field("node", node.description)

@@ -1,0 +1,93 @@
+import HTTPTypes
+import Hummingbird
+import KVAccess
+import KVBase
+import KVService
+
+extension HTTPEdge {
+    /// `GET /v1/overview?layout=`: the whole cluster in one answer, for the console.
+    func overview(_ target: Target) async throws(HTTPFailure) -> Response {
+        try target.check(["layout"])
+        guard let source = admin as? any OverviewService else {
+            throw HTTPFailure(.notFound, "not_found", "this server cannot describe its cluster")
+        }
+        let overview = await withCheckedContinuation { continuation in
+            source.overview(knownLayout: target.text("layout")) { continuation.resume(returning: $0) }
+        }
+        let isAdministrator = (service as? ClientSession)?.isAdministrator == true
+        var text = JSONText()
+        text.object { json in
+            json.field("node", overview.node.description)
+            json.field("clusterName", overview.clusterName)
+            json.field("user", user)
+            json.field("administrator", isAdministrator)
+            json.field("latencyBoundsUs", numbers: Distribution.latencyBounds.map { $0 / 1_000 })
+            json.field("nodes", objects: overview.members) { json, member in
+                json.field("id", member.id.description)
+                json.field("contact", member.contact.rawValue)
+                json.field("zone", member.zone)
+                json.field("http", member.httpAddress)
+                json.field("change", member.change)
+                json.field("leads", strings: member.leads)
+                guard let pulse = member.pulse else { return }
+                json.key("pulse")
+                // Slow requests name keys.
+                json.object { $0.write(pulse, withSlowRequests: isAdministrator) }
+            }
+            json.field("layoutTag", overview.layoutTag)
+            guard let layout = overview.layout else { return }
+            json.key("layout")
+            json.object { $0.write(layout) }
+        }
+        return json(.ok, text.text)
+    }
+}
+
+extension JSONText {
+    fileprivate mutating func field(_ name: String, numbers: [UInt64]) {
+        field(name, number: "[\(numbers.map { String($0) }.joined(separator: ","))]")
+    }
+
+    fileprivate mutating func write(_ pulse: NodePulse, withSlowRequests: Bool) {
+        field("version", pulse.softwareVersion)
+        field("ready", pulse.isReady)
+        field("uptimeMs", pulse.process.uptimeMilliseconds)
+        field("processorUs", pulse.process.processorMicroseconds)
+        field("residentBytes", pulse.process.residentBytes)
+        field("requests", pulse.process.requests)
+        field("failures", pulse.process.failures)
+        field("latency", numbers: pulse.process.latencyCounts)
+        field("dataBytes", pulse.dataBytes)
+        field("diskFreeBytes", pulse.diskFreeBytes)
+        field("diskSizeBytes", pulse.diskSizeBytes)
+        field("alarms", objects: pulse.alarms) { json, alarm in
+            json.field("name", alarm.name)
+            json.field("text", alarm.text)
+        }
+        key("snapshots")
+        array(pulse.snapshots) { $1.write(to: &$0) }
+        field("slowRequests", objects: withSlowRequests ? pulse.slowRequests : []) { json, slow in
+            json.field("finishedAtMs", slow.finishedAt)
+            json.field("operation", slow.operation)
+            json.field("key", slow.key)
+            json.field("totalUs", slow.microseconds)
+            json.field("stage", slow.stage)
+        }
+    }
+
+    fileprivate mutating func write(_ layout: ClusterOverview.Layout) {
+        field("groups", objects: layout.groups) { json, group in
+            json.field("id", group.id.description)
+            json.field("nodes", strings: group.nodes)
+            json.field("voters", strings: group.voters)
+            json.field("arriving", strings: group.arriving)
+            json.field("leaving", strings: group.leaving)
+        }
+        field("owners", strings: layout.owners)
+        field("moves", objects: layout.moves) { json, move in
+            json.field("shard", move.shard.description)
+            json.field("from", move.source.description)
+            json.field("to", move.target.description)
+        }
+    }
+}

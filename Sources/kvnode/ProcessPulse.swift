@@ -1,0 +1,23 @@
+import KVNode
+import KVPosix
+import KVRESP
+import KVService
+import KVTelemetry
+
+extension Node {
+    /// Has the node's pulse tell the traffic and the resource use of this process.
+    func reportProcess(_ metrics: MetricRegistry, _ clock: PosixClock) {
+        let startedAt = clock.monotonicNanoseconds
+        let untimed = RESPServer.waitingCommandNames
+        setProcessReader {
+            let totals = metrics.operationTotals(untimed: untimed)
+            var process = NodePulse.Process()
+            process.uptimeMilliseconds = (clock.monotonicNanoseconds - startedAt) / 1_000_000
+            process.processorMicroseconds = HostProcess.processorNanoseconds / 1_000
+            process.residentBytes = HostProcess.residentBytes
+            (process.requests, process.failures) = (totals.count, totals.failures)
+            process.latencyCounts = totals.latencyCounts
+            return process
+        }
+    }
+}
