@@ -4,7 +4,7 @@
 RUN_PRODUCTS = kvnode kvctl
 PRODUCTS = $(RUN_PRODUCTS) sstdump walreplay kvbench
 # All tests, and the programs that they start.
-TEST_PRODUCTS = kvPackageTests $(PRODUCTS) kvcrash kvchaos kvquickstart
+TEST_PRODUCTS = kvPackageTests $(PRODUCTS) kvcrash kvchaos kvquickstart kvwatchexamples
 
 .DEFAULT_GOAL := help
 # Builds would wait for each other's lock, and tests would disturb each other.
@@ -45,19 +45,19 @@ build-debug: setup
 
 # The scripts handle Ctrl-C: `exec` hands the terminal's signals to them alone.
 run: build-run
-	@exec scripts/cluster start --foreground
+	@exec scripts/cluster start --changes --foreground
 
 run-single: build-run
-	@exec scripts/cluster start --nodes 1 --foreground
+	@exec scripts/cluster start --nodes 1 --changes --foreground
 
 run-sharded: build-run
-	@exec scripts/cluster start --sharded --foreground
+	@exec scripts/cluster start --sharded --changes --foreground
 
 ifdef M
 # M names a module or its test target, in any letter case.
 SUITE = $(shell ls Tests | grep -ix '$(M:Tests=)Tests')
 PROGRAMS_OF_CrashTests = kvcrash
-PROGRAMS_OF_EndToEndTests = $(PRODUCTS) kvchaos kvquickstart
+PROGRAMS_OF_EndToEndTests = $(PRODUCTS) kvchaos kvquickstart kvwatchexamples
 
 test: export KV_TESTS = $(SUITE)
 test: setup

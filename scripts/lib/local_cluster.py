@@ -618,10 +618,11 @@ class LocalCluster:
             rows.append(row)
         return rows
 
-    def kvctl(self, *words, timeout=120):
+    def kvctl(self, *words, timeout=120, standard_input=None):
         """The output of a kvctl command that must succeed, sent to the running nodes."""
         environment = self.client_environment([node for node in self.nodes if node.pid and not node.waits_to_join()])
-        done = subprocess.run([find_program("kvctl"), *map(str, words)], env=environment, capture_output=True, text=True, timeout=timeout)
+        done = subprocess.run([find_program("kvctl"), *map(str, words)], env=environment, input=standard_input,
+                              capture_output=True, text=True, timeout=timeout)
         if done.returncode != 0:
             raise ClusterError(f"kvctl {' '.join(map(str, words))}: {(done.stdout + done.stderr).strip()[-1500:]}")
         return done.stdout.strip()
