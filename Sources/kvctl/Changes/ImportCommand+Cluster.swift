@@ -62,10 +62,11 @@ struct ClusterSource: ParsableArguments {
             case .httpStatus(400, let text) where text.hasPrefix("bad_position"):
                 "to start over, pass --delete-others instead of --resume"
             case .httpStatus: "fix that on the source, then import again"
-            default: "check that --from has the source's HTTP addresses, and pass --from-ca if it uses TLS"
+            default: "check that --from has the source's HTTP addresses, and that its nodes are running"
             }
         let general = CtlFailure(error)
-        return CtlFailure(general.exit, general.code, "cannot read the source: \(error); \(remedy)")
+        let reason = error.description.replacing("--ca", with: "--from-ca").replacing("--tls", with: "--from-tls")
+        return CtlFailure(general.exit, general.code, "cannot read the source: \(reason); \(remedy)")
     }
 }
 
