@@ -80,6 +80,9 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     /// A push does not wake the clients that wait for its key.
     case pushWakesNobody = "push-wakes-nobody"
 
+    /// A consumer whose position has been trimmed continues without hearing `compacted`.
+    case trimOvertakesReader = "trim-overtakes-reader"
+
     /// Switches the bug on, and the faults that it takes to show.
     package func plant(in options: inout SimulationOptions) {
         switch self {
@@ -148,6 +151,9 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .popsWithoutClaim: options.plantWithApplications(.popsWithoutClaim)
         case .retryPopsSecondKey: options.plantWithApplications(.retryPopsSecondKey)
         case .pushWakesNobody: options.plantWithApplications(.pushWakesNobody)
+        case .trimOvertakesReader:
+            options.bugs.insert(.trimOvertakesReader)
+            options.changes = true
         case .logsCollectionsEarly:
             options.plantWithCollections(.logsCollectionsEarly)
             options.upgrades = true

@@ -116,7 +116,7 @@ final class SimulatedCluster: @unchecked Sendable {
         settings.tablet.memtableBytes = 8 * 1024
         if let bytes = options.tableBytes { settings.tablet.tableBytes = bytes }
         settings.blockCacheBytes = 256 * 1024
-        if options.faults.contains(.moves), !options.collections { settings.featureLevel = 2 }
+        if options.faults.contains(.moves), !options.collections, !options.changes { settings.featureLevel = 2 }
         if options.buggyNode.map({ $0 == id }) ?? true { settings.group.plantedBugs = options.bugs }
         if !options.callsRoll { settings.group.plantedBugs.insert(.skipsRollCall) }
         return settings

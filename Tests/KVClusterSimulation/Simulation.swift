@@ -86,10 +86,9 @@ final class SimulationRun: @unchecked Sendable {
             try advance(cluster, seconds: 4, "time passes") { [world] _ in world.now >= end }
             try settle(cluster, faults)
         }
-        if let applications = workload.applications {
-            try applications.audit {
-                cluster.live.filter { !faults.absentHosts.contains($0.id) }
-            } wait: { goal, seconds, condition in
+        for audit in workload.audits {
+            let hosts = { cluster.live.filter { !faults.absentHosts.contains($0.id) } }
+            try audit(hosts) { goal, seconds, condition in
                 try advance(cluster, seconds: seconds, goal) { _ in condition() }
             }
             try settle(cluster, faults)

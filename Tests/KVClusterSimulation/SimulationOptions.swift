@@ -59,6 +59,7 @@ package struct SimulationOptions: Sendable {
     package var arguments: String {
         if upgrades { return "--nodes \(nodes) --upgrade" }
         return faultArguments + (applications ? " --applications" : collections ? " --collections" : "")
+            + (changes ? " --changes" : "")
     }
 
     private var faultArguments: String {
@@ -103,6 +104,8 @@ package struct SimulationOptions: Sendable {
     package var collections = false
     /// Whether clients also use keys of several slots together, blocking commands, streams and databases.
     package private(set) var applications = false
+    /// Whether the change stream is on, with consumers that follow it.
+    package var changes = false
     /// Whether the run is a `CollectionUpgradeRun`, which has no random faults.
     package var upgrades = false
     /// The longest pause of a client between two requests.

@@ -104,6 +104,7 @@ package struct SimulationTotals: Sendable {
     var placement: [PlacementCount: Int] = [:]
     var collections: [CollectionCount: Int] = [:]
     var applications: [ApplicationCount: Int] = [:]
+    var changes: [ChangeCount: Int] = [:]
 
     /// Nothing yet.
     package init() {}
@@ -162,6 +163,7 @@ package struct SimulationTotals: Sendable {
         placement.merge(other.placement, uniquingKeysWith: +)
         add(other.collections)
         applications.merge(other.applications, uniquingKeysWith: +)
+        changes.merge(other.changes, uniquingKeysWith: +)
     }
 
     mutating func add(_ counts: [CollectionCount: Int]) { collections.merge(counts, uniquingKeysWith: +) }
@@ -169,6 +171,11 @@ package struct SimulationTotals: Sendable {
     /// The expected events that never happened in runs with collections.
     package var missingOfCollections: [String] {
         CollectionCount.allCases.filter { collections[$0, default: 0] == 0 }.map(\.rawValue)
+    }
+
+    /// The expected events that never happened in runs with the change stream.
+    package var missingOfChanges: [String] {
+        ChangeCount.allCases.filter { changes[$0, default: 0] == 0 }.map(\.rawValue)
     }
 
     /// The expected events that never happened in runs with applications; keys are apart only if there are several groups.
@@ -254,7 +261,7 @@ package struct SimulationTotals: Sendable {
             ("writes without room", roomRefusals), ("bits flipped", bitsFlipped),
             ("nodes started anew after they stopped", restarts), ("nodes with a damaged log", refusals),
         ].map { "\($0.0): \($0.1)" }.joined(separator: "\n")
-            + rows(placement) + rows(collections) + rows(applications)
+            + rows(placement) + rows(collections) + rows(applications) + rows(changes)
     }
 
     private func rows<Event: CaseIterable & RawRepresentable<String>>(_ counts: [Event: Int]) -> String {

@@ -8,6 +8,7 @@ struct Workload {
     private var expiringClients: [ExpiringClient] = []
     private var collections: CollectionWorkload?
     private(set) var applications: ApplicationWorkload?
+    private(set) var changes: ChangeWorkload?
 
     /// Starts the clients; they pass each broken invariant to `report`.
     mutating func begin(_ cluster: SimulatedCluster, report: @escaping (String, String) -> Void) {
@@ -27,6 +28,7 @@ struct Workload {
         expiringClients = (0..<options.expiringClients).map { ExpiringClient($0, world, cluster, report: report) }
         for client in expiringClients { client.next() }
         if options.applications { applications = ApplicationWorkload(cluster, report: report) }
+        if options.changes { changes = ChangeWorkload(cluster, report: report) }
     }
 
     /// Stops new requests; open requests still get their answers.
@@ -34,6 +36,7 @@ struct Workload {
         for client in clients { client.isStopped = true }
         for client in expiringClients { client.isStopped = true }
         applications?.caller.isStopped = true
+        changes?.caller.isStopped = true
     }
 
     /// How many operations have ended, with any outcome.
@@ -45,6 +48,11 @@ struct Workload {
     var isAnswered: Bool {
         clients.allSatisfy(\.answers.debtors.isEmpty) && expiringClients.allSatisfy(\.answers.debtors.isEmpty)
             && applications?.caller.answers.debtors.isEmpty != false
+    }
+
+    /// The final checks that need a running cluster, in their order; the cluster must come to rest after each.
+    var audits: [(_ hosts: @escaping () -> [SimulatedCluster.Host], _ wait: ApplicationWorkload.Wait) throws -> Void] {
+        [applications?.audit, changes?.audit].compactMap { $0 }
     }
 
     func checkHistory() throws {
@@ -65,6 +73,7 @@ struct Workload {
         totals.expired = expiringClients.reduce(0) { $0 + $1.expired }
         totals.collections = collections?.counts ?? [:]
         totals.applications = applications?.caller.counts ?? [:]
+        totals.changes = changes?.counts ?? [:]
         return totals
     }
 }

@@ -54,6 +54,9 @@ struct KVSim: ParsableCommand {
     )
     var applications = false
 
+    @Flag(help: "Follow the change stream with consumers that reconnect anywhere. Combine it with any scenario.")
+    var changes = false
+
     @Flag(help: "Ask for collections while one member is too old for them, then upgrade that member.")
     var upgrade = false
 
@@ -88,7 +91,7 @@ struct KVSim: ParsableCommand {
         if placement, hasOtherScenario || nodes != 3 {
             throw ValidationError("--placement chooses nodes and faults by seed; leave out --nodes and other scenarios")
         }
-        if upgrade, hasOtherScenario || placement || applications {
+        if upgrade, hasOtherScenario || placement || applications || changes {
             throw ValidationError("--upgrade runs without faults; leave out the other scenarios")
         }
         guard (1...7).contains(nodes) else { throw ValidationError("--nodes must be from 1 to 7, not \(nodes)") }
@@ -124,6 +127,7 @@ struct KVSim: ParsableCommand {
         options.logsEvents = log
         options.collections = collections
         if applications { options.useApplications() }
+        options.changes = changes
         options.upgrades = upgrade
         if wipe { options.faults.insert(.wipe) }
         if membership { options.faults.insert(.membership) }
@@ -176,6 +180,7 @@ struct KVSim: ParsableCommand {
         let missing =
             (upgrade ? [] : totals.missing(of: faults)) + (options.collections ? totals.missingOfCollections : [])
             + (applications ? totals.missingOfApplications(with: faults) : [])
+            + (changes ? totals.missingOfChanges : [])
         if !missing.isEmpty, seeds >= (isVaried || placement ? 240 : 20) {
             print("these events never happened, so they were not tested: \(missing.joined(separator: ", "))")
             throw ExitCode(1)

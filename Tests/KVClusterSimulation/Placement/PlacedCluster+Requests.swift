@@ -107,11 +107,8 @@ extension PlacedCluster {
         // The last answers are still on their way to the clients.
         try run(for: .milliseconds(1))
         try workload.checkHistory()
-        if let applications = workload.applications {
-            try applications.audit(
-                on: { [unowned self] in runningMembers },
-                wait: { try wait($0, seconds: $1, until: $2) }
-            )
+        for audit in workload.audits {
+            try audit({ [unowned self] in runningMembers }, { try wait($0, seconds: $1, until: $2) })
             try waitForRest()
         }
         return workload.totals

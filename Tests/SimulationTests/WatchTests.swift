@@ -1,0 +1,212 @@
+import KVBase
+import KVClusterSimulation
+import KVController
+import KVNode
+import KVService
+import KVSimulation
+import Testing
+
+/// A query that is under way.
+///
+// SENDABLE: the simulator runs in one thread.
+private final class Watch: @unchecked Sendable {
+    var result: Result<ChangePage, ChangeFailure>?
+    var wait = ChangeWait()
+
+    var keys: [String]? { try? result?.get().events.map { String(decoding: $0.key, as: UTF8.self) } }
+    var failure: ChangeFailure? { if case .failure(let failure) = result { failure } else { nil } }
+}
+
+/// A cluster whose driver is paused and whose stream is on, and the place of the key `k`.
+private struct WatchedCluster {
+    let placed: PlacedCluster
+    let shard: ShardID
+    let group: GroupID
+    let leader: NodeID
+    let followers: [NodeID]
+    let outsiders: [NodeID]
+
+    init(nodes: Int = 3, _ retention: ChangeRetention? = .standard) throws {
+        placed = try PlacedCluster(seed: 1, nodes: nodes, spares: 0) { $0.zone = "" }
+        try placed.order { $0.changePlacement(.pause, isDryRun: false, completion: $1) }
+        try placed.order { $0.keepChanges(retention, completion: $1) }
+        let map = try #require(placed.state.shardMap)
+        shard = map.shard(of: Slot(key: Array("k".utf8)))
+        group = map.owner(of: shard).group
+        let (leader, holders) = (try placed.leader(of: group), placed.state.nodes(of: group))
+        self.leader = leader
+        followers = holders.filter { $0 != leader }
+        outsiders = placed.running.filter { !holders.contains($0) }
+    }
+
+    func begin(
+        _ prefix: String = "",
+        from start: ChangeQuery.Start,
+        at id: NodeID,
+        wait: UInt64 = 60_000,
+        limit: Int = 1_000
+    ) throws -> Watch {
+        let (watch, filter) = (Watch(), ChangeFilter(prefixes: [Array(prefix.utf8)]))
+        let query = ChangeQuery(filter, from: start, limit: limit, waitMilliseconds: wait)
+        watch.wait = try placed.node(id).changes(query) { watch.result = $0 }
+        return watch
+    }
+
+    @discardableResult
+    func finish(_ watch: Watch, seconds: UInt64 = 10) throws -> Watch {
+        try placed.wait("a query has its answer", seconds: seconds) { watch.result != nil }
+        return watch
+    }
+
+    func page(from start: ChangeQuery.Start, at id: NodeID, limit: Int = 1_000) throws -> ChangePage {
+        try #require(finish(begin(from: start, at: id, wait: 0, limit: limit)).result).get()
+    }
+
+    func now() throws -> ChangeQuery.Start { .after(try page(from: .now, at: leader).position) }
+
+    func counts(at id: NodeID) throws -> ChangeCounts { try placed.ask(id) { $0.measure(completion: $1) }.changes }
+}
+
+@Suite struct WatchTests {
+    @Test func `a write wakes a watch within milliseconds at every node, with or without a replica`() throws {
+        let cluster = try WatchedCluster(nodes: 5)
+        let (placed, start) = (cluster.placed, try cluster.now())
+        let watches = try placed.running.map { try cluster.begin("k", from: start, at: $0) }
+        try placed.run(for: .milliseconds(2_300))
+        try placed.put("k", "v", at: cluster.leader)
+        try placed.run(for: .milliseconds(50))
+        #expect(!cluster.outsiders.isEmpty)
+        for watch in watches { #expect(try watch.result?.get().events.map(\.value) == [Array("v".utf8)]) }
+    }
+
+    @Test func `a watch goes on through a failover, a shard move and a group move`() throws {
+        let cluster = try WatchedCluster(nodes: 5)
+        let (placed, group, shard, outsider) = (cluster.placed, cluster.group, cluster.shard, cluster.outsiders[0])
+        let (from, to, twin) = (cluster.followers[0], cluster.outsiders[1], placed.state.nextGroup)
+        let disturbances: [() throws -> Void] = [
+            {
+                placed.crash(cluster.leader)
+                try placed.run(for: .seconds(2))
+                placed.start(cluster.leader)
+            },
+            {
+                try placed.order {
+                    $0.changePlacement(.move(group, from: from, to: to), isDryRun: false, completion: $1)
+                }
+            },
+            { try placed.order { $0.changePlacement(.addGroup(like: group), isDryRun: false, completion: $1) } },
+            { try placed.order { $0.place(.move(shard, to: twin), isDryRun: false, completion: $1) } },
+        ]
+        for disturb in disturbances {
+            let start = try cluster.now()
+            let watches = try [outsider, from, to].map { try cluster.begin("k", from: start, at: $0) }
+            try disturb()
+            try placed.wait("the change is complete") {
+                !placed.state.groups.keys.contains(where: placed.state.isChanging) && placed.state.moves.isEmpty
+            }
+            try placed.run(for: .seconds(1))
+            try placed.put("k", "v", at: outsider)
+            for watch in watches { #expect(try cluster.finish(watch, seconds: 1).keys == ["k"]) }
+        }
+        #expect(placed.state.shardMap?.owner(of: shard).group == twin)
+    }
+
+    @Test func `a node whose replica hears nothing reads the changes from another node`() throws {
+        let cluster = try WatchedCluster()
+        let (placed, deaf) = (cluster.placed, cluster.followers[0])
+        let watch = try cluster.begin(from: cluster.now(), at: deaf)
+        try placed.run(for: .milliseconds(100))
+        placed.deafen(deaf, to: cluster.group, for: .seconds(60))
+        try placed.put("k", "v", at: cluster.leader)
+        #expect(try cluster.finish(watch, seconds: 4).keys == ["k"])
+        #expect(try cluster.page(from: cluster.now(), at: deaf).events == [])
+    }
+
+    @Test func `a node that is cut off fails its watches instead of telling that nothing changes`() throws {
+        let cluster = try WatchedCluster()
+        let (placed, start) = (cluster.placed, try cluster.now())
+        let watch = try cluster.begin(from: start, at: cluster.leader)
+        try placed.run(for: .milliseconds(100))
+        placed.isolate([cluster.leader])
+        #expect(try cluster.finish(watch).failure?.error.isRetryable == true)
+        for wait in [0, 10] as [UInt64] {
+            #expect(
+                try cluster.finish(cluster.begin(from: start, at: cluster.leader, wait: wait)).failure?.error
+                    .isRetryable == true
+            )
+        }
+    }
+
+    @Test func `a thousand quiet watches read nothing, and their positions stay ahead of the trims`() throws {
+        let cluster = try WatchedCluster(ChangeRetention(milliseconds: 1_000, bytes: 1 << 20))
+        let (placed, node, start) = (cluster.placed, cluster.followers[0], try cluster.now())
+        let watches = try (0..<1_000).map { try cluster.begin("quiet/\($0)/", from: start, at: node) }
+        try placed.run(for: .seconds(1))
+        let before = try cluster.counts(at: node)
+        try placed.write(keys: 100)
+        try placed.run(for: .seconds(5))
+        #expect(try cluster.counts(at: node).reads == before.reads && before.openQueries == 1_000)
+
+        try placed.put("quiet/7/a", "v", at: node)
+        try placed.run(for: .milliseconds(50))
+        #expect(watches.compactMap(\.keys) == [["quiet/7/a"]])
+        watches[0].wait.end()
+        let progress = try #require(cluster.finish(watches[0]).result).get()
+        #expect(try cluster.page(from: .after(progress.position), at: cluster.leader).events == [])
+
+        let oldest = try #require(cluster.finish(cluster.begin(from: start, at: node, wait: 0)).failure?.oldest)
+        #expect(try cluster.page(from: .after(oldest), at: node).events.map(\.key) == [Array("quiet/7/a".utf8)])
+    }
+
+    @Test func `a busy shard neither starves the others nor overfills a page`() throws {
+        let cluster = try WatchedCluster()
+        let (placed, start) = (cluster.placed, try cluster.now())
+        for number in 0..<60 { try placed.put("{k}\(number)", "v", at: cluster.leader) }
+        try placed.put("other", "v", at: cluster.leader)
+        var pages = [try cluster.page(from: start, at: cluster.followers[0], limit: 16)]
+        while let last = pages.last, last.hasMore {
+            pages.append(try cluster.page(from: .after(last.position), at: cluster.followers[1], limit: 16))
+        }
+        #expect(pages.map(\.events.count) == [16, 16, 16, 13])
+        #expect(pages[0].events.contains { $0.shard != cluster.shard })
+        let busy = pages.flatMap(\.events).filter { $0.shard == cluster.shard }
+        #expect(busy.map(\.key) == (0..<60).map { Array("{k}\($0)".utf8) })
+    }
+
+    @Test func `positions from the future and from another cluster are refused`() throws {
+        let cluster = try WatchedCluster()
+        var future = try cluster.page(from: .now, at: cluster.leader).position
+        let foreign = ChangePosition(cluster: ClusterID(high: 1, low: 2), revisions: future.revisions)
+        future[cluster.shard] += 1
+        for position in [future, foreign] {
+            let watch = try cluster.begin(from: .after(position), at: cluster.followers[0])
+            #expect(try cluster.finish(watch).failure?.error.code == .badPosition)
+        }
+    }
+
+    @Test func `turning the stream off ends the watches, and the gap is reported afterwards`() throws {
+        let cluster = try WatchedCluster(nil)
+        let (placed, node) = (cluster.placed, cluster.followers[0])
+        #expect(try cluster.finish(cluster.begin(from: .now, at: node)).failure?.error == .changesOff)
+        try placed.order { $0.keepChanges(.standard, completion: $1) }
+        let start = try cluster.now()
+        let watch = try cluster.begin(from: start, at: node)
+        try placed.order { $0.keepChanges(nil, completion: $1) }
+        #expect(try cluster.finish(watch).failure?.error == .changesOff)
+        try placed.put("k", "v", at: node)
+        try placed.order { $0.keepChanges(.standard, completion: $1) }
+        #expect(try cluster.finish(cluster.begin(from: start, at: node)).failure?.error.code == .compacted)
+    }
+
+    @Test func `a node refuses watches beyond its limit, and answers all others when it stops`() throws {
+        let cluster = try WatchedCluster()
+        let (placed, node, start) = (cluster.placed, cluster.followers[0], try cluster.now())
+        var watches = [try cluster.begin(from: start, at: node)]
+        try placed.run(for: .milliseconds(100))
+        watches += try (1..<ChangeLimits.queriesMax).map { _ in try cluster.begin(from: start, at: node) }
+        #expect(try cluster.finish(cluster.begin(from: start, at: node)).failure?.error.code == .overloaded)
+        try placed.node(node).stop {}
+        try cluster.finish(watches[0])
+        #expect(watches.allSatisfy { $0.failure?.error.code == .unavailable })
+    }
+}
