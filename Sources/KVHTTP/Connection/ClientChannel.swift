@@ -45,7 +45,7 @@ struct ClientChannel: ServerChildChannel {
         return [
             HTTPResponseEncoder(), ByteToMessageHandler(decoder),
             PlainRequestHandler(edge, on: eventLoop, decoder, stalledReader, idleConnection),
-            stalledReader, idleConnection, ConnectionPersistence(), HostField(),
+            stalledReader, ChangeConnection(on: eventLoop), idleConnection, ConnectionPersistence(), HostField(),
             HTTP1ToHTTPServerCodec(secure: false),
             ContinueHandler(bytesMax: edge.service.requestLimits.valueBytesMax),
             LingeringClose(patience: TimeAmount(settings.lingerTimeout)),

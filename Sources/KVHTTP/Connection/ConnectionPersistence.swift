@@ -20,6 +20,8 @@ final class ConnectionPersistence: ChannelDuplexHandler {
 
     /// What the answers to the requests that are under way say of the connection, in their order; nil where nothing needs saying.
     private var words: CircularBuffer<String?> = []
+    /// Whether the last request was of HTTP/1.0.
+    private var isOldClient = false
     /// Whether the request that is arriving needs another protocol.
     private var wantsOther = false
     /// Whether no more is read.
@@ -31,7 +33,8 @@ final class ConnectionPersistence: ChannelDuplexHandler {
             return context.fireChannelRead(data)
         }
         wantsOther = head.protocolChange == .demanded
-        if head.version == .http1_0 { head.headers.remove(name: "Expect") }
+        isOldClient = head.version == .http1_0
+        if isOldClient { head.headers.remove(name: "Expect") }
         if head.isKeepAlive, !wantsOther {
             words.append(head.version == .http1_1 ? nil : "keep-alive")
             return context.fireChannelRead(Self.wrapInboundOut(.head(head)))
@@ -47,8 +50,11 @@ final class ConnectionPersistence: ChannelDuplexHandler {
         switch Self.unwrapOutboundIn(data) {
         // An interim answer, such as 100, is followed by the answer.
         case .head(var head) where head.status.code >= 200:
-            guard let word = words.popFirst() ?? nil, !head.headers.contains(name: "Connection") else { break }
-            head.headers.add(name: "Connection", value: word)
+            // HTTP/1.0 has no chunks, and with that version the encoder makes none. The stream then ends with its connection.
+            if isOldClient, head.headers["Content-Type"] == [EventStream.contentType] { head.version = .http1_0 }
+            if let word = words.popFirst() ?? nil, !head.headers.contains(name: "Connection") {
+                head.headers.add(name: "Connection", value: word)
+            }
             return context.write(Self.wrapOutboundOut(.head(head)), promise: promise)
         case .end where isDeaf && words.isEmpty:
             // Nobody would hear the client close.

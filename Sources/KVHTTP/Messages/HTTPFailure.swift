@@ -9,6 +9,8 @@ struct HTTPFailure: Error {
     var isRetryable = false
     /// The leader's node, where known.
     var leader: String?
+    /// With `compacted`, the oldest position of the change stream.
+    var oldest: String?
     /// Headers beside the usual ones.
     var headers: [(HTTPField.Name, String)] = []
     /// Numbers beside the usual members.
@@ -38,14 +40,15 @@ struct HTTPFailure: Error {
 
     private static func status(of code: ServiceError.Code) -> HTTPResponse.Status {
         switch code {
-        case .badRequest, .cursorExpired: .badRequest
+        case .badRequest, .cursorExpired, .badPosition: .badRequest
+        case .compacted: .gone
         case .unauthenticated: .unauthorized
         case .permissionDenied: .forbidden
         case .accessNotFound: .notFound
         case .accessConflict: .conflict
         case .tooLarge: .contentTooLarge
         case .notFound: .notFound
-        case .notAnInteger, .notANumber, .outOfRange, .conflict, .wrongType: .conflict
+        case .notAnInteger, .notANumber, .outOfRange, .conflict, .wrongType, .changesOff: .conflict
         case .noLeader, .notLeader, .moving, .unavailable: .serviceUnavailable
         case .overloaded: .tooManyRequests
         case .diskFull: HTTPResponse.Status(code: 507, reasonPhrase: "Insufficient Storage")
@@ -65,6 +68,7 @@ struct HTTPFailure: Error {
                 $0.key("leader")
                 $0.object { $0.field("id", leader) }
             }
+            if let oldest { $0.field("oldest", oldest) }
             for detail in details { $0.field(detail.name, detail.value) }
             $0.field("requestId", requestID)
         }

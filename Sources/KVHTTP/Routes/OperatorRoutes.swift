@@ -159,7 +159,8 @@ extension HTTPEdge {
         _ requestID: String,
         _ nanoseconds: UInt64
     ) {
-        let isSlow = settings.slowNanoseconds > 0 && nanoseconds >= settings.slowNanoseconds
+        // A long poll is slow on purpose.
+        let isSlow = endpoint != .changePage && settings.slowNanoseconds > 0 && nanoseconds >= settings.slowNanoseconds
         let isBroken = status.code == 500
         guard isSlow || isBroken || logger.logLevel <= .debug else { return }
         var metadata = Logger.Metadata.keys([.requestID: requestID])

@@ -20,6 +20,10 @@ extension HTTPEdge {
         }
         let cursor = try cursor(target, &request)
         let asked = request
+        // Only the first page has a position: a later one would skip changes to the keys that were already listed.
+        let position = try await serve { service throws(ServiceError) in
+            cursor == nil ? try await service.listingPosition(asked.consistency) : nil
+        }
         let page = try await serve { service throws(ServiceError) in try await service.scan(asked) }
         var next: ScanCursor?
         if page.hasMore {
@@ -30,7 +34,7 @@ extension HTTPEdge {
                 next = cursor ?? ScanCursor(isReversed: asked.isReversed, isInclusive: true, key: asked.start)
             }
         }
-        return json(.ok, body(page, next, asked))
+        return json(.ok, body(page, next, position, asked))
     }
 
     /// Narrows the request to what comes behind the cursor.
@@ -50,7 +54,12 @@ extension HTTPEdge {
         return cursor
     }
 
-    private func body(_ page: ScanPage, _ next: ScanCursor?, _ request: ScanRequest) -> String {
+    private func body(
+        _ page: ScanPage,
+        _ next: ScanCursor?,
+        _ position: ChangePosition?,
+        _ request: ScanRequest
+    ) -> String {
         var json = JSONText()
         json.object {
             $0.key("items")
@@ -68,6 +77,7 @@ extension HTTPEdge {
             }
             $0.field("hasMore", page.hasMore)
             if let next { $0.field("cursor", next.text) } else { $0.null("cursor") }
+            if let position { $0.field("position", position.text) }
         }
         return json.text
     }
