@@ -49,6 +49,8 @@ final class OpenChangeQuery: @unchecked Sendable {
         if mayWait {
             let wait = min(query.waitMilliseconds, ChangeLimits.waitMillisecondsMax)
             timer = node.home.schedule(afterNanoseconds: wait * 1_000_000) { [weak self] in
+                // Cancelling a timer that has fired would search all timers of the scheduler in vain.
+                self?.timer = nil
                 self?.endWait(byCaller: false)
             }
         }

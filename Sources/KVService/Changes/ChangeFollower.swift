@@ -89,7 +89,8 @@ package final class ChangeFollower: Sendable {
     /// `hasMore`, so that the client learns when it has caught up.
     package func next() async throws(ChangeFailure) -> ChangePage {
         let hasMore = state.withLock { $0.hasMore }
-        let wait = hasMore == false ? ChangeLimits.progressMilliseconds : 0
+        // Idle streams wake together on whole seconds, because waking a thread costs more than telling progress.
+        let wait = hasMore == false ? ChangeLimits.progressMilliseconds - timer.now() % 1_000 : 0
         let patience = hasMore == nil ? 0 : Self.patienceMilliseconds
         return try await page { ask(Attempt(waitLeft: wait, patience: patience, completion: $0)) }
     }

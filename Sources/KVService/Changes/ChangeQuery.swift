@@ -63,7 +63,7 @@ package enum ChangeLimits {
     /// A page ends with the event that reaches this many bytes.
     package static let pageBytesMax = 1 << 20
     /// The wait of a stream's queries, and so the interval at which an idle stream tells progress.
-    package static let progressMilliseconds: UInt64 = 10_000
+    package static let progressMilliseconds: UInt64 = 20_000
     /// The longest wait of one query; a caller that wants to wait longer asks again from the page's position.
     package static let waitMillisecondsMax: UInt64 = 60_000
     /// How many keys and prefixes a filter may have together.
