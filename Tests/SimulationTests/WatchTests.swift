@@ -26,8 +26,11 @@ private struct WatchedCluster {
     let followers: [NodeID]
     let outsiders: [NodeID]
 
-    init(nodes: Int = 3, _ retention: ChangeRetention? = .standard) throws {
-        placed = try PlacedCluster(seed: 1, nodes: nodes, spares: 0) { $0.zone = "" }
+    init(nodes: Int = 3, shardsPerGroup: Int = 0, _ retention: ChangeRetention? = .standard) throws {
+        placed = try PlacedCluster(seed: 1, nodes: nodes, spares: 0) { settings in
+            settings.zone = ""
+            settings.placement.shardsPerGroup = shardsPerGroup
+        }
         try placed.order { $0.changePlacement(.pause, isDryRun: false, completion: $1) }
         try placed.order { $0.keepChanges(retention, completion: $1) }
         let map = try #require(placed.state.shardMap)
@@ -80,7 +83,7 @@ private struct WatchedCluster {
     }
 
     @Test func `a watch goes on through a failover, a shard move and a group move`() throws {
-        let cluster = try WatchedCluster(nodes: 5)
+        let cluster = try WatchedCluster(nodes: 6, shardsPerGroup: 4)
         let (placed, group, shard, outsider) = (cluster.placed, cluster.group, cluster.shard, cluster.outsiders[0])
         let (from, to, twin) = (cluster.followers[0], cluster.outsiders[1], placed.state.nextGroup)
         let disturbances: [() throws -> Void] = [
