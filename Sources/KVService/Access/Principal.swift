@@ -87,7 +87,8 @@ extension Request {
         case .collection(let collection): return collection.isAllowed(to: principal)
         // A long reply has a random number, and a program's requests are checked one by one as it makes them.
         case .openSession, .keepSession, .endSession, .readOn, .program: return true
-        case .clear, .advanceTime, .sweep, .sweepRecord, .shardOrder, .collect, .settle, .clearDatabases, .rows:
+        case .clear, .advanceTime, .sweep, .sweepRecord, .shardOrder, .collect, .settle, .clearDatabases, .rows,
+            .history:
             return principal.isAdministrator
         }
     }
