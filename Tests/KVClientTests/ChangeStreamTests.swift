@@ -69,6 +69,16 @@ struct ChangeStreamTests {
         }
     }
 
+    @Test func `a page that is too slow at every node gets more time`() async throws {
+        let node: @Sendable (String) -> (Int, String)? = { _ in nil }
+        try await withNodes([node, node], timeout: .milliseconds(200)) { client in
+            var reader = ChangeReader(client, ChangeQuery(key: bytes("a")), from: ChangePosition("A"))
+            let first = reader.patience
+            for _ in 0..<20 where reader.patience == first { _ = try await reader.next() }
+            #expect(reader.patience >= first * 2)
+        }
+    }
+
     @Test func `an outage is thrown at the start, and is reported later`() async throws {
         let isDown = Flag()
         isDown.value = true

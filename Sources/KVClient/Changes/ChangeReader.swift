@@ -13,6 +13,8 @@ package struct ChangeReader: Sendable {
         let oldest: String
     }
 
+    private static let doublingsMax = 5
+
     private let client: KVClient
     private let query: ChangeQuery
     private var position: ChangePosition
@@ -20,6 +22,8 @@ package struct ChangeReader: Sendable {
     private var node = 0
     /// Whether the last request was served; until then, requests do not wait, so that a position arrives immediately.
     private var isConnected = false
+    /// The requests that have timed out since the last quick page.
+    private var timeouts = 0
 
     package init(_ client: KVClient, _ query: ChangeQuery, from position: ChangePosition) {
         self.client = client
@@ -48,14 +52,23 @@ package struct ChangeReader: Sendable {
         }
     }
 
+    /// The time that a node has for a page.
+    ///
+    /// If every node is too slow, the cause is a large page or a slow link, so each further round gets twice the time.
+    var patience: Duration {
+        let rounds = timeouts / max(1, client.configuration.httpEndpoints.count)
+        return client.watching.attemptTimeout * (1 << min(rounds, Self.doublingsMax))
+    }
+
     private mutating func attempt(at endpoint: Endpoint, waits: Bool) async throws(ClientError) -> Step {
         let http = client.watching
-        let limit = http.attemptTimeout + (waits ? query.progressInterval : .zero)
+        let (start, limit) = (ContinuousClock.now, patience + (waits ? query.progressInterval : .zero))
         let answer: HTTPAccess.Answer
         do throws(ClientError) {
             answer = try await http.fetch(query.path(after: position, waits: waits), from: endpoint, within: limit)
         } catch {
             guard error != .closed, !Task.isCancelled else { throw .closed }
+            if case .timedOut = error { timeouts += 1 }
             return .failed(error)
         }
         if answer.status == 429 || answer.status >= 500 {
@@ -67,6 +80,7 @@ package struct ChangeReader: Sendable {
         do throws(ClientError) {
             let page: ChangePage = try KVClient.decode(answer, endpoint)
             (position, isConnected) = (page.position, true)
+            if page.events.isEmpty || start.duration(to: .now) < http.attemptTimeout { timeouts = 0 }
             return .page(page)
         } catch {
             throw error.namingOldVersion(without: "the change stream")
