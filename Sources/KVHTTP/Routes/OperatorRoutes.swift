@@ -159,8 +159,9 @@ extension HTTPEdge {
         _ requestID: String,
         _ nanoseconds: UInt64
     ) {
-        // A long poll is slow on purpose.
-        let isSlow = endpoint != .changePage && settings.slowNanoseconds > 0 && nanoseconds >= settings.slowNanoseconds
+        // A stream and a long poll are slow on purpose.
+        let waits = endpoint == .changes || endpoint == .changePage
+        let isSlow = !waits && settings.slowNanoseconds > 0 && nanoseconds >= settings.slowNanoseconds
         let isBroken = status.code == 500
         guard isSlow || isBroken || logger.logLevel <= .debug else { return }
         var metadata = Logger.Metadata.keys([.requestID: requestID])
