@@ -42,6 +42,12 @@ final class ChangeConsumer: @unchecked Sendable {
         }
     }
 
+    /// Makes a consumer that has finished catch up once more.
+    func finishAgain() {
+        isFinished = false
+        follow()
+    }
+
     private func follow() {
         guard let position = stretches.last?.end else { return }
         let isLast = isFinishing

@@ -46,10 +46,16 @@ final class ChangeWorkload: @unchecked Sendable {
         keep(.standard) { isOn = true }
         try wait("the change stream is turned on", 40) { isOn }
         for consumer in consumers { consumer.isFinishing = true }
-        try wait("the consumers catch up", 90) { consumers.allSatisfy(\.isFinished) }
         var listed: [[UInt8]: ScanPage.Row]?
-        list { listed = $0 }
-        try wait("all keys are listed", 40) { listed != nil }
+        // The sweeper can still remove fields of a hash between the last page and the listing. A missed change stays missed.
+        for attemptsLeft in (0..<3).reversed() {
+            try wait("the consumers catch up", 90) { consumers.allSatisfy(\.isFinished) }
+            listed = nil
+            list { listed = $0 }
+            try wait("all keys are listed", 40) { listed != nil }
+            if attemptsLeft == 0 || consumers.allSatisfy({ (try? compare($0, with: listed ?? [:])) != nil }) { break }
+            for consumer in consumers { consumer.finishAgain() }
+        }
         for consumer in consumers {
             for stretch in consumer.stretches {
                 counts[.checked, default: 0] += try ledger.check(stretch, consumer.filter)
