@@ -30,6 +30,10 @@ package struct RaftSettings: Sendable {
     /// A message to each follower for each commit then costs nobody anything; a follower applies up to a tick later. A read that a
     /// follower passed on is told of at once.
     package var tellsCommitAtTicks = false
+    /// Whether rounds for reads ask only the followers that formed the last quorum, unless leases are on.
+    ///
+    /// That halves the messages of reads. If one of these followers stops, reads wait until the next tick.
+    package var asksQuickestForReads = false
     /// Whether a leader that is no longer a voter steps down when it applies that.
     package var stepsDownOnRemoval = true
     /// Whether a change of the configuration is checked against the present one when it is proposed.

@@ -15,6 +15,24 @@ struct ReadIndexTests {
         #expect(cluster[1].ready == [ReadyRead(context: 42, index: index)])
     }
 
+    @Test func `later rounds ask only the quickest follower, and the next tick asks the others`() throws {
+        var settings = TestCluster.settings()
+        settings.asksQuickestForReads = true
+        settings.heartbeatTicks = 5
+        let cluster = try TestCluster(3, settings: settings)
+        try cluster.elect(1)
+        cluster.cutOff = [ReplicaID(3)]
+        try cluster[1].core.readIndex(context: 1)
+        try cluster.settle()
+        cluster.cutOff = [ReplicaID(2)]
+        try cluster[1].core.readIndex(context: 2)
+        try cluster.settle()
+        #expect(cluster[1].ready.map(\.context) == [1] && cluster[1].core.ticksUntilDue == 1)
+        cluster[1].core.tick()
+        try cluster.settle()
+        #expect(cluster[1].ready.map(\.context) == [1, 2])
+    }
+
     @Test func `a leader that lost the quorum answers no read`() throws {
         let cluster = try TestCluster(3)
         try cluster.elect(1)

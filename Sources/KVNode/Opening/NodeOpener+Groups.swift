@@ -102,6 +102,7 @@ extension NodeOpener {
         raft.uncommittedBytesMax = settings.group.uncommittedBytesMax
         raft.group = id
         raft.tellsCommitAtTicks = true
+        raft.asksQuickestForReads = settings.group.asksQuickestForReads
         if settings.group.leases {
             raft.isLeaseEnabled = true
             raft.leaseNanoseconds = RaftSettings.leaseNanoseconds(

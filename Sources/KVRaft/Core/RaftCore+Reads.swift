@@ -54,7 +54,20 @@ extension RaftCore {
 
     private mutating func askWhetherItLeads() {
         lease.roundBegan(at: now)
-        broadcastHeartbeat(toVotersOnly: true)
+        guard !leaderReads.quickest.isEmpty else { return broadcastHeartbeat(toVotersOnly: true) }
+        for position in tracker.replicas.indices where leaderReads.quickest.contains(tracker[position].replica) {
+            sendHeartbeat(position)
+        }
+    }
+
+    private mutating func noteQuickest() {
+        guard settings.asksQuickestForReads, settings.leaseNanoseconds == 0, leaderReads.quickest.isEmpty else {
+            return
+        }
+        for position in tracker.replicas.indices where tracker[position].confirmedRead >= leaderReads.started {
+            let peer = tracker[position].replica
+            if peer != replica, tracker.configuration.isVoter(peer) { leaderReads.quickest.append(peer) }
+        }
     }
 
     mutating func admitEarlyReads() {
@@ -63,7 +76,9 @@ extension RaftCore {
 
     /// Releases the reads that the quorum confirmed, and starts a round for those that came since the last one began.
     mutating func confirmReads() {
+        let before = leaderReads.confirmed
         leaderReads.confirm(tracker.confirmedRead(own: replica))
+        if leaderReads.confirmed > before { noteQuickest() }
         if settings.leaseNanoseconds > 0, tracker.promisedRead(own: replica) >= leaderReads.started { confirmLease() }
         while let read = leaderReads.takeReady() {
             answerRead(from: read.from, context: read.context, index: read.index)

@@ -69,11 +69,15 @@ extension RaftCore {
         for position in tracker.replicas.indices {
             let peer = tracker[position].replica
             guard peer != replica, !toVotersOnly || tracker.configuration.isVoter(peer) else { continue }
-            // A follower may lack what it has not acknowledged: it must not commit that.
-            let commit = min(tracker[position].match, log.commit)
-            send(message(.heartbeat(.init(commit: commit, readRound: leaderReads.started)), to: peer))
-            tracker[position].sentCommit = max(tracker[position].sentCommit, commit)
+            sendHeartbeat(position)
         }
+    }
+
+    mutating func sendHeartbeat(_ position: Int) {
+        // A follower may lack what it has not acknowledged: it must not commit that.
+        let commit = min(tracker[position].match, log.commit)
+        send(message(.heartbeat(.init(commit: commit, readRound: leaderReads.started)), to: tracker[position].replica))
+        tracker[position].sentCommit = max(tracker[position].sentCommit, commit)
     }
 
     // MARK: Entries that are not in memory

@@ -168,7 +168,7 @@ extension RaftCore {
     /// A host that has nothing else to do may let so many pass at once. For an election, and for the look at the quorum, it is one tick less:
     /// after a pause of the whole process, what waits in its sockets is to be heard before that.
     package var ticksUntilDue: Int {
-        guard !lostLeader, forwardedReads.count == 0 else { return 1 }
+        guard !lostLeader, forwardedReads.count == 0, !leaderReads.awaitsQuickest else { return 1 }
         if role == .leader {
             return max(
                 1,
@@ -222,12 +222,16 @@ extension RaftCore {
             // A transfer that took this long will not happen: accept proposals again.
             transferTarget = nil
         }
+        let mustAskAll = leaderReads.awaitsQuickest
+        leaderReads.quickest.removeAll(keepingCapacity: true)
         if heartbeatElapsed >= heartbeatInterval {
             heartbeatElapsed = 0
             askedToLeaveJoint = false
             for position in tracker.replicas.indices { tracker[position].mayProbe = true }
             if settings.leaseNanoseconds > 0, leaderReads.startRound() { lease.roundBegan(at: now) }
             broadcastHeartbeat(toVotersOnly: false)
+        } else if mustAskAll {
+            broadcastHeartbeat(toVotersOnly: true)
         }
     }
 }

@@ -7,6 +7,7 @@ import KVBase
 /// 2. A read gets a position. Heartbeats carry the newest position whose round was started; a follower echoes it.
 /// 3. When a quorum echoed a position, this leader was still one after every read at or below it had arrived: all of them are ready.
 /// 4. While a round is on its way, new reads join the next one, which starts as soon as this one ends: one round serves many reads.
+/// 5. The first round after a tick asks all voters. Until the next tick, rounds may ask only those that answered it first.
 struct LeaderReads: Sendable {
     struct Read: Sendable {
         /// Who asked: the own replica or a follower.
@@ -22,6 +23,8 @@ struct LeaderReads: Sendable {
     /// The newest position that heartbeats carry.
     private(set) var started: UInt64 = 0
     private(set) var confirmed: UInt64 = 0
+    /// The followers that formed the quorum of a round since the last tick; empty if there was none.
+    var quickest: [ReplicaID] = []
 
     var count: Int { early.count + waiting.count }
 
@@ -46,6 +49,9 @@ struct LeaderReads: Sendable {
     mutating func confirm(_ position: UInt64) {
         confirmed = max(confirmed, min(position, started))
     }
+
+    /// Whether a round waits that may have asked only the quickest followers.
+    var awaitsQuickest: Bool { !quickest.isEmpty && started > confirmed }
 
     /// The next read that is ready, or nil.
     mutating func takeReady() -> Read? {

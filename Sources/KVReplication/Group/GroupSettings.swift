@@ -10,6 +10,8 @@ package struct GroupSettings: Sendable {
     package var electionTicks = 25
     /// Whether leaders serve reads that ask for it by their lease; the same on all nodes.
     package var leases = false
+    /// Whether rounds for reads ask only a majority; `RaftSettings` has the details.
+    package var asksQuickestForReads = true
     /// How many bytes of requests one entry takes, beyond its first.
     package var entryBytesMax = 64 * 1024
     /// How many bytes an append message carries, beyond its first entry.
