@@ -75,6 +75,8 @@ package protocol File: AnyObject, Sendable {
     var path: String { get }
     /// Reads up to `buffer.count` bytes at `offset`; fewer only at the end of the file. Returns how many.
     func read(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) throws(FileError) -> Int
+    /// Fills `buffer` from the system's cache; returns false if that would wait for the disk, or fails in any way.
+    func readIfCached(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) -> Bool
     /// Writes all the bytes at `offset`, growing the file as needed. Not durable before `synchronize`.
     func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) throws(FileError)
     /// Returns after everything written and the size are on stable storage (`fdatasync`). After a failure nothing about the
@@ -105,6 +107,9 @@ package protocol File: AnyObject, Sendable {
 }
 
 extension File {
+    /// Without a cache, every read may wait.
+    package func readIfCached(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) -> Bool { false }
+
     /// A hint that need not be taken.
     package func startWriteback(_ range: Range<UInt64>) {}
     /// Nothing: there is no cache to go around.

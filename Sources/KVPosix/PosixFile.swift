@@ -45,6 +45,14 @@ final class PosixFile: File {
         return done
     }
 
+    func readIfCached(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) -> Bool {
+        guard let offset = Int64(exactly: offset), (try? begin(.read)) != nil else { return false }
+        defer { end() }
+        // With direct I/O, the call would wait for the disk after all.
+        guard !isDirect.load(ordering: .acquiring) else { return false }
+        return kv_read_without_waiting(descriptor, buffer.baseAddress, buffer.count, offset) == buffer.count
+    }
+
     func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) throws(FileError) {
         try begin(.write)
         defer { end() }

@@ -35,6 +35,22 @@ struct PosixTests {
         }
     }
 
+    @Test func `a read that must not wait delivers all of its bytes or reports failure`() throws {
+        try inTemporaryFolder { folder in
+            let file = try fileSystem.open(folder + "/file", .createNew)
+            try write([1, 2, 3, 4], to: file, at: 0)
+            func read(at offset: UInt64) -> [UInt8]? {
+                var bytes: [UInt8] = [0, 0, 0]
+                return bytes.withUnsafeMutableBytes { file.readIfCached(into: $0, at: offset) } ? bytes : nil
+            }
+            // Some file systems cannot tell, and refuse every such read.
+            #expect([[2, 3, 4], nil].contains(read(at: 1)))
+            #expect(read(at: 2) == nil && read(at: .max) == nil)
+            file.close()
+            #expect(read(at: 0) == nil)
+        }
+    }
+
     @Test func `a long file that is removed stays whole for who reads it, and under its other name`() throws {
         try inTemporaryFolder { folder in
             let path = folder + "/long"

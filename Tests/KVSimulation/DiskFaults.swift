@@ -36,6 +36,8 @@ package struct DiskFaults: Sendable {
     package var unreadable: String?
     /// How likely a read returns less than is there.
     package var shortReadProbability = 0.0
+    /// How likely the system's cache has the bytes of a read that must not wait.
+    package var cachedReadProbability = 0.0
     /// What hard links are refused with, as on a file system that knows none; nil: they are made.
     package var linkRefusal: FileError.Reason?
     /// How many bytes of content the disk holds; nil: any.

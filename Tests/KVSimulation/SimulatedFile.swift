@@ -167,6 +167,11 @@ final class SimulatedFile: File, @unchecked Sendable {
         return count
     }
 
+    func readIfCached(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) -> Bool {
+        disk.randomness.chance(disk.faults.cachedReadProbability)
+            && (try? read(into: buffer, at: offset)) == buffer.count
+    }
+
     func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) throws(FileError) {
         try checkUsable(.write)
         let start = Int(offset)

@@ -1,3 +1,4 @@
+import CMemory
 import Synchronization
 
 /// Keeps the memory of a few memtables that are gone for those that come next: memory that was touched before costs no page
@@ -11,10 +12,25 @@ final class ArenaPool: Sendable {
         let memory: UnsafeMutableRawPointer
         let capacity: Int
         var isOld = false
+
+        /// Large arenas bypass the allocator, which would keep their pages after they are freed.
+        init(capacity: Int, alignment: Int) {
+            self.capacity = capacity
+            memory =
+                capacity >= bytesMin
+                ? kv_map(capacity, alignment) : .allocate(byteCount: capacity, alignment: alignment)
+        }
+
+        init(memory: UnsafeMutableRawPointer, capacity: Int) {
+            self.memory = memory
+            self.capacity = capacity
+        }
+
+        func free() { if capacity >= bytesMin { kv_unmap(memory, capacity) } else { memory.deallocate() } }
     }
 
     /// How many are kept.
-    private static let countMax = 8
+    private static let countMax = 2
     /// Larger ones are not kept: one would be more than all others together.
     private static let arenaBytesMax = 32 << 20
     /// Smaller ones are not worth keeping.
@@ -22,14 +38,16 @@ final class ArenaPool: Sendable {
 
     private let arenas = Mutex<[Arena]>([])
 
-    deinit { arenas.withLock { for arena in $0 { arena.memory.deallocate() } } }
+    deinit { removeAll() }
+
+    func removeAll() { for arena in arenas.withLock({ exchange(&$0, with: []) }) { arena.free() } }
 
     /// `capacity` bytes of whatever content.
     func take(_ capacity: Int, alignment: Int) -> UnsafeMutableRawPointer {
         let kept = arenas.withLock { arenas in
             arenas.lastIndex { $0.capacity == capacity }.map { arenas.remove(at: $0) }
         }
-        return kept?.memory ?? .allocate(byteCount: capacity, alignment: alignment)
+        return (kept ?? Arena(capacity: capacity, alignment: alignment)).memory
     }
 
     /// Takes memory back that `take` gave with the same capacity.
@@ -40,7 +58,7 @@ final class ArenaPool: Sendable {
             arenas.append(arena)
             return arenas.count > Self.countMax ? arenas.removeFirst() : nil
         }
-        dropped?.memory.deallocate()
+        dropped?.free()
     }
 
     /// Frees what was there at the last call already.
@@ -53,7 +71,7 @@ final class ArenaPool: Sendable {
             for index in arenas.indices { arenas[index].isOld = true }
             return old
         }
-        for arena in old { arena.memory.deallocate() }
+        for arena in old { arena.free() }
         return old.reduce(0) { $0 + $1.capacity }
     }
 }

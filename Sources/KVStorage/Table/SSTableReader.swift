@@ -98,7 +98,9 @@ final class SSTableReader: Sendable {
         if let cached {
             block = cached
         } else if memoryOnly {
-            return .needsDisk
+            guard cache.takeInlineRead(), let read = blockFile.readIfCached(handle) else { return .needsDisk }
+            cache.countInlineRead()
+            block = read
         } else {
             block = try readBlock(handle)
         }
@@ -106,10 +108,15 @@ final class SSTableReader: Sendable {
         case .absent:
             cache.countFalsePositive()
             // Nobody else may ever ask for it: what filters let through by mistake is not to fill the cache.
-            if cached == nil, cache.wasReadInVain(blockKey) { cache.insert(blockKey, block) }
+            if cached == nil { cache.offer(blockKey, block, wasUseful: false) }
             return .absent
         case .found(let tag, let value):
-            if cached == nil { cache.insert(blockKey, block) }
+            if cached == nil, memoryOnly {
+                cache.offer(blockKey, block, wasUseful: true)
+            } else if cached == nil {
+                // This block may have come from the disk, so reading it again costs much more.
+                cache.insert(blockKey, block)
+            }
             return .found(tag: tag, value: value, pin: block)
         case .corrupt: throw corrupt(handle, "malformed entries")
         }
@@ -138,9 +145,10 @@ final class SSTableReader: Sendable {
     }
 
     private func readBlock(_ handle: BlockHandle) throws(StorageError) -> Block {
-        let blocks = BlockFile(file: file, uid: uid, size: size, scratches: scratches)
-        return try blocks.read(handle, type: SSTableFormat.BlockType.data)
+        try blockFile.read(handle, type: SSTableFormat.BlockType.data)
     }
+
+    private var blockFile: BlockFile { BlockFile(file: file, uid: uid, size: size, scratches: scratches) }
 
     /// The block that holds `key` if any does.
     private func blockHandle(for key: ByteView) throws(StorageError) -> BlockHandle? {
@@ -197,98 +205,6 @@ final class SSTableReader: Sendable {
 
     private func indexCorrupt() -> StorageError {
         .corruption(file: path, offset: 0, length: size, what: "malformed index entries")
-    }
-}
-
-/// Reads and checks whole blocks of a file.
-struct BlockFile {
-    let file: any File
-    let uid: UInt64
-    let size: UInt64
-    let scratches: ReadScratchPool
-
-    func read(_ handle: BlockHandle, type: UInt8) throws(StorageError) -> Block {
-        let length = Int(handle.length)
-        guard length >= SSTableFormat.blockHeaderSize, handle.offset >= UInt64(SSTableFormat.headerSize),
-            handle.offset <= size, UInt64(length) <= size - handle.offset
-        else { throw corrupt(handle, "block outside its file of \(size) bytes") }
-        let scratch = scratches.take()
-        defer { scratches.give(scratch) }
-        scratch.stored.removeAll()
-        let stored = scratch.stored.appendUninitialized(length)
-        try file.readWhole(into: UnsafeMutableRawBufferPointer(start: stored, count: length), at: handle.offset)
-        let bytes = ByteView(UnsafeRawPointer(stored), length)
-        return try check(bytes, handle, type, scratch)
-    }
-
-    private func check(
-        _ bytes: ByteView,
-        _ handle: BlockHandle,
-        _ type: UInt8,
-        _ scratch: ReadScratch
-    )
-        throws(StorageError) -> Block
-    {
-        let payload = ByteView(bytes.base + SSTableFormat.blockHeaderSize, bytes.count - SSTableFormat.blockHeaderSize)
-        let expected = UInt32(littleEndian: bytes.base.loadUnaligned(fromByteOffset: 12, as: UInt32.self))
-        let found = SSTableChecksum.ofBlock(uid: uid, offset: handle.offset, header: bytes, payload: payload)
-        guard expected == found else {
-            throw corrupt(
-                handle,
-                "block checksum \(hexadecimal(UInt64(found))), stored \(hexadecimal(UInt64(expected)))"
-            )
-        }
-        let storedType = bytes.base.load(fromByteOffset: 0, as: UInt8.self)
-        let codec = bytes.base.load(fromByteOffset: 1, as: UInt8.self)
-        let storedLength = UInt32(littleEndian: bytes.base.loadUnaligned(fromByteOffset: 4, as: UInt32.self))
-        let rawLength = Int(UInt32(littleEndian: bytes.base.loadUnaligned(fromByteOffset: 8, as: UInt32.self)))
-        guard storedType == type, Int(storedLength) == payload.count else {
-            throw corrupt(
-                handle,
-                "block of type \(storedType) and \(storedLength) bytes, type \(type) is expected here"
-            )
-        }
-        return try Block.make(count: rawLength) { (memory) throws(StorageError) in
-            switch codec {
-            case SSTableFormat.Codec.raw where rawLength == payload.count:
-                memory.copyMemory(from: payload.base, byteCount: rawLength)
-            case SSTableFormat.Codec.zstd where scratch.decompress(payload, into: memory, count: rawLength):
-                break
-            default:
-                throw corrupt(handle, "block of codec \(codec) does not decompress to \(rawLength) bytes")
-            }
-        }
-    }
-
-    func corrupt(_ handle: BlockHandle, _ what: String) -> StorageError {
-        .corruption(file: file.path, offset: handle.offset, length: UInt64(handle.length), what: what)
-    }
-}
-
-extension File {
-    /// Fills `buffer` from `offset`.
-    ///
-    /// - Throws: `corruption` where the file ends before.
-    func readWhole(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) throws(StorageError) {
-        var done = 0
-        while done < buffer.count {
-            let count: Int
-            do throws(FileError) {
-                count = try read(
-                    into: UnsafeMutableRawBufferPointer(rebasing: buffer[done...]),
-                    at: offset + UInt64(done)
-                )
-            } catch { throw .file(error) }
-            guard count > 0 else {
-                throw .corruption(
-                    file: path,
-                    offset: offset,
-                    length: UInt64(buffer.count),
-                    what: "the file ends after \(done) of these bytes"
-                )
-            }
-            done += count
-        }
     }
 }
 

@@ -21,15 +21,21 @@ package final class SharedResources: Sendable {
     /// So much the indexes and filters of open tables may take, however small the cache of blocks is.
     private static let tableBytesMin = 64 << 20
 
-    /// Resources with these bounds; indexes and filters of open tables may take half as much as the blocks, or 64 MiB.
+    /// Resources with these bounds.
+    ///
+    /// Without `indexBytesMax`, the indexes and filters of open tables may take half as much as the blocks, or 64 MiB.
     package init(
         blockCacheBytes: Int = 256 << 20,
         tablesOpenMax: Int = 512,
+        indexBytesMax: Int? = nil,
         memtableBytesMax: Int = 512 << 20,
         reserve: DiskReserve? = nil
     ) {
         blockCache = BlockCache(bytesMax: blockCacheBytes)
-        tableCache = SSTableCache(openMax: tablesOpenMax, bytesMax: max(Self.tableBytesMin, blockCacheBytes / 2))
+        tableCache = SSTableCache(
+            openMax: tablesOpenMax,
+            bytesMax: indexBytesMax ?? max(Self.tableBytesMin, blockCacheBytes / 2)
+        )
         self.memtableBytesMax = memtableBytesMax
         self.reserve = reserve
     }
@@ -57,6 +63,17 @@ package final class SharedResources: Sendable {
     package var discardsReleased: Bool {
         get { isDiscarding.load(ordering: .relaxed) }
         set { isDiscarding.store(newValue, ordering: .relaxed) }
+    }
+
+    /// Changes the capacity of the block cache.
+    ///
+    /// Evicting many blocks takes milliseconds, so call it on a worker.
+    package func resizeBlockCache(to bytesMax: Int) { memory.noteFreed(blockCache.resize(to: bytesMax)) }
+
+    /// Returns unused memory to the system now; blocks while the allocator walks its heaps.
+    package func releaseIdleMemory() {
+        memory.arenas.removeAll()
+        MemoryLedger.trim()
     }
 
     func addTablet(_ count: Int) { tabletCount.add(count, ordering: .relaxed) }

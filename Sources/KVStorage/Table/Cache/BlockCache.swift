@@ -38,8 +38,12 @@ package final class BlockCache: Sendable {
     private let negatives = Atomic<UInt64>(0)
     private let falsePositives = Atomic<UInt64>(0)
     private let spaceCount = Atomic<UInt64>(0)
+    private let capacity: Atomic<Int>
+    private let inlineReadsLeft = Atomic<Int>(0)
+    private let inlineReadCount = Atomic<UInt64>(0)
+
     /// How many bytes of blocks are kept at most.
-    package let bytesMax: Int
+    package var bytesMax: Int { capacity.load(ordering: .relaxed) }
 
     private final class Shard: Sendable {
         let state: Mutex<BlockCacheShard>
@@ -52,7 +56,7 @@ package final class BlockCache: Sendable {
             shardCount > 0 && shardCount & (shardCount - 1) == 0,
             "\(shardCount) shards: a power of two is needed"
         )
-        self.bytesMax = bytesMax
+        capacity = Atomic(bytesMax)
         shards = (0..<shardCount).map { _ in Shard(bytesMax: bytesMax / shardCount) }
     }
 
@@ -76,11 +80,39 @@ package final class BlockCache: Sendable {
     /// A number from which a caller can count uids of its own; multiples of the golden ratio lie as far apart as any can.
     func makeSpace() -> UInt64 { spaceCount.add(1, ordering: .relaxed).newValue &* 0x9e37_79b9_7f4a_7c15 }
 
-    /// Whether a block that a look-up read in vain was read so before, not long ago: then it is worth its room.
-    func wasReadInVain(_ key: BlockKey) -> Bool {
+    /// Keeps a block if it was offered before, not long ago, or if it `wasUseful` and there is room.
+    ///
+    /// Random reads of much data would otherwise replace the blocks that are read often.
+    func offer(_ key: BlockKey, _ block: Block, wasUseful: Bool) {
         let hash = key.hash
-        return shards[Int(hash >> 56) & (shards.count - 1)].state.withLock { $0.wasReadInVain(hash) }
+        let evicted = shards[Int(hash >> 56) & (shards.count - 1)].state.withLock {
+            (wasUseful && $0.hasRoom(for: block.charge)) || $0.wasOffered(hash)
+                ? $0.set(key, hash, to: .block(block)) : []
+        }
+        withExtendedLifetime(evicted) {}
     }
+
+    /// Changes the capacity, and returns the bytes that this evicted.
+    func resize(to bytesMax: Int) -> Int {
+        guard capacity.exchange(bytesMax, ordering: .relaxed) != bytesMax else { return 0 }
+        return shards.reduce(0) { sum, shard in
+            let evicted = shard.state.withLock { $0.resize(to: bytesMax / shards.count) }
+            return sum + evicted.reduce(0) { $0 + $1.charge }
+        }
+    }
+
+    /// Lets threads that must not block read this many more blocks from the system's cache; workers read the others.
+    ///
+    /// Each block takes some microseconds to decompress, so an event loop renews this allowance once in each turn.
+    package func allowInlineReads(_ count: Int) { inlineReadsLeft.store(count, ordering: .relaxed) }
+
+    @inline(__always)
+    func takeInlineRead() -> Bool { inlineReadsLeft.subtract(1, ordering: .relaxed).oldValue > 0 }
+
+    func countInlineRead() { inlineReadCount.add(1, ordering: .relaxed) }
+
+    /// Blocks that came from the system's cache, without a worker.
+    package var inlineReads: UInt64 { inlineReadCount.load(ordering: .relaxed) }
 
     /// Lets go of the blocks of these files; returns how many bytes they took.
     func removeAll(of uids: Set<UInt64>) -> Int {

@@ -24,7 +24,7 @@ final class BlockCacheShard: @unchecked Sendable {
     /// A block that is asked for again and again survives that many rounds without being asked for.
     private static let marksMax: UInt8 = 2
 
-    private let bytesMax: Int
+    private var bytesMax: Int
     private var entries: UnsafeMutablePointer<Entry>
     private var mask: Int
     private var hand = 0
@@ -32,12 +32,13 @@ final class BlockCacheShard: @unchecked Sendable {
     private(set) var charge = 0
     private(set) var hits: UInt64 = 0
     private(set) var misses: UInt64 = 0
-    /// The hashes of blocks that were last read in vain, each at a bucket that its lowest bits name.
-    private var readInVain = [UInt64](repeating: 0, count: BlockCacheShard.readInVainMax)
-    private static let readInVainMax = 256
+    /// Fingerprints of the blocks that were last turned away, each at a place that its hash chooses.
+    private var offered: [UInt32]
 
     init(bytesMax: Int) {
         self.bytesMax = bytesMax
+        // About a quarter as many as the shard has room for.
+        offered = [UInt32](repeating: 0, count: min(max(256, bytesMax >> 15), 1 << 20))
         mask = 63
         entries = .allocate(capacity: 64)
         entries.initialize(repeating: Entry(), count: 64)
@@ -81,11 +82,22 @@ final class BlockCacheShard: @unchecked Sendable {
         return evicted
     }
 
-    /// Notes that a block was read in vain; true where that is known of it already.
-    func wasReadInVain(_ hash: UInt64) -> Bool {
-        let index = Int(truncatingIfNeeded: hash) & (Self.readInVainMax - 1)
-        defer { readInVain[index] = hash }
-        return readInVain[index] == hash
+    func hasRoom(for bytes: Int) -> Bool { charge + bytes <= bytesMax }
+
+    /// Notes that a block was offered, and returns whether that was already noted.
+    func wasOffered(_ hash: UInt64) -> Bool {
+        let index = Int(UInt32(truncatingIfNeeded: hash)) % offered.count
+        let fingerprint = UInt32(truncatingIfNeeded: hash >> 24)
+        defer { offered[index] = fingerprint }
+        return offered[index] == fingerprint
+    }
+
+    /// Changes the capacity, and returns the values that no longer fit.
+    func resize(to bytesMax: Int) -> [CachedValue] {
+        self.bytesMax = bytesMax
+        var evicted: [CachedValue] = []
+        while charge > bytesMax { evictNext(&evicted) }
+        return evicted
     }
 
     /// Lets go of the blocks of these files.
