@@ -34,6 +34,9 @@ package final class GroupHost: @unchecked Sendable {
     /// When ticks pass.
     package var pace = TickPace()
 
+    /// Each group's share of the memory for recent log entries, in bytes.
+    package var logBytesInMemoryPerGroup = Int.max
+
     /// Whether groups live on only some of the nodes, so that replicas come and go.
     package var isPlacementOn = false
 

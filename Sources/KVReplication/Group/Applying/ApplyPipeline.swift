@@ -32,6 +32,8 @@ struct ApplyPipeline {
     private(set) var origins: [Origin]?
     /// Their requests, in the same order.
     private(set) var items: [RequestBatch.Item] = []
+    /// The bytes of the entries that a loop has applied in this turn.
+    var bytesInRounds = 0
 
     // MARK: Entries
 

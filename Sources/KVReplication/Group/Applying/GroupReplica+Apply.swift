@@ -9,7 +9,7 @@ extension GroupReplica {
     /// Applies what is committed and serves the reads that waited for it: the second half of a turn's end.
     package func apply() {
         guard stopReason == nil else { return }
-        applyCommitted()
+        applyCommitted(bytesMax: settings.applyBytesMax - exchange(&pipeline.bytesInRounds, with: 0))
         serveReads()
         dropAppliedTrial()
         if lane.hasWaiting { advanceLane() }
@@ -17,8 +17,8 @@ extension GroupReplica {
         if core.checkForEffects() { host.turnEnd.ask() }
     }
 
-    /// Applies entries in order, up to `applyBytesMax` in one turn so that replies and messages are not delayed.
-    private func applyCommitted() {
+    /// Applies entries in order, until they reach `bytesMax`, so that replies and messages are not delayed.
+    func applyCommitted(bytesMax: Int) {
         var bytes = 0
         let applied = core.log.applied
         defer {
@@ -26,7 +26,7 @@ extension GroupReplica {
             if core.log.applied != applied { reportHistory() }
         }
         while !pipeline.isPaused, stopReason == nil, !isQuarantined, let entry = pipeline.first {
-            guard bytes < settings.applyBytesMax else {
+            guard bytes < bytesMax else {
                 host.turnEnd.ask()
                 return
             }
@@ -70,16 +70,25 @@ extension GroupReplica {
         }
     }
 
-    /// Applies an entry's commands and answers their callers; returns whether the entry is done.
-    private func applyCommands(_ entry: Entry) -> Bool {
+    /// Returns the callers of the first entry, which stay the same for all attempts.
+    func beginCommands(_ entry: Entry) -> [Origin] {
         if pipeline.origins == nil {
             let waiter = proposals.takeWaiter(at: entry.index, term: entry.term)
             pipeline.beginCommands(for: waiter)
         }
-        let origins = pipeline.origins ?? []
+        return pipeline.origins ?? []
+    }
+
+    /// The events that the next entry must record.
+    var eventDemand: EventDemand { core.role == .leader ? observer?.eventDemand ?? [] : [] }
+
+    /// Applies an entry's commands and answers their callers; returns whether the entry is done.
+    private func applyCommands(_ entry: Entry) -> Bool {
+        let origins = beginCommands(entry)
         var moving: Set<Int> = []
         let shift = origins.isEmpty ? MomentShift(milliseconds: 0) : momentShift
-        let (shards, demand) = (machine as? ShardGroupMachine, core.role == .leader ? observer?.eventDemand ?? [] : [])
+        let shards = machine as? ShardGroupMachine
+        let demand = shards?.demandAhead ?? eventDemand
         shards?.record(demand)
         let transactions = shift.milliseconds > 0 ? transactions(in: entry) : []
         do {
@@ -157,7 +166,7 @@ extension GroupReplica {
         if let error, let entry = pipeline.first {
             applyFailed(entry, error)
         } else {
-            applyCommitted()
+            applyCommitted(bytesMax: settings.applyBytesMax)
             host.turnEnd.ask()
         }
     }

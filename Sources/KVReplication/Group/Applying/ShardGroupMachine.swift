@@ -6,7 +6,7 @@ package import KVStorage
 
 /// The state machine of a group that owns shards: a tablet for each.
 ///
-/// Home scheduler only.
+/// Home scheduler only, or the group's loop while the home scheduler waits for it.
 package final class ShardGroupMachine: GroupStateMachine {
     /// The tablets, ascending by shard.
     package private(set) var tablets: [HostedTablet]
@@ -15,6 +15,8 @@ package final class ShardGroupMachine: GroupStateMachine {
     private let readers: any WorkerPool
     private let home: any Scheduler
     private var plantedBugs: PlantedBugs = []
+    /// The outcome of `applyAhead`, which the next `apply` returns.
+    private var ahead: (index: LogIndex, outcome: Result<EntryApplier<Tablet>.Progress, ApplyError>)?
 
     /// The first entry that `PlantedBugs.losesAnEntry` may skip.
     private static let lostEntryMin: LogIndex = 100
@@ -124,16 +126,29 @@ package final class ShardGroupMachine: GroupStateMachine {
 
     var histories: [ShardHistory] { activeTablets.compactMap { history(of: $0.shard) } }
 
+    /// Changes the tablets for an entry, but leaves its replies and its outcome to the next `apply`.
+    func applyAhead(_ entry: Entry, wantsReplies: Bool) {
+        ahead = (entry.index, Result { () throws(ApplyError) in try applier.apply(entry, wantsReplies: wantsReplies) })
+    }
+
+    /// The events that the entry of `applyAhead` has recorded; nil if there is no such entry.
+    var demandAhead: EventDemand? { ahead == nil ? nil : applier.demand }
+
+    /// Forgets an outcome that nobody took because the replica stopped applying.
+    func dropOutcomeAhead() { ahead = nil }
+
     package func apply(
         _ entry: Entry,
         wantsReplies: Bool,
         reply: (Int, borrowing Reply) -> Void
     ) throws -> ApplyOutcome {
-        if plantedBugs.contains(.losesAnEntry), entry.index >= Self.lostEntryMin, !wantsReplies {
+        let ahead = ahead.take()
+        precondition(ahead?.index ?? entry.index == entry.index, "another entry than \(entry.index) was applied ahead")
+        if ahead == nil, plantedBugs.contains(.losesAnEntry), entry.index >= Self.lostEntryMin, !wantsReplies {
             plantedBugs.remove(.losesAnEntry)
             return .done
         }
-        switch try applier.apply(entry, wantsReplies: wantsReplies) {
+        switch try ahead?.outcome.get() ?? applier.apply(entry, wantsReplies: wantsReplies) {
         case .applied:
             if wantsReplies { applier.forEachReply { ordinal, answer in reply(Int(ordinal), answer) } }
             return .done

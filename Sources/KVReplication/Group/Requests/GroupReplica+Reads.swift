@@ -55,7 +55,7 @@ extension GroupReplica {
 
     /// Answers a read, now or from a worker; returns how many bytes of values were handed over now.
     @discardableResult
-    private func serve(_ request: RoutedRequest, origin: Origin, now: UInt64?) -> Int {
+    func serve(_ request: RoutedRequest, origin: Origin, now: UInt64?) -> Int {
         guard request.item.operation != .readOn else {
             readOn(request, origin: origin)
             return 0
@@ -82,8 +82,7 @@ extension GroupReplica {
         } catch {
             origin.fail(ServiceError(.corruption, "the key cannot be read: \(error)"))
         }
-        // A short reply may have taken much reading, so few such reads share one turn.
-        return request.item.usesCollections ? max(bytes, settings.readBytesMax / 256) : bytes
+        return request.cost(replyBytes: bytes, of: settings.readBytesMax)
     }
 
     private func serveFromDisk(

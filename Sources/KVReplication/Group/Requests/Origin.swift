@@ -51,4 +51,11 @@ package struct RoutedRequest {
         self.shard = shard
         self.epoch = epoch
     }
+
+    /// How much a read counts against the `bytesMax` of one turn.
+    ///
+    /// A short reply about a collection may have taken much reading, so few such reads share one turn.
+    func cost(replyBytes: Int, of bytesMax: Int) -> Int {
+        item.usesCollections ? max(replyBytes, bytesMax / 256) : replyBytes
+    }
 }

@@ -139,6 +139,10 @@ struct PendingReads {
         confirmed.append((index, batch))
     }
 
+    func servableCount(applied: LogIndex) -> Int {
+        confirmed.reduce(0) { $0 + ($1.index <= applied ? $1.batch.items.count : 0) }
+    }
+
     /// Takes reads that may be served at this applied index.
     mutating func takeServable(applied: LogIndex) -> Batch? {
         guard let position = confirmed.firstIndex(where: { $0.index <= applied }) else { return nil }

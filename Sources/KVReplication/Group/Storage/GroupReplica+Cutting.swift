@@ -60,6 +60,7 @@ extension GroupReplica {
 
     /// Frees the memory of old entries; they are read from the disk if they are needed again.
     func evictOldEntries() {
+        retention.memoryBytesMax = min(settings.logBytesInMemoryMax, host.logBytesInMemoryPerGroup)
         if let last = retention.takeEvictable(applied: core.log.applied) { core.evict(through: last) }
     }
 }

@@ -10,7 +10,8 @@ struct LogRetention {
     /// The durable entries that are still in memory, one element for each write.
     private var inMemory: Deque<(last: LogIndex, bytes: Int)> = []
     private var memoryBytes = 0
-    private let memoryBytesMax: Int
+    /// How many bytes of entries may stay in memory.
+    var memoryBytesMax: Int
 
     init(cut: LogCut, memoryBytesMax: Int) {
         durableCut = cut

@@ -1,0 +1,13 @@
+/// Threads that work side by side while the thread that called them waits.
+///
+/// The loops are numbered from 0, which is the caller's own thread. Jobs may therefore use the caller's state without
+/// locks, as long as no two jobs use the same part of it.
+package protocol ParallelLoops: AnyObject, Sendable {
+    /// The number of loops, including the caller's.
+    var count: Int { get }
+
+    /// Calls `job` once for each of `loops`, and returns when all calls have finished.
+    ///
+    /// If a loop has not begun when the caller is free, the caller does that job. `runner` is the loop that does it.
+    func run(_ loops: [Int], _ job: @escaping @Sendable (_ loop: Int, _ runner: Int) -> Void)
+}

@@ -1,0 +1,103 @@
+package import KVBase
+package import KVEnvironment
+
+/// Spreads the storage work of a node's groups over several loops: applying entries, and looking up the keys of reads.
+///
+/// Each round has three steps. The home scheduler picks each group's next job. The loops run those jobs side by side,
+/// and each job touches only its own group's tablets. The home scheduler then answers the callers. It does nothing else
+/// in between, so no other code can see a group in the middle of a job.
+///
+/// Home scheduler only.
+package final class GroupLoops {
+    /// The work that one loop has done in rounds.
+    package struct Counters: Sendable, Equatable {
+        package var jobs: UInt64 = 0
+        package var busyNanoseconds: UInt64 = 0
+
+        package init() {}
+    }
+
+    /// Waking a thread costs about as much as applying this many bytes of entries.
+    package static let usualWorkMin = 1_024
+
+    /// The counters, by the number of the loop.
+    package private(set) var counters: [Counters]
+    private let threads: any ParallelLoops
+    private let clock: any Clock
+    private let workMin: Int
+    private var balance: LoopBalance
+
+    /// Loops on `threads`; a round needs at least two loops with `workMin` each.
+    package init(_ threads: any ParallelLoops, clock: any Clock, workMin: Int) {
+        self.threads = threads
+        self.clock = clock
+        self.workMin = workMin
+        balance = LoopBalance(loopCount: threads.count)
+        counters = Array(repeating: Counters(), count: threads.count)
+    }
+
+    /// The loop of a group; nil until the group has had work.
+    package func loop(of group: GroupID) -> Int? { balance.currentLoop(of: group) }
+
+    /// Does the work that is worth spreading; `GroupReplica.apply` must follow for each group, and does the rest.
+    package func work(for groups: [GroupReplica]) {
+        guard groups.count > 2 else { return }
+        while runRound(groups, work: \.entryWork, begin: { $0.beginEntryJob() }) {}
+        _ = runRound(groups, work: \.readWork, begin: { $0.beginReadJob() })
+    }
+
+    /// Moves a group if the loops' loads differ; call it about once a second.
+    package func rebalance(_ groups: [GroupReplica]) { balance.endPeriod(keeping: Set(groups.map(\.id))) }
+
+    /// Returns false if there is too little work for a round.
+    private func runRound(
+        _ groups: [GroupReplica],
+        work: (GroupReplica) -> Int,
+        begin: (GroupReplica) -> LoopJob?
+    ) -> Bool {
+        var due: [(group: GroupReplica, work: Int)] = []
+        for group in groups { if case let amount = work(group), amount > 0 { due.append((group, amount)) } }
+        guard due.count > 1 else { return false }
+        var workByLoop = Array(repeating: 0, count: threads.count)
+        for (group, amount) in due { workByLoop[balance.loop(of: group.id)] += amount }
+        let isWorthWaking = workByLoop.count { $0 >= workMin } > 1
+        guard isWorthWaking || due.count(where: { $0.work >= workMin }) > 1 else { return false }
+
+        // Busy groups that share a loop also form a round, because the balance must learn of their load.
+        let jobs = due.compactMap { group, _ in
+            begin(group).map { (job: $0, group: group.id, loop: balance.loop(of: group.id)) }
+        }
+        threads.run(workByLoop.indices.filter { workByLoop[$0] > 0 }) { [clock] loop, runner in
+            for seated in jobs where seated.loop == loop { seated.job.run(on: runner, clock) }
+        }
+        for (job, group, _) in jobs {
+            balance.note(group, workedFor: job.nanoseconds)
+            counters[job.runner].jobs += 1
+            counters[job.runner].busyNanoseconds += job.nanoseconds
+            job.finish()
+        }
+        return !jobs.isEmpty
+    }
+}
+
+/// One group's part of a round.
+// SENDABLE: one loop runs it while the home scheduler waits; before and after that, only the home scheduler uses it.
+final class LoopJob: @unchecked Sendable {
+    /// Runs on the home scheduler, after all jobs of the round.
+    let finish: () -> Void
+    private(set) var runner = 0
+    private(set) var nanoseconds: UInt64 = 0
+    private let work: () -> Void
+
+    init(work: @escaping () -> Void, finish: @escaping () -> Void) {
+        self.work = work
+        self.finish = finish
+    }
+
+    func run(on runner: Int, _ clock: any Clock) {
+        let began = clock.monotonicNanoseconds
+        work()
+        self.runner = runner
+        nanoseconds = clock.monotonicNanoseconds - began
+    }
+}

@@ -1,0 +1,74 @@
+import KVBase
+import KVRaft
+import KVService
+
+// The jobs that a replica gives to its loop. Work is estimated in bytes of entries.
+
+extension GroupReplica {
+    /// A read costs about as much as applying this many bytes.
+    private static let workOfRead = 128
+
+    /// The state machine, if this replica holds shards and may use them.
+    private var workingShards: ShardGroupMachine? {
+        stopReason == nil && !isQuarantined ? machine as? ShardGroupMachine : nil
+    }
+
+    /// The size of the next entry if a loop can apply it, or else 0.
+    ///
+    /// Orders about shards stay on the home scheduler, because they involve other groups.
+    var entryWork: Int {
+        guard !pipeline.isPaused, let entry = pipeline.first, entry.kind == .commands,
+            pipeline.bytesInRounds < settings.applyBytesMax, workingShards != nil, ShardOrderEntry(entry.payload) == nil
+        else { return 0 }
+        return entry.size
+    }
+
+    /// The work of the confirmed reads that can be served now.
+    var readWork: Int {
+        let count = reads.servableCount(applied: core.log.applied)
+        return count > 0 && workingShards != nil ? count * Self.workOfRead : 0
+    }
+
+    func beginEntryJob() -> LoopJob? {
+        guard let shards = workingShards, let entry = pipeline.first else { return nil }
+        let wantsReplies = !beginCommands(entry).isEmpty
+        shards.record(eventDemand)
+        pipeline.bytesInRounds += entry.size
+        return LoopJob { [id] in
+            if entry.holdsChecksum(group: id) { shards.applyAhead(entry, wantsReplies: wantsReplies) }
+        } finish: { [self] in
+            applyCommitted(bytesMax: 1)
+            shards.dropOutcomeAhead()
+        }
+    }
+
+    func beginReadJob() -> LoopJob? {
+        guard let shards = workingShards else { return nil }
+        var lookups = ReadLookups()
+        while let batch = reads.takeServable(applied: core.log.applied) { lookups.add(batch) }
+        let (now, bytesMax) = (logTime, settings.readBytesMax)
+        return LoopJob {
+            lookups.run(in: shards, now: now, bytesMax: bytesMax)
+        } finish: { [self] in
+            answer(lookups, now: now)
+        }
+    }
+
+    private func answer(_ lookups: ReadLookups, now: UInt64) {
+        for batch in lookups.untouched.reversed() { reads.putBack(batch) }
+        // Another group's job can stop this replica, which then returns only the reads that it still has.
+        guard stopReason == nil else {
+            for batch in lookups.tried.map(\.batch) + reads.takeAll() { returnToRouter(batch) }
+            return
+        }
+        let shift = momentShift
+        for tried in lookups.tried {
+            tried.visit { read, reply in
+                shift.complete(read.origin, reply, isOfTransaction: read.item.operation == .transaction)
+            } unanswered: { request, origin in
+                serve(request, origin: origin, now: now)
+            }
+            clockReads(tried.batch)
+        }
+    }
+}

@@ -1,0 +1,62 @@
+import KVBase
+import KVService
+
+/// Confirmed reads that a loop looks up, with their replies for the home scheduler.
+struct ReadLookups {
+    /// Reads that were looked up.
+    struct Tried {
+        let batch: PendingReads.Batch
+        /// The encoded replies, tagged with the position of their read.
+        let replies: [UInt8]
+        /// The positions of the reads that need a worker, the logged time or another group.
+        let unansweredPositions: Set<Int>
+
+        func visit(
+            answered: (PendingReads.Item, borrowing Reply) -> Void,
+            unanswered: (RoutedRequest, Origin) -> Void
+        ) {
+            replies.withUnsafeBytes { bytes in
+                do throws(DecodingError) {
+                    try ProxyFormat.decodeReplies(bytes) { answered(batch.items[Int($0)], $1) }
+                } catch {
+                    preconditionFailure("cannot decode the replies of a loop: \(error)")
+                }
+            }
+            guard !unansweredPositions.isEmpty else { return }
+            var position = 0
+            batch.visit { request, origin in
+                if unansweredPositions.contains(position) { unanswered(request, origin) }
+                position += 1
+            }
+        }
+    }
+
+    private(set) var tried: [Tried] = []
+    /// The reads that were not looked up, oldest first.
+    private(set) var untouched: [PendingReads.Batch] = []
+
+    mutating func add(_ batch: PendingReads.Batch) { untouched.append(batch) }
+
+    /// Looks reads up in memory until they have cost `bytesMax`.
+    mutating func run(in shards: ShardGroupMachine, now: UInt64, bytesMax: Int) {
+        var cost = 0
+        while cost < bytesMax, !untouched.isEmpty {
+            var batch = untouched.removeFirst()
+            var (replies, unanswered, position) = ([UInt8](), Set<Int>(), 0)
+            let rest = batch.serve { request, _ in
+                let start = replies.count
+                if request.item.operation != .readOn {
+                    _ = try? shards.read(request, now: request.item.hasWaitedForTime ? nil : now) { reply in
+                        if reply.error == nil { ProxyFormat.append(reply, tag: UInt64(position), to: &replies) }
+                    }
+                }
+                if replies.count == start { unanswered.insert(position) }
+                position += 1
+                cost += request.cost(replyBytes: replies.count - start, of: bytesMax)
+                return cost < bytesMax
+            }
+            tried.append(Tried(batch: batch, replies: replies, unansweredPositions: unanswered))
+            if let rest { untouched.insert(rest, at: 0) }
+        }
+    }
+}
