@@ -26,6 +26,10 @@ struct PlacementSimulationTests {
         #expect(try SimulationTests.run([10_302], Self.options).ok > 0)
     }
 
+    @Test func `a dead host that was added anew joins before the cluster counts as resting`() throws {
+        #expect(try SimulationTests.run([1_391], Self.options).ok > 0)
+    }
+
     @Test func `a seed repeats its run exactly`() throws {
         #expect(try Simulation.run(seed: 3, Self.options).table == Simulation.run(seed: 3, Self.options).table)
     }

@@ -124,6 +124,8 @@ struct PlacementRun {
         placed.watch.trace("the cluster grows")
         if let dead = faults.dead, state.nodes[dead] != nil {
             placed.start(dead)
+            // The operator may have added the host anew. It then changes the cluster when it joins, a moment later.
+            try placed.wait("the dead host returns") { placed.cluster.host(dead).node != nil }
             try rest()
         } else if let id = placed.cluster.hosts.map(\.id).first(where: { state.nodes[$0] == nil }) {
             try fill(id)
