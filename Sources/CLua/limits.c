@@ -12,6 +12,8 @@ enum {
     poll_steps = 100,
     /// Smaller blocks are never refused, because Lua allocates error messages outside protected calls.
     refused_bytes_min = 1024,
+    /// The most that one call of a library may cost, because nothing interrupts work that was counted in advance.
+    call_steps_max = 50000000,
 };
 
 static int64_t nanoseconds(clockid_t clock) {
@@ -23,13 +25,14 @@ static int64_t nanoseconds(clockid_t clock) {
 int64_t script_processor_nanoseconds(void) { return nanoseconds(CLOCK_THREAD_CPUTIME_ID); }
 
 /// Reading the processor time is a system call, so it is done only once for each tick of the coarse clock.
-static bool is_late(script_run *run) {
+static kv_lua_end look_at_clock(script_run *run) {
     int64_t tick = nanoseconds(CLOCK_MONOTONIC_COARSE), last_tick = run->last_tick;
     run->last_tick = tick;
-    if (last_tick == 0 || tick == last_tick) return false;
+    if (last_tick == 0 || tick == last_tick) return kv_lua_end_returned;
+    if (run->job->is_cancelled(run->job->context)) return kv_lua_end_interrupted;
     int64_t now = script_processor_nanoseconds();
     if (run->deadline == 0) run->deadline = now + run->job->nanoseconds_max;
-    return now > run->deadline;
+    return now > run->deadline ? kv_lua_end_time : kv_lua_end_returned;
 }
 
 bool script_count(kv_lua *vm, int64_t steps) {
@@ -38,11 +41,8 @@ bool script_count(kv_lua *vm, int64_t steps) {
     run->steps += steps;
     if (run->steps < run->next_poll_steps || !run->job) return true;
     run->next_poll_steps = run->steps + poll_steps;
-    if (run->steps > run->job->steps_max) {
-        run->stop = kv_lua_end_steps;
-    } else if (is_late(run)) {
-        run->stop = kv_lua_end_time;
-    }
+    bool is_spent = run->steps > run->job->steps_max || steps > call_steps_max;
+    run->stop = is_spent ? kv_lua_end_steps : look_at_clock(run);
     return run->stop == kv_lua_end_returned;
 }
 

@@ -97,6 +97,7 @@ package final class RESPServer: Sendable {
             // It may be closed already; there is nothing else to do about a listener.
             try? await listener.close()
         }
+        await shared.oversight.busy.stop()
         let deadline = shared.settings.stopDeadline
         let amount = TimeAmount.nanoseconds(Int64(deadline / .nanoseconds(1)))
         await withCheckedContinuation { continuation in

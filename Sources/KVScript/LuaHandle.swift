@@ -52,6 +52,10 @@ final class LuaHandle: @unchecked Sendable {
             guard let context else { preconditionFailure("every job has a context") }
             return Unmanaged<Callback>.fromOpaque(context).takeUnretainedValue().answer(kind, words, isRESP3)
         }
+        raw.is_cancelled = { context in
+            guard let context else { preconditionFailure("every job has a context") }
+            return Unmanaged<Callback>.fromOpaque(context).takeUnretainedValue().isCancelled
+        }
         return withExtendedLifetime(callback) { ScriptResult(run(&raw, job.script)) }
     }
 
@@ -82,6 +86,8 @@ private final class Callback {
     private let reply = ScriptReplyArena()
 
     init(_ delegate: (any ScriptDelegate)?) { self.delegate = delegate }
+
+    var isCancelled: Bool { delegate?.isCancelled ?? false }
 
     func answer(_ ask: kv_lua_ask, _ words: kv_lua_words, _ isRESP3: Bool) -> kv_lua_answer {
         let kind: ScriptRequest.Kind =

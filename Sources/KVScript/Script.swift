@@ -53,6 +53,8 @@ package struct ScriptLimits: Sendable {
     package static let brief = ScriptLimits(stepsMax: 2_000_000, millisecondsMax: 250)
     /// For a worker thread.
     package static let full = ScriptLimits(stepsMax: 50_000_000, millisecondsMax: 2_000)
+    /// For a script that has a thread to itself, and that its delegate can cancel.
+    package static let cancellable = ScriptLimits(stepsMax: .max, millisecondsMax: 30_000)
 }
 
 /// The end of a run.

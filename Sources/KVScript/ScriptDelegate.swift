@@ -4,6 +4,13 @@ package protocol ScriptDelegate: AnyObject {
     ///
     /// - Returns: the steps that the request costs, or nil to interrupt the script.
     func answer(_ request: ScriptRequest, _ reply: ScriptReplyArena) -> Int?
+
+    /// Whether to interrupt the script; asked every few milliseconds, even if the script makes no request.
+    var isCancelled: Bool { get }
+}
+
+extension ScriptDelegate {
+    package var isCancelled: Bool { false }
 }
 
 /// A script's request to its delegate.

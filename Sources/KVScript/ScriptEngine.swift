@@ -31,5 +31,8 @@ package final class ScriptEngine: Sendable {
     package var idleByteCount: Int { idle.withLock { $0.reduce(0) { $0 + $1.byteCount } } }
 
     /// Closes the states that are not in use.
-    package func removeAll() { _ = idle.withLock { exchange(&$0, with: []) } }
+    package func removeAll() { _ = takeIdleStates() }
+
+    /// Gives up the states that are not in use; each is closed on the thread that releases it.
+    package func takeIdleStates() -> [any Sendable] { idle.withLock { exchange(&$0, with: []) } }
 }

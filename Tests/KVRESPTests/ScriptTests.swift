@@ -17,9 +17,9 @@ func eval(
     try harness.send(encode(["EVAL", script, "\(keys.count)"] + keys + arguments))
 }
 
-private func needsLeader(_ harness: RESPHarness, _ script: String) throws -> Bool {
+private func isLong(_ harness: RESPHarness, _ script: String) throws -> Bool {
     let connection = try harness.channel.pipeline.syncOperations.handler(type: RESPConnection.self)
-    return try connection.shared.scripts.compile(Array(script.utf8)).needsLeader.load(ordering: .relaxed)
+    return try connection.shared.scripts.compile(Array(script.utf8)).isLong.load(ordering: .relaxed)
 }
 
 /// Takes replies that nobody asks for.
@@ -188,9 +188,9 @@ private final class Nobody: ReplySink {
         let script =
             "for i = 1, ARGV[1] do redis.call('SET', KEYS[1], i) for j = 1, 1000 do end end return redis.call('GET', KEYS[1])"
         #expect(try eval(harness, script, ["a"], "100") == "$3\r\n100\r\n")
-        #expect(try !needsLeader(harness, script))
+        #expect(try !isLong(harness, script))
         #expect(try eval(harness, script, ["a"], "2000") == "$4\r\n2000\r\n")
-        #expect(try needsLeader(harness, script))
+        #expect(try isLong(harness, script))
     }
 
     @Test func `however many scripts wait for one, they end one after the other`() throws {

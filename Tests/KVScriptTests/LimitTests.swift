@@ -38,6 +38,29 @@ import Testing
         #expect(result(source, limits: limits) == "exceeded: time")
     }
 
+    private final class Cancelling: ScriptDelegate {
+        var isCancelled: Bool { true }
+        func answer(_ request: ScriptRequest, _ reply: ScriptReplyArena) -> Int? { nil }
+    }
+
+    @Test(arguments: [
+        "while true do end", "while true do pcall(function() while true do end end) end",
+        "xpcall(function() while true do end end, function() while true do end end)",
+        "while true do coroutine.resume(coroutine.create(function() while true do end end)) end",
+        "while true do local t = {} end", "return ('a'):rep(20000):find(('a*'):rep(30) .. 'b')",
+    ]) func `a delegate cancels a script that makes no request, and the state stays usable`(_ source: String) {
+        let engine = ScriptEngine(redisVersion: "7.4.0")
+        var job = ScriptJob(Script(Array(source.utf8), digest: source), .evaluate)
+        job.limits = .cancellable
+        #expect(engine.run(job, Cancelling()) == .interrupted)
+        let next = ScriptJob(Script(Array("return 7".utf8), digest: "next"), .evaluate)
+        #expect(engine.run(next) == .returned(Array(":7\r\n".utf8)))
+    }
+
+    @Test func `one call of a library is bounded even without a limit on steps`() {
+        #expect(result("table.insert({}, -2 ^ 30, 1)", limits: .cancellable) == "exceeded: steps")
+    }
+
     @Test func `a reply that repeats a long string is bounded`() {
         let source = "local s, t = ('x'):rep(2 ^ 20), {} for i = 1, 1000 do t[i] = s end return t"
         let job = ScriptJob(Script(Array(source.utf8), digest: "long"), .evaluate)

@@ -76,6 +76,8 @@ typedef struct {
     size_t bytes_max;
     size_t reply_bytes_max;
     kv_lua_host host;
+    /// Asked every few milliseconds whether the script must be interrupted.
+    bool (*is_cancelled)(void *context);
     void *context;
 } kv_lua_job;
 

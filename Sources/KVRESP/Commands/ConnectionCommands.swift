@@ -78,7 +78,7 @@ private let clientSubcommands: [Subcommand] = [
         3,
         categories: [.admin, .dangerous],
         "NO-EVICT ON|OFF",
-        "Changes nothing: no connection is closed to save memory."
+        "Exempts an administrator's connection from maxmemory-clients."
     ),
     Subcommand("no-touch", 3, "NO-TOUCH ON|OFF", "Changes nothing: no access times are kept."),
     Subcommand(
@@ -133,6 +133,7 @@ extension RESPConnection {
         database = .first
         resumeReplies()
         stopMonitoring()
+        isEvictable = true
         queue = nil
         watch.removeAll()
         service.begin(as: nil)
@@ -265,6 +266,9 @@ extension RESPConnection {
         } else if try !runTrackingSubcommand(arguments) {
             // NO-EVICT and NO-TOUCH.
             guard arguments.matches(2, "ON") || arguments.matches(2, "OFF") else { throw .syntax }
+            if arguments.matches(1, "NO-EVICT") {
+                isEvictable = arguments.matches(2, "OFF") || !service.isAdministrator
+            }
             replyOK()
         }
     }

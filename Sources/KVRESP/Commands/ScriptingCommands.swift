@@ -69,7 +69,7 @@ private let scriptSubcommands: [Subcommand] = [
         2,
         routing: .allShards(.oneSucceeded),
         "KILL",
-        "Has no effect: long scripts stop automatically."
+        "Ends the script that makes this node busy."
     ),
     Subcommand("load", 3, routing: .allNodes(.allSucceeded), "LOAD script", "Caches a script and returns its digest."),
     .help,
@@ -84,7 +84,7 @@ private let functionSubcommands: [Subcommand] = [
         2,
         routing: .allShards(.oneSucceeded),
         "KILL",
-        "Has no effect: long functions stop automatically."
+        "Ends the function that makes this node busy."
     ),
     Subcommand("list", -2, "LIST [LIBRARYNAME pattern] [WITHCODE]", "Lists the libraries and their functions."),
     Subcommand(
@@ -101,7 +101,7 @@ private let functionSubcommands: [Subcommand] = [
         "RESTORE payload [FLUSH|APPEND|REPLACE]",
         "Stores the libraries of a payload from DUMP."
     ),
-    Subcommand("stats", 2, "STATS", "Counts the libraries and their functions."),
+    Subcommand("stats", 2, "STATS", "Shows a long-running function, and counts the libraries."),
     .help,
 ]
 
@@ -150,8 +150,7 @@ extension RESPConnection {
             shared.scripts.removeAll()
             replyOK()
         } else {
-            // KILL.
-            throw .line("NOTBUSY No scripts in execution right now.")
+            try killScript(isFunction: false)
         }
     }
 }

@@ -363,13 +363,15 @@ extension RESPConnection {
             ("databases", String(shared.settings.isRedirecting ? 1 : Database.count)),
             ("maxclients", String(shared.connectionsMax.load(ordering: .relaxed))),
             (Self.dataLimitSetting, String(shared.oversight.dataLimit.bytesMax)),
-            ("maxmemory-clients", "0"), ("maxmemory-policy", "noeviction"), ("maxmemory-samples", "5"),
+            (ClientMemoryLimit.setting, shared.oversight.clientMemory.text),
+            (ReplicaMinimum.setting, String(shared.oversight.replicas.count)),
+            ("maxmemory-policy", "noeviction"), ("maxmemory-samples", "5"),
             ("port", info.localPort), ("replicaof", ""), ("slaveof", ""),
             ("proto-max-bulk-len", String(shared.limits.valueBytesMax)), ("save", ""),
             ("slowlog-log-slower-than", String(shared.slowLog.thresholdMicroseconds)),
             ("slowlog-max-len", String(shared.slowLog.lengthMax)),
             ("timeout", String(shared.settings.idleTimeout.components.seconds)),
-        ] + shared.packing.values + messageSettings
+        ] + shared.packing.values + messageSettings + shared.oversight.busy.settingValues
     }
 
     /// CONFIG SET: changes settings of this node until it restarts; a fixed setting accepts only its current value.
@@ -399,6 +401,18 @@ extension RESPConnection {
                     connectionsMax(Int(number))
                 })
             case Self.dataLimitSetting: changes.append(try dataLimitChange(to: value))
+            case ClientMemoryLimit.setting:
+                changes.append({ [shared, limit = try ClientMemoryLimit.Value(value)] in
+                    shared.oversight.clientMemory.set(limit)
+                })
+            case ReplicaMinimum.setting:
+                changes.append({ [shared, loop, number = try number(value, 0...Int64(Int32.max), name)] in
+                    shared.oversight.replicas.set(Int(number), for: shared, on: loop.eventLoop)
+                })
+            case _ where BusyScripts.settings.contains(name):
+                changes.append({ [shared, number = try number(value, 0...Int64.max, name)] in
+                    shared.oversight.busy.setThreshold(milliseconds: number)
+                })
             case Self.keyspaceSetting: changes.append(try keyspaceChange(to: value))
             case Self.trackingSetting: changes.append(trackingChange(to: try number(value, 0...Int64.max, name)))
             // RESTORE always checks its payload.
@@ -418,7 +432,8 @@ extension RESPConnection {
             }
         }
         for change in changes { change() }
-        if named.contains(Self.dataLimitSetting), capture == nil { return replyWhenMeasured() }
+        let needsMeasuring = named.contains(Self.dataLimitSetting) || named.contains(ReplicaMinimum.setting)
+        if needsMeasuring, capture == nil { return replyWhenMeasured() }
         guard named.contains(Self.keyspaceSetting) else { return replyOK() }
         replyWhenSettled(holdingCommands: true) { output, _ in output.writeSimple("OK") }
     }

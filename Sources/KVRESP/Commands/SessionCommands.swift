@@ -119,6 +119,7 @@ extension RESPConnection {
             throw .line("ERR '\(command.name)' does not write a key: send it without a session")
         }
         if isOverDataLimit { try refuseIfGrowing(index, inner) }
+        if lacksReplicas { throw ReplicaMinimum.refusal }
         let first = batch.items.count
         let capture = Capture()
         capture.isSingle = true

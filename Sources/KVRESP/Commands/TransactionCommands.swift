@@ -98,6 +98,9 @@ extension RESPConnection {
             throw .line("EXECABORT Transaction discarded because of previous errors.")
         }
         if isOverDataLimit { try refuseIfGrowing(queue) }
+        if lacksReplicas, queue.commands.contains(where: { isPlainWrite($0.index) }) {
+            throw .line("EXECABORT Transaction discarded because of: \(ReplicaMinimum.refusal.text)")
+        }
         if let survey = queue.commands.first, isSurvey(survey.index) {
             guard stamp == nil else { throw .line("EXECABORT a session cannot hold this command; send it on its own") }
             return runSurveys(queue)
@@ -114,23 +117,24 @@ extension RESPConnection {
         try submit(capture, from: first, in: stamp, mayBeView: mayBeView)
     }
 
-    /// Answers a command with too few arguments or too many; an EXEC ends its transaction, as in Redis.
-    func refuseArity(of name: String) {
-        let line = RESPError.wrongArity(name).text
-        guard name == "exec" else {
-            queue?.isRefused = true
-            return replyError(line)
-        }
+    /// Answers a command with too few arguments or too many.
+    func refuseArity(of index: Int) {
+        rejectOrAbort(index, RESPError.wrongArity(shared.table.commands[index].name).text)
+    }
+
+    /// Like `reject`, but an EXEC ends its transaction, as in Redis.
+    func rejectOrAbort(_ index: Int, _ line: String) {
+        guard shared.table.commands[index].name == "exec" else { return reject(index, line) }
         queue = nil
         watch.removeAll()
-        replyError("EXECABORT Transaction discarded because of: \(line.dropFirst("ERR ".count))")
+        reject(index, "EXECABORT Transaction discarded because of: \(line.dropFirst(line.hasPrefix("ERR ") ? 4 : 0))")
     }
 
     /// Keeps a command for EXEC.
     func enqueue(_ index: Int, _ entry: CommandTable.Entry, _ arguments: Arguments) {
         let command = shared.table.commands[index]
         current.command = CommandTable.Index(index)
-        guard command.accepts(argumentCount: arguments.count) else { return refuseArity(of: command.name) }
+        guard command.accepts(argumentCount: arguments.count) else { return refuseArity(of: index) }
         if let refusal = refusalAmongSurveys(index) {
             queue?.isRefused = true
             return replyError(refusal)

@@ -30,20 +30,16 @@ extension RESPConnection {
             let entry = table.entries[index]
             if isAuthenticating || isScripting || isTakenByLoneCommand { return false }
             if let refusal = refusal(of: entry) {
-                current.command = CommandTable.Index(index)
-                queue?.isRefused = true
                 if !service.isLocked { noteDenial(.command, of: index) }
-                replyError(refusal)
+                reject(index, refusal)
                 return true
             }
             if entry.flags.contains(.container), let refusal = refusalOfPart(table.commands[index], arguments) {
-                current.command = CommandTable.Index(index)
-                queue?.isRefused = true
-                replyError(refusal.text)
+                reject(index, refusal.text)
                 return true
             }
             if let listening, let isTaken = intercept(index, listening) { return isTaken }
-            if shared.oversight.pause.isOn, isHeldByPause(index, arguments) { return false }
+            if shared.oversight.restraints.isAny, let isTaken = restrain(index, arguments) { return isTaken }
             // EXEC runs a survey without further ordering, so earlier commands must end before it is queued.
             if queue != nil, !pending.isEmpty, isSurvey(index) { return false }
             if entry.flags.contains(.write), isOverDataLimit, isRefusedByDataLimit(index, arguments) { return true }
@@ -57,7 +53,7 @@ extension RESPConnection {
             if turn == .later { return false }
             current.command = CommandTable.Index(index)
             guard entry.accepts(argumentCount: arguments.count) else {
-                refuseArity(of: table.commands[index].name)
+                refuseArity(of: index)
                 return true
             }
             if shared.oversight.monitors.count > 0 { showToMonitors(index, arguments) }
@@ -74,6 +70,14 @@ extension RESPConnection {
             }
             return true
         }
+    }
+
+    /// Refuses a command before it runs, which also makes an open transaction fail.
+    func reject(_ index: Int, _ line: String) {
+        current.command = CommandTable.Index(index)
+        queue?.isRefused = true
+        shared.oversight.extraCalls.noteRejection(of: index)
+        replyError(line)
     }
 
     /// Records the subcommand for CLIENT LIST, and returns an error if it is unknown or has the wrong arity.

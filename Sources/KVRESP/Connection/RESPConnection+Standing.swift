@@ -88,6 +88,7 @@ extension RESPConnection {
         )
         isLoaded = hasInput || queue != nil || load.watched + load.outputBytes + load.unreadBytes > 0
         info.standing.load.withLock { $0 = load }
+        chargeMemory()
     }
 }
 

@@ -46,6 +46,8 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
     var input = ByteBuffer()
     /// This connection's share of the listener's input budget.
     var heldBytes = 0
+    /// The memory that was last reported to `maxmemory-clients`.
+    var chargedBytes = 0
     private var isPaused = false
     var isReadHeld = false
     private(set) var inputHasEnded = false
@@ -96,6 +98,8 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
     /// Whether the reply to the command that is being dispatched will be dropped.
     var isSilent = false
     var isMonitor = false
+    /// False after CLIENT NO-EVICT ON.
+    var isEvictable = true
     var listening: Listening?
 
     init(_ shared: RESPShared, _ loop: LoopContext, _ info: ClientInfo) {
@@ -181,6 +185,7 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
         watch.removeAll()
         countInput()
         forgetUnread()
+        chargeMemory()
         stopMonitoring()
         shared.oversight.pause.forget(self)
         stopListening()
@@ -257,6 +262,7 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
             refuse("Protocol error: too many bytes before authentication")
         }
         boundInput()
+        chargeMemory()
         if consumed > 0 { noteBurst() }
         if isPaused { submitBatch() }
     }

@@ -20,6 +20,9 @@ final class ClientPause: Sendable {
     /// Changed only under the lock.
     private let current = Atomic<UInt8>(Scope.none.rawValue)
     private let state = Mutex(State())
+    private let restraints: Restraints
+
+    init(_ restraints: Restraints) { self.restraints = restraints }
 
     var isOn: Bool { current.load(ordering: .relaxed) != Scope.none.rawValue }
     var scope: Scope { Scope(rawValue: current.load(ordering: .relaxed)) ?? .none }
@@ -30,6 +33,7 @@ final class ClientPause: Sendable {
         let timer = loop.scheduleTask(deadline: deadline) { [self] in end(unlessLaterThan: deadline) }
         let needless = state.withLock { state -> Scheduled<Void>? in
             current.store(max(scope.rawValue, self.scope.rawValue), ordering: .relaxed)
+            restraints.set(.pause, true)
             guard state.timer == nil || deadline > state.deadline else { return timer }
             state.deadline = deadline
             return exchange(&state.timer, with: timer)
@@ -42,6 +46,7 @@ final class ClientPause: Sendable {
         let ended = state.withLock { state -> State? in
             guard state.deadline <= deadline else { return nil }
             current.store(Scope.none.rawValue, ordering: .relaxed)
+            restraints.set(.pause, false)
             return exchange(&state, with: State())
         }
         guard let ended else { return }

@@ -40,7 +40,7 @@ final class DataLimit: Sendable {
             bytesMax == 0
             ? nil
             : loop.scheduleRepeatedTask(initialDelay: Self.interval, delay: Self.interval) { [self] task in
-                if shared.isStopping { task.cancel() } else { measure(shared.service) {} }
+                if shared.isStopping { task.cancel() } else { shared.service.status { [self] in measure($0) } }
             }
         let earlier = state.withLock { state in
             if bytesMax == 0 { exceeded.store(false, ordering: .relaxed) }
@@ -49,13 +49,10 @@ final class DataLimit: Sendable {
         earlier?.cancel()
     }
 
-    /// Compares the node's data with the limit, and then calls `completion` on any thread.
-    func measure(_ service: any KeyValueService, _ completion: @escaping @Sendable () -> Void) {
-        service.status { [self] status in
-            state.withLock { state in
-                exceeded.store(state.bytesMax > 0 && status.storage.dataBytes > state.bytesMax, ordering: .relaxed)
-            }
-            completion()
+    /// Compares the node's data with the limit.
+    func measure(_ status: NodeStatus) {
+        state.withLock { state in
+            exceeded.store(state.bytesMax > 0 && status.storage.dataBytes > state.bytesMax, ordering: .relaxed)
         }
     }
 }

@@ -6,8 +6,9 @@ import NIOCore
 
 extension RESPConnection {
     static let dataLimitSetting = "maxmemory"
-    private static let dataLimitLine =
-        "OOM command not allowed when used memory > 'maxmemory'. Delete keys and run kvctl compact, or raise the limit."
+    /// Exactly the words of Redis, because scripts compare the errors that they catch.
+    static let shortDataLimitLine = "OOM command not allowed when used memory > 'maxmemory'."
+    private static let dataLimitLine = shortDataLimitLine + " Delete keys and run kvctl compact, or raise the limit."
     /// The writes that stay allowed, because clients need them to remove data or to work off a queue.
     private static let writesWithoutGrowth = Set(
         """
@@ -20,7 +21,7 @@ extension RESPConnection {
     @inline(__always)
     var isOverDataLimit: Bool { shared.oversight.dataLimit.isExceeded }
 
-    private func mayGrow(_ index: Int, _ arguments: Arguments) -> Bool {
+    func mayGrow(_ index: Int, _ arguments: Arguments) -> Bool {
         let command = shared.table.commands[index]
         // Scripts and transactions are judged by their own commands.
         guard command.flags.contains(.write), command.flags.isDisjoint(with: [.script, .transaction]),
@@ -44,9 +45,7 @@ extension RESPConnection {
     /// Answers a client's command with an error if it can add data, and returns whether it did.
     func isRefusedByDataLimit(_ index: Int, _ arguments: Arguments) -> Bool {
         guard mayGrow(index, arguments) else { return false }
-        current.command = CommandTable.Index(index)
-        queue?.isRefused = true
-        replyError(dataLimitRefusal().text)
+        reject(index, dataLimitRefusal().text)
         return true
     }
 
@@ -77,10 +76,12 @@ extension RESPConnection {
         return { [shared, loop] in shared.oversight.dataLimit.set(bytes, for: shared, on: loop.eventLoop) }
     }
 
-    /// Answers OK once the new limit is in force, and the other nodes know of the settings that concern them.
+    /// Answers OK once the new limits are in force, and the other nodes know of the settings that concern them.
     func replyWhenMeasured() {
         let sequence = beginScript()
-        shared.oversight.dataLimit.measure(shared.service) { [self] in
+        shared.service.status { [self] status in
+            shared.oversight.dataLimit.measure(status)
+            shared.oversight.replicas.measure(status)
             shared.messages.hub.whenSettled { [self] in
                 loop.eventLoop.execute { [self] in endScript(sequence) { $0.writeSimple("OK") } }
             }

@@ -52,7 +52,7 @@ struct KeyView: ScriptKeys {
     /// Whether a key was taken for absent.
     private(set) var hasGuessed = false
     private let slot: Slot?
-    private let countMax: Int
+    private var countMax: Int
 
     /// A view of no key yet; of `slot` up to `countMax` may be taken for absent.
     init(time: UInt64, slot: Slot?, countMax: Int) {
@@ -66,6 +66,9 @@ struct KeyView: ScriptKeys {
 
     /// The keys to which the script gives a value.
     var keysSet: [[UInt8]] { entries.filter { $0.value.isChanged && $0.value.row != nil }.map(\.key) }
+
+    /// From now on, a key that was not read needs the leader.
+    mutating func stopGuessing() { countMax = 0 }
 
     /// Takes in what a key was read with.
     mutating func learn(_ key: [UInt8], _ reply: OwnedReply) {

@@ -62,6 +62,8 @@ extension RESPConnection {
             isRESP3: isRESP3,
             isOfOneSlot: shared.settings.isRedirecting,
             isOverDataLimit: try isOverDataLimit(for: script, flags, isReadOnly: input.isReadOnly),
+            lacksReplicas: try lacksReplicas(for: script, flags, isReadOnly: input.isReadOnly),
+            isNamedReadOnly: input.isReadOnly,
             trackingMark: listening?.tracker?.scriptMark
         )
     }
@@ -100,6 +102,14 @@ extension RESPConnection {
             )
         }
         return program
+    }
+
+    /// A connection without a channel, which translates a script's commands on another thread as its client's would.
+    static func translator(_ shared: RESPShared, _ loop: LoopContext, user: Principal?) -> RESPConnection {
+        let info = ClientInfo(id: 0, remoteAddress: "", localAddress: "", connectedAt: 0, commandCount: 0)
+        let connection = RESPConnection(shared, loop, info)
+        connection.service.begin(as: user)
+        return connection
     }
 
     /// Takes the slot for a reply that `endScript` writes; later commands wait until then.

@@ -12,8 +12,10 @@ final class CachedScript: Sendable {
     let digest: String
     let code: Script
     let flags: ScriptFlags
-    /// Whether a run had to go to the leader, so that later runs go straight there.
+    /// Whether a run had to go to the leader for its keys, so that later runs go straight there.
     let needsLeader = Atomic(false)
+    /// Likewise for its length; this counts only while long scripts cannot get a thread.
+    let isLong = Atomic(false)
 
     /// Reads the first line, but does not compile the rest.
     init(_ source: [UInt8], isLibrary: Bool = false) throws(RESPError) {
@@ -40,6 +42,8 @@ final class ScriptCache: Sendable {
     }
 
     let engine = ScriptEngine(redisVersion: redisVersion)
+    /// Apart from `engine`, so that SCRIPT FLUSH and FUNCTION FLUSH free only their own compiled code.
+    let functionEngine = ScriptEngine(redisVersion: redisVersion)
     private let scriptsMax: Int
     private let bytesMax: Int
     private let state = Mutex(State())

@@ -14,6 +14,7 @@ import Synchronization
 ///    again at 1, and nobody has seen anything of the earlier try.
 ///
 /// That works for short scripts on the strings of one slot. Any other script is sent to the leader instead (`ScriptRunner`).
+/// With a `busy-reply-threshold`, a long script first gets one run on a thread of this node, where it can be killed.
 ///
 /// A script is therefore atomic, even if it fails. See docs/design.md, "Scripts".
 ///
@@ -34,6 +35,11 @@ final class ScriptCall: @unchecked Sendable {
     private let slot: Slot?
     private var tries = 0
     private var isInGate = false
+    private var hasHadThread = false
+    /// The commands of the latest run at this node; runs that are repeated must not count.
+    private var tally = CallTally()
+    /// The run that makes the node busy when the timer fires.
+    private var watch: (script: WatchedScript, timer: Scheduled<Void>)?
 
     init(_ order: ScriptOrder, _ connection: RESPConnection, _ sequence: UInt64) {
         (self.order, self.connection, self.sequence) = (order, connection, sequence)
@@ -44,10 +50,19 @@ final class ScriptCall: @unchecked Sendable {
     /// Whether the leader is known to accept scripts; until then, every run must get its chance at this node.
     private var isUpgraded: Bool { connection.shared.service.featureLevel >= FeatureLevel.applications }
 
+    private var busy: BusyScripts { connection.shared.oversight.busy }
+
+    private var engine: ScriptEngine {
+        order.function == nil ? connection.shared.scripts.engine : connection.shared.scripts.functionEngine
+    }
+
     /// Starts; the connection's next commands wait until it has ended.
     func begin() {
         guard let slot else { return run(emptyView()) }
-        if isUpgraded, order.script.needsLeader.load(ordering: .relaxed) { return sendToLeader(of: keys[0]) }
+        let isTooLong = order.script.isLong.load(ordering: .relaxed) && busy.threshold == nil
+        if isUpgraded, isTooLong || order.script.needsLeader.load(ordering: .relaxed) {
+            return sendToLeader(of: keys[0])
+        }
         guard keys.count <= Self.keysMax, keys.allSatisfy({ Slot(key: $0) == slot }) else {
             return sendToLeader(of: keys[0])
         }
@@ -60,12 +75,16 @@ final class ScriptCall: @unchecked Sendable {
 
     private func end(_ whole: [UInt8]) {
         let answer = connection.reply(in: whole, to: order)
+        endWatch()
+        connection.shared.count(tally)
         connection.endScript(sequence, answer.first == UInt8(ascii: "-") ? .failed : .ok) { $0.writeBytes(answer) }
         leaveGate()
     }
 
     private func fail(_ line: String) {
         connection.distrustOwnWrites()
+        endWatch()
+        connection.shared.count(tally)
         connection.endScript(sequence, .failed) { $0.writeError(line) }
         leaveGate()
     }
@@ -110,19 +129,30 @@ final class ScriptCall: @unchecked Sendable {
     private func run(_ view: KeyView) {
         connection.loop.scripts.run { [self] in
             let host = ScriptHost(order, connection, view, .brief)
-            switch host.run(connection.shared.scripts.engine, seed: seed) {
-            case .answer(let answer, let actions): commit(host.keys, answer, actions)
-            case .interrupted(.needsLeader(let key)): moveToLeader(of: keys.first ?? key)
-            case .interrupted(.crossSlot): fail(RESPError.crossSlot.text)
-            case .exhausted where (keys.first ?? []).withUnsafeBytes(connection.service.mayUse):
-                moveToLeader(of: keys.first ?? [])
-            // The cause may be a key that is there after all.
-            case .failure where host.keys.hasGuessed, .exhausted where host.keys.hasGuessed: read(host.keys.keys)
-            case .failure(let line): fail(line)
-            case .exhausted(let line):
-                connection.shared.scriptOverruns.add()
-                fail(line)
-            }
+            conclude(host.run(engine, seed: seed), of: host, on: view)
+        }
+    }
+
+    /// Acts on the end of a run that began with `view`.
+    private func conclude(
+        _ outcome: ScriptOutcome,
+        of host: ScriptHost<KeyView>,
+        on view: KeyView,
+        isLast: Bool = false
+    ) {
+        tally = host.tally
+        switch outcome {
+        case .answer(let answer, let actions): commit(host.keys, answer, actions)
+        case .interrupted(.needsLeader(let key)): moveToLeader(of: keys.first ?? key)
+        case .interrupted(.crossSlot): fail(RESPError.crossSlot.text)
+        case .exhausted where !isLast && (keys.first ?? []).withUnsafeBytes(connection.service.mayUse):
+            if host.keys.hasGuessed || !runOnThread(view) { moveToLeader(of: keys.first ?? [], isLong: true) }
+        // The cause may be a key that is there after all.
+        case .failure where host.keys.hasGuessed, .exhausted where host.keys.hasGuessed: read(host.keys.keys)
+        case .failure(let line): fail(line)
+        case .exhausted(let line):
+            connection.shared.scriptOverruns.add()
+            fail(line)
         }
     }
 
@@ -150,11 +180,62 @@ final class ScriptCall: @unchecked Sendable {
         }
     }
 
+    // MARK: Long runs
+
+    /// Starts the script again on the node's thread for long scripts, and returns false if it cannot have that thread.
+    private func runOnThread(_ start: KeyView) -> Bool {
+        guard !hasHadThread, let script = beginWatch() else { return false }
+        hasHadThread = true
+        var view = start
+        // A wrong guess could keep the script from ending.
+        view.stopGuessing()
+        let (shared, eventLoop) = (connection.shared, connection.loop.eventLoop)
+        let translator = RESPConnection.translator(
+            shared,
+            LoopContext(eventLoop, shared),
+            user: connection.service.principal
+        )
+        // SAFETY: only the thread touches the host, until it hands the host back to the event loop.
+        nonisolated(unsafe) let host = ScriptHost(order, translator, view, .cancellable, watched: script)
+        let isStarted = busy.runOnThread(script) { [self, engine, seed, view] in
+            let outcome = host.run(engine, seed: seed)
+            eventLoop.execute { [self] in
+                endWatch()
+                // Checked after the watch has ended, so that a script never takes effect after KILL has answered OK.
+                if let line = script.cancellationLine { return fail(line) }
+                // The leader counts bytes differently, but would not give the script more time.
+                conclude(outcome, of: host, on: view, isLast: host.isOutOfTime)
+            }
+        }
+        if !isStarted { endWatch() }
+        return isStarted
+    }
+
+    /// Starts the timer that makes the node busy; returns nil if there is no threshold.
+    private func beginWatch() -> WatchedScript? {
+        guard let threshold = busy.threshold else { return nil }
+        let eventLoop = connection.loop.eventLoop
+        let script = WatchedScript(order, user: connection.service.name, startedAt: eventLoop.now)
+        watch = (script, eventLoop.scheduleTask(in: threshold) { [busy] in busy.markOverdue(script) })
+        return script
+    }
+
+    private func endWatch() {
+        guard let (script, timer) = watch.take() else { return }
+        timer.cancel()
+        busy.end(script)
+    }
+
     // MARK: At the leader
 
-    private func moveToLeader(of key: [UInt8]) {
+    private func moveToLeader(of key: [UInt8], isLong: Bool = false) {
         connection.distrustOwnWrites()
-        order.script.needsLeader.store(true, ordering: .relaxed)
+        tally = CallTally()
+        if isLong {
+            order.script.isLong.store(true, ordering: .relaxed)
+        } else {
+            order.script.needsLeader.store(true, ordering: .relaxed)
+        }
         leaveGate()
         sendToLeader(of: key)
     }
@@ -168,6 +249,7 @@ final class ScriptCall: @unchecked Sendable {
         } catch {
             return fail(error.text)
         }
+        if watch == nil { _ = beginWatch() }
         submit(batch, isRouted: !keys.isEmpty || !key.isEmpty) { [self] replies in
             let answer = replies[0].value ?? []
             if answer.isEmpty, !hasSource { sendToLeader(of: key, withSource: true) } else { end(answer) }

@@ -19,8 +19,13 @@ enum ScriptOutcome {
 final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     /// The cost of a command, without the bytes that it handles.
     private static var callSteps: Int { 250 }
+    /// As many as the leader's limit on steps allows; this bounds a run that has no such limit.
+    private static var actionsMax: Int { ScriptLimits.full.stepsMax / callSteps }
 
     private(set) var keys: Keys
+    private(set) var tally = CallTally()
+    private(set) var isOutOfTime = false
+    private let watched: WatchedScript?
     private let order: ScriptOrder
     /// Turns commands into requests and their replies into RESP; nothing is sent through it.
     private let connection: RESPConnection
@@ -31,15 +36,26 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     private var refusesGrowth: Bool
     /// Why the script was interrupted.
     private var earlyEnd: ScriptOutcome?
+    /// The command of the present request, and whether it has passed the checks that come before it runs.
+    private var attempt: (index: Int, isAdmitted: Bool)?
     // All commands share these, to save allocations.
     private var ranges: [ArgumentRange] = []
     private var replies: [UInt8] = []
     private var output = ByteBuffer()
 
-    init(_ order: ScriptOrder, _ connection: RESPConnection, _ keys: Keys, _ limits: ScriptLimits) {
+    init(
+        _ order: ScriptOrder,
+        _ connection: RESPConnection,
+        _ keys: Keys,
+        _ limits: ScriptLimits,
+        watched: WatchedScript? = nil
+    ) {
+        self.watched = watched
         (self.order, self.connection, self.keys, self.limits) = (order, connection, keys, limits)
         (reads, refusesGrowth) = (order.trackingMark == nil ? nil : ScriptReads(), order.isOverDataLimit)
     }
+
+    var isCancelled: Bool { watched?.isCancelled ?? false }
 
     /// Runs the script; the same seed gives the same random numbers.
     func run(_ engine: ScriptEngine, seed: UInt64) -> ScriptOutcome {
@@ -50,12 +66,19 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         defer { (connection.batch, connection.isRESP3, connection.database) = before }
         connection.database = order.database
         switch engine.run(job, self) {
-        case .returned(let answer): return .answer(reads?.prepended(to: answer) ?? answer, actions: actions)
+        case .returned(let answer):
+            if answer.first == UInt8(ascii: "-") { tally.passOnError(answer.dropFirst()) }
+            return .answer(reads?.prepended(to: answer) ?? answer, actions: actions)
         case .malformed(let reason): return .failure("ERR Error compiling script (new function): \(reason)")
-        case .failed(let error, let line): return .failure(error + place(line))
+        case .failed(let error, let line):
+            tally.passOnError(error.utf8)
+            return .failure(error + place(line))
         case .exceeded(.reply, _): return .failure(longReplyLine)
-        case .exceeded(let resource, let line): return exhausted(resource.limit(in: limits), line)
+        case .exceeded(let resource, let line):
+            isOutOfTime = resource == .time
+            return exhausted(resource.limit(in: limits), line)
         case .interrupted:
+            if let line = watched?.cancellationLine { return .failure(line) }
             guard let earlyEnd else { preconditionFailure("only the host interrupts a script") }
             return earlyEnd
         }
@@ -81,6 +104,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         let before = handledBytes
         argumentBytes += request.bytes.count
         output.clear()
+        attempt = nil
         do {
             switch request.kind {
             case .command: try withArguments(request) { try perform($0, isRESP3: request.isRESP3) }
@@ -100,6 +124,11 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
             earlyEnd = exhausted("\(2 * limits.bytesMax) bytes in its commands and their replies", 0)
             return nil
         }
+        guard actions.count <= Self.actionsMax else {
+            earlyEnd = exhausted("\(Self.actionsMax) messages", 0)
+            return nil
+        }
+        if let attempt { tally.add(attempt.index, isAdmitted: attempt.isAdmitted, reply: output) }
         output.withUnsafeReadableBytes(reply.set)
         return Self.callSteps + (handledBytes - before) >> 8
     }
@@ -134,6 +163,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         guard let index = table.find(arguments[0]) else {
             throw RESPError.line(refusal(of: arguments) ?? "ERR Unknown Redis command called from script")
         }
+        attempt = (index, false)
         let listsKeys = arguments.matches(0, "KEYS") || arguments.matches(0, "SCAN")
         if let reason = table.commands[index].reasonAgainstScripts, !listsKeys {
             throw RESPError.line("ERR This Redis command is not allowed from script: \(reason)")
@@ -144,11 +174,16 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         if order.isReadOnly, table.entries[index].flags.contains(.write) {
             throw RESPError.line("ERR Write commands are not allowed from read-only scripts.")
         }
+        if order.lacksReplicas, table.entries[index].flags.contains(.write) { throw ReplicaMinimum.refusal }
         if refusesGrowth, table.entries[index].flags.contains(.write) {
-            try connection.refuseIfGrowing(index, arguments)
+            if connection.mayGrow(index, arguments) {
+                connection.shared.dataLimitRefusals.add()
+                throw RESPError.line(RESPConnection.shortDataLimitLine)
+            }
             // As in Redis, so that a worker can still move a job out of its queue.
             refusesGrowth = false
         }
+        attempt = (index, true)
         if reads != nil { for key in connection.keysRead(by: index, arguments) { reads?.add(key) } }
         connection.showToMonitors(fromScript: index, arguments)
         if listsKeys { return try keys.list(arguments, in: connection.database, to: &output) }

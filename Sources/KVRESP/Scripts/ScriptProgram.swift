@@ -17,6 +17,10 @@ struct ScriptOrder: Sendable {
     let isOfOneSlot: Bool
     /// Whether commands that add data are refused until the script has written something.
     var isOverDataLimit = false
+    /// Whether all writes are refused because of `min-replicas-to-write`.
+    var lacksReplicas = false
+    /// Whether the command ends in `_RO`; known only at the client's node.
+    var isNamedReadOnly = false
     /// Set if the answer must name the keys that were read; the number has a meaning only at the client's node.
     var trackingMark: UInt64?
 
@@ -27,7 +31,8 @@ struct ScriptOrder: Sendable {
 //
 //   u8 flags · u8 database · digest · source · function · user · varint credential version · varint key count ·
 //   repeated: key or argument
-//   flags   1 read-only · 2 RESP3 · 4 one slot · 8 brief limits · 16 has source · 32 reports reads · 64 over the data limit
+//   flags   1 read-only · 2 RESP3 · 4 one slot · 8 brief limits · 16 has source · 32 reports reads · 64 over the data limit ·
+//           128 too few replicas
 //
 // Each text has a varint length before it.
 
@@ -42,6 +47,7 @@ struct ScriptProgram {
         static let hasSource = Flags(rawValue: 16)
         static let reportsReads = Flags(rawValue: 32)
         static let overDataLimit = Flags(rawValue: 64)
+        static let fewReplicas = Flags(rawValue: 128)
     }
 
     let order: ScriptOrder
@@ -93,6 +99,7 @@ struct ScriptProgram {
             isRESP3: flags.contains(.resp3),
             isOfOneSlot: flags.contains(.oneSlot),
             isOverDataLimit: flags.contains(.overDataLimit),
+            lacksReplicas: flags.contains(.fewReplicas),
             trackingMark: flags.contains(.reportsReads) ? 0 : nil
         )
         user = name.isEmpty ? nil : Principal(name, credentialVersion: credentialVersion)
@@ -105,6 +112,7 @@ struct ScriptProgram {
         if order.isRESP3 { flags.insert(.resp3) }
         if order.isOfOneSlot { flags.insert(.oneSlot) }
         if order.isOverDataLimit { flags.insert(.overDataLimit) }
+        if order.lacksReplicas { flags.insert(.fewReplicas) }
         if order.trackingMark != nil { flags.insert(.reportsReads) }
         if isBrief { flags.insert(.brief) }
         var bytes: [UInt8] = []

@@ -40,12 +40,10 @@ final class ScriptRunner: ProgramRunner {
     }
 
     private func run(_ program: ScriptProgram, on keys: any ProgramKeys) -> ScriptOutcome {
-        // This connection has no channel. It only translates the script's commands, as the client's own would.
-        let info = ClientInfo(id: 0, remoteAddress: "", localAddress: "", connectedAt: 0, commandCount: 0)
-        let connection = RESPConnection(shared, loop, info)
-        connection.service.begin(as: program.user)
+        let connection = RESPConnection.translator(shared, loop, user: program.user)
         let keys = LeaderKeys(keys, connection.service, program.order)
         let host = ScriptHost(program.order, connection, keys, program.isBrief ? .brief : .full)
+        defer { shared.count(host.tally) }
         return host.run(scripts.engine, seed: .random(in: .min ... .max))
     }
 }

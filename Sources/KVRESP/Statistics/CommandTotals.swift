@@ -4,19 +4,24 @@ import Synchronization
 /// The calls of one command, for INFO commandstats.
 struct CommandTotal: Sendable {
     let name: String
-    var count: UInt64
-    var failed: UInt64
+    var count: Int
+    var failed: Int
+    var rejected: Int
     var microseconds: Double
 }
 
 extension RESPShared {
     /// The calls of each command since the start.
+    ///
+    /// A rejection reaches the metrics only at the end of its turn, so a count can be too low for a moment.
     var commandTotals: [CommandTotal] {
-        zip(table.commands, operations).map { command, metrics in
-            CommandTotal(
+        zip(zip(table.commands, operations), oversight.extraCalls.all).map { row, extra in
+            let (command, metrics) = row
+            return CommandTotal(
                 name: command.name,
-                count: OperationOutcome.allCases.reduce(0) { $0 + metrics.total($1) },
-                failed: metrics.total(.failed) + metrics.total(.unknown),
+                count: max(0, OperationOutcome.allCases.reduce(extra.calls) { $0 + Int(metrics.total($1)) }),
+                failed: max(0, Int(metrics.total(.failed) + metrics.total(.unknown)) + extra.failed),
+                rejected: extra.rejected,
                 microseconds: metrics.latency.read().sum * 1_000_000
             )
         }
@@ -28,16 +33,24 @@ extension RESPShared {
         let baseline = totalsAtReset.withLock { $0 }
         var totals = commandTotals
         for (index, before) in baseline.enumerated() {
-            totals[index].count -= before.count
-            totals[index].failed -= before.failed
+            totals[index].count = max(0, totals[index].count - before.count)
+            totals[index].failed = max(0, totals[index].failed - before.failed)
+            totals[index].rejected -= before.rejected
             totals[index].microseconds -= before.microseconds
         }
         return totals
+    }
+
+    /// Counts the commands of a script.
+    func count(_ tally: CallTally) {
+        oversight.extraCalls.add(tally)
+        for (word, times) in tally.errors where times > 0 { errors.count(word[...], times: times) }
     }
 
     /// CONFIG RESETSTAT.
     func resetStatistics() {
         totalsAtReset.withLock { [totals = commandTotals] in $0 = totals }
         errors.removeAll()
+        oversight.lazyFreeing.resetCount()
     }
 }

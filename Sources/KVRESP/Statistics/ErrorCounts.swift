@@ -22,7 +22,7 @@ final class ErrorCounts: Sendable {
     }
 
     /// Counts an error by its first word.
-    private func count(_ word: ArraySlice<UInt8>) {
+    func count(_ word: ArraySlice<UInt8>, times: UInt64 = 1) {
         // What INFO's readers split at never stands in a name.
         let name = String(
             decoding: word.map { byte in
@@ -33,7 +33,7 @@ final class ErrorCounts: Sendable {
         )
         counts.withLock { counts in
             let isRoom = counts[name] != nil || counts.count < Self.wordsMax
-            counts[isRoom ? name : "other", default: 0] += 1
+            counts[isRoom ? name : "other", default: 0] += times
         }
     }
 

@@ -63,12 +63,21 @@ struct InfoWriter: Sendable {
                     ("used_memory_peak", now.residentBytesPeak),
                 ]
             }
-            let lua = shared.scripts.engine.idleByteCount
+            let (lua, functions) = (
+                UInt64(shared.scripts.engine.idleByteCount), UInt64(shared.scripts.functionEngine.idleByteCount)
+            )
+            let engines = [
+                ("used_memory_lua", lua), ("used_memory_vm_eval", lua), ("used_memory_vm_functions", functions),
+                ("used_memory_vm_total", lua + functions),
+            ]
             let data = [("data_bytes", status.storage.dataBytes), ("maxmemory", shared.oversight.dataLimit.bytesMax)]
-            let sizes = (usage ?? []) + [("used_memory_lua", .init(lua))] + data
+            let sizes = (usage ?? []) + engines + data
             return sizes.map { ($0, String($1)) } + sizes.map { ("\($0)_human", human(bytes: $1)) }
                 + [("number_of_cached_scripts", String(shared.scripts.count))]
-                + [("maxmemory_policy", "noeviction")]
+                + [
+                    ("maxmemory_policy", "noeviction"),
+                    ("lazyfreed_objects", String(shared.oversight.lazyFreeing.freedCount)),
+                ]
         case "persistence":
             return [
                 ("loading", status.isReady ? "0" : "1"), ("rdb_changes_since_last_save", "0"),
@@ -104,12 +113,12 @@ struct InfoWriter: Sendable {
                 ("used_cpu_sys", seconds(usage.systemMicroseconds)), ("used_cpu_user", seconds(usage.userMicroseconds)),
             ]
         case "commandstats":
-            return shared.recentCommandTotals.filter { $0.count > 0 }.map { total in
-                let perCall = total.microseconds / Double(total.count)
+            return shared.recentCommandTotals.filter { $0.count + $0.rejected > 0 }.map { total in
+                let perCall = total.microseconds / Double(max(1, total.count))
                 return (
                     "cmdstat_\(total.name)",
                     "calls=\(total.count),usec=\(Int(total.microseconds)),usec_per_call=\(twoDecimals(perCall)),"
-                        + "rejected_calls=0,failed_calls=\(total.failed)"
+                        + "rejected_calls=\(total.rejected),failed_calls=\(total.failed)"
                 )
             }
         case "errorstats": return shared.errors.all.map { ("errorstat_\($0.word)", "count=\($0.count)") }

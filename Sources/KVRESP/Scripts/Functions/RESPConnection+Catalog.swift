@@ -53,10 +53,12 @@ extension RESPConnection {
     }
 
     /// Replaces the catalog by compare-and-set; `change` runs again if another client was faster.
+    ///
+    /// `next` gets the catalog that was replaced.
     func changeCatalog(
         tries: Int = 0,
         _ change: @escaping @Sendable (KnownCatalog) throws(RESPError) -> FunctionCatalog,
-        _ next: @escaping CatalogCompletion<Void>
+        _ next: @escaping CatalogCompletion<FunctionCatalog>
     ) {
         guard tries < Self.catalogTriesMax else {
             return next(
@@ -67,14 +69,14 @@ extension RESPConnection {
             do throws(RESPError) {
                 let known = try result.get()
                 let catalog = try change(known)
-                if catalog == known.catalog, !known.isDamaged { return next(.success(())) }
+                if catalog == known.catalog, !known.isDamaged { return next(.success(catalog)) }
                 let condition: Condition = known.version == 0 ? .absent : .version(known.version)
                 askAboutCatalog(.write(try catalog.encoded(), condition), next) { [self] reply in
                     guard reply.outcome != .conditionFailed else {
                         return changeCatalog(tries: tries + 1, change, next)
                     }
                     shared.functions.withLock { $0 = KnownCatalog(catalog: catalog, version: reply.version) }
-                    next(.success(()))
+                    next(.success(known.catalog))
                 }
             } catch {
                 next(.failure(error))

@@ -1,5 +1,6 @@
 import KVAccess
 import KVRedisFormat
+import KVScript
 import KVService
 import NIOCore
 import Synchronization
@@ -41,8 +42,10 @@ extension RESPConnection {
                     output.writeBulk($0)
                 }
             }
-        case "stats": showCatalog { catalog, output, isRESP3 in output.writeStatistics(catalog, isRESP3: isRESP3) }
-        default: throw .line("NOTBUSY No scripts in execution right now.")
+        case "stats":
+            let running = try runningFunction()
+            showCatalog { catalog, output, isRESP3 in output.writeStatistics(running, catalog, isRESP3: isRESP3) }
+        default: try killScript(isFunction: true)
         }
     }
 
@@ -54,17 +57,20 @@ extension RESPConnection {
     /// All users share the libraries.
     private func permitChange(_ subcommand: String) throws(RESPError) {
         guard service.isAdministrator else { throw .line("NOPERM only administrators may change libraries") }
+        if lacksReplicas { throw ReplicaMinimum.refusal }
         audit(action: "FUNCTION \(subcommand)")
     }
 
     /// Changes the catalog, and then answers with `name`, or with OK if there is none.
     private func replyAfterChange(
         name: String? = nil,
+        cleanUp: (@Sendable (_ replaced: FunctionCatalog) -> Void)? = nil,
         _ change: @escaping @Sendable (KnownCatalog) throws(RESPError) -> FunctionCatalog
     ) {
         let sequence = beginScript()
         changeCatalog(change) { [self] result in
             if case .failure(let error) = result { return endScript(sequence, .failed) { $0.writeError(error.text) } }
+            if case .success(let replaced) = result { cleanUp?(replaced) }
             endScript(sequence) { output in
                 if let name { output.writeBulk(name) } else { output.writeSimple("OK") }
             }
@@ -78,7 +84,7 @@ extension RESPConnection {
         }
         try permitChange("LOAD")
         if isOverDataLimit { throw dataLimitRefusal() }
-        let library = try FunctionLibrary(Array(arguments[arguments.count - 1]), shared.scripts.engine)
+        let library = try FunctionLibrary(Array(arguments[arguments.count - 1]), shared.scripts.functionEngine)
         let (replaces, acceptsRepeat) = (arguments.count > 3, acceptsRepeatedChanges)
         replyAfterChange(name: library.name) { known throws(RESPError) in
             var catalog = try known.intact()
@@ -110,7 +116,14 @@ extension RESPConnection {
         }
         // Test suites send this before they start, so anybody may flush an empty catalog.
         let refusal = Result { () throws(RESPError) in try permitChange("FLUSH") }
-        replyAfterChange { known throws(RESPError) in
+        let isLazy = arguments.count == 3 && arguments.matches(2, "ASYNC")
+        let free: @Sendable (FunctionCatalog) -> Void = { [shared] replaced in
+            guard isLazy else { return shared.scripts.functionEngine.removeAll() }
+            shared.oversight.lazyFreeing.free {
+                shared.scripts.functionEngine.takeIdleStates() + replaced.libraries.map(\.script)
+            }
+        }
+        replyAfterChange(cleanUp: free) { known throws(RESPError) in
             if known.isDamaged || !known.catalog.libraries.isEmpty { try refusal.get() }
             return FunctionCatalog()
         }
@@ -153,7 +166,7 @@ extension RESPConnection {
         }
         var catalog = FunctionCatalog()
         for source in sources {
-            let library = try FunctionLibrary(source, shared.scripts.engine)
+            let library = try FunctionLibrary(source, shared.scripts.functionEngine)
             guard catalog.library(library.name) == nil else {
                 throw .line("ERR Library \(library.name) already exists")
             }
@@ -222,10 +235,19 @@ extension ByteBuffer {
         library.script.source.withUnsafeBytes { writeBulk($0) }
     }
 
-    fileprivate mutating func writeStatistics(_ catalog: FunctionCatalog, isRESP3: Bool) {
+    fileprivate mutating func writeStatistics(_ running: RunningFunction?, _ catalog: FunctionCatalog, isRESP3: Bool) {
         writeMapHead(2, isRESP3: isRESP3)
         writeBulk("running_script")
-        writeNull(isRESP3: isRESP3)
+        if let running {
+            writeMapHead(3, isRESP3: isRESP3)
+            for word in ["name", running.name, "command"] { writeBulk(word) }
+            writeArrayHead(running.command.count)
+            for word in running.command { word.withUnsafeBytes { writeBulk($0) } }
+            writeBulk("duration_ms")
+            writeNumber(running.milliseconds)
+        } else {
+            writeNull(isRESP3: isRESP3)
+        }
         for name in ["engines", "LUA"] {
             writeBulk(name)
             writeMapHead(name == "LUA" ? 2 : 1, isRESP3: isRESP3)

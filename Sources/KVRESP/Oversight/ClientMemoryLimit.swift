@@ -1,0 +1,123 @@
+import KVTelemetry
+import NIOCore
+import Synchronization
+
+/// The setting `maxmemory-clients`: a limit on the unfinished commands and unread replies of a node's Redis clients.
+///
+/// Above the limit, the clients that hold most are disconnected. The listeners' own limits apply as well.
+final class ClientMemoryLimit: Sendable {
+    static let setting = "maxmemory-clients"
+
+    enum Value: Sendable {
+        /// 0 for no limit.
+        case bytes(UInt64)
+        /// A share of `maxmemory`.
+        case percent(UInt64)
+
+        init(_ text: String) throws(RESPError) {
+            let failure = "ERR CONFIG SET failed (possibly related to argument '\(ClientMemoryLimit.setting)') - "
+            if let bytes = DataLimit.bytes(in: text) {
+                self = .bytes(bytes)
+            } else if text.hasSuffix("%"), let percent = UInt64(text.dropLast()) {
+                guard percent <= 100 else { throw .line(failure + "percentage argument must be less or equal to 100") }
+                self = .percent(percent)
+            } else {
+                throw .line(failure + "argument must be a memory or percent value, such as 100mb, or 0 for no limit")
+            }
+        }
+
+        var isZero: Bool {
+            switch self {
+            case .bytes(let number), .percent(let number): number == 0
+            }
+        }
+
+        func bytes(dataBytesMax: UInt64) -> UInt64 {
+            switch self {
+            case .bytes(let bytes): bytes
+            case .percent(let percent): dataBytesMax / 100 * percent
+            }
+        }
+
+        var text: String {
+            switch self {
+            case .bytes(let bytes): String(bytes)
+            case .percent(let percent): "\(percent)%"
+            }
+        }
+    }
+
+    private struct State {
+        var value = Value.bytes(0)
+        /// The clients that hold any memory; at most all connections.
+        var holders: [ObjectIdentifier: (connection: RESPConnection, bytes: Int)] = [:]
+        var byteCount = 0
+
+        mutating func forget(_ id: ObjectIdentifier) { byteCount -= holders.removeValue(forKey: id)?.bytes ?? 0 }
+    }
+
+    /// As in Redis, lower limits are raised to this, so that a mistake cannot lock all clients out.
+    private static let bytesMin: UInt64 = 128 << 10
+
+    /// Changed only under the lock.
+    private let isSet = Atomic(false)
+    private let state = Mutex(State())
+
+    var isOn: Bool { isSet.load(ordering: .relaxed) }
+    var text: String { state.withLock { $0.value.text } }
+
+    /// Changes the limit; a client counts from the next change of its memory.
+    func set(_ value: Value) {
+        state.withLock { state in
+            if value.isZero { state = State() }
+            state.value = value
+            isSet.store(!value.isZero, ordering: .relaxed)
+        }
+    }
+
+    /// Records a client's memory, and returns the clients that must be disconnected.
+    func charge(_ connection: RESPConnection, _ bytes: Int, dataBytesMax: UInt64) -> [RESPConnection] {
+        state.withLock { state in
+            state.forget(ObjectIdentifier(connection))
+            let limit = state.value.bytes(dataBytesMax: dataBytesMax)
+            guard bytes > 0, limit > 0 else { return [] }
+            state.holders[ObjectIdentifier(connection)] = (connection, bytes)
+            state.byteCount += bytes
+            var evicted: [RESPConnection] = []
+            while state.byteCount > max(limit, Self.bytesMin),
+                let largest = state.holders.max(by: { $0.value.bytes < $1.value.bytes })
+            {
+                evicted.append(largest.value.connection)
+                state.forget(largest.key)
+            }
+            return evicted
+        }
+    }
+}
+
+extension RESPConnection {
+    /// Reports a change of this client's memory to `maxmemory-clients`.
+    @inline(__always)
+    func chargeMemory() {
+        if heldBytes + unreadBytes + chargedBytes > 0 { chargeChangedMemory() }
+    }
+
+    private func chargeChangedMemory() {
+        let (limit, bytes) = (shared.oversight.clientMemory, isClosed || !isEvictable ? 0 : heldBytes + unreadBytes)
+        guard exchange(&chargedBytes, with: bytes) != bytes, limit.isOn else { return }
+        for client in limit.charge(self, bytes, dataBytesMax: shared.oversight.dataLimit.bytesMax) {
+            // Deferred, because a command may be running on this client's input.
+            client.loop.eventLoop.execute { client.evict() }
+        }
+    }
+
+    private func evict() {
+        guard !isClosed else { return }
+        (unreadBytes > heldBytes ? shared.outputOverflows : shared.inputOverflows).add()
+        shared.logger.warning(
+            "client disconnected: it held the most memory when all clients exceeded maxmemory-clients",
+            metadata: .keys([.client: "\(info.id)"])
+        )
+        closeNow()
+    }
+}

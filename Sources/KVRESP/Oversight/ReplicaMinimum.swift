@@ -1,0 +1,71 @@
+import KVService
+import NIOCore
+import Synchronization
+
+/// The setting `min-replicas-to-write`: this node refuses its Redis clients' writes while it reaches too few replicas.
+///
+/// Raft needs only a majority, so this lets an operator demand more. The replicas are counted once a second, and only
+/// while there is a minimum.
+final class ReplicaMinimum: Sendable {
+    static let setting = "min-replicas-to-write"
+    static let interval = TimeAmount.seconds(1)
+    static let refusal = RESPError.line(
+        "NOREPLICAS Not enough good replicas to write. Start the missing nodes, or lower \(setting)."
+    )
+
+    private struct State {
+        var count = 0
+        var timer: RepeatedTask?
+    }
+
+    private let state = Mutex(State())
+    private let restraints: Restraints
+
+    init(_ restraints: Restraints) { self.restraints = restraints }
+
+    /// 0 for no minimum.
+    var count: Int { state.withLock { $0.count } }
+
+    /// The reachable replicas of the group that has fewest; as in Redis, the leader does not count.
+    static func reachableCount(_ status: NodeStatus) -> Int {
+        let reached = Set(status.peers.filter(\.isConnected).map(\.id) + [status.node])
+        let fewest = status.locations.map { $0.nodes.count(where: reached.contains) }.min() ?? reached.count
+        return max(0, fewest - 1)
+    }
+
+    /// Changes the minimum; a new minimum takes effect with the next measurement.
+    func set(_ count: Int, for shared: RESPShared, on loop: any EventLoop) {
+        let timer =
+            count == 0
+            ? nil
+            : loop.scheduleRepeatedTask(initialDelay: Self.interval, delay: Self.interval) { [self] task in
+                if shared.isStopping { task.cancel() } else { shared.service.status { [self] in measure($0) } }
+            }
+        let earlier = state.withLock { state in
+            if count == 0 { restraints.set(.fewReplicas, false) }
+            return exchange(&state, with: State(count: count, timer: timer)).timer
+        }
+        earlier?.cancel()
+    }
+
+    func measure(_ status: NodeStatus) {
+        let reachable = Self.reachableCount(status)
+        state.withLock { restraints.set(.fewReplicas, reachable < $0.count) }
+    }
+}
+
+extension RESPConnection {
+    var lacksReplicas: Bool { shared.oversight.restraints.contains(.fewReplicas) }
+
+    /// Whether a command writes by itself; scripts and transactions are judged by their own commands.
+    func isPlainWrite(_ index: Int) -> Bool {
+        shared.table.entries[index].flags.intersection([.write, .script, .transaction]) == .write
+    }
+
+    /// Whether a script's writes must be refused; throws if its first line has declared that it writes.
+    func lacksReplicas(for script: CachedScript, _ flags: ScriptFlags, isReadOnly: Bool) throws(RESPError) -> Bool {
+        guard lacksReplicas, !isReadOnly, !flags.contains(.noWrites) else { return false }
+        if ScriptHeader.begins(script.source) { throw ReplicaMinimum.refusal }
+        return true
+    }
+}

@@ -1,0 +1,38 @@
+import Synchronization
+
+/// The reasons for which a node holds back or refuses commands, in one word, so that a command needs only one load.
+final class Restraints: Sendable {
+    enum Kind: UInt8 {
+        case pause = 1
+        case busyScript = 2
+        case fewReplicas = 4
+    }
+
+    private let bits = Atomic<UInt8>(0)
+
+    var isAny: Bool { bits.load(ordering: .relaxed) != 0 }
+
+    func contains(_ kind: Kind) -> Bool { bits.load(ordering: .relaxed) & kind.rawValue != 0 }
+
+    /// Call it under the lock of the state that `isOn` reflects.
+    func set(_ kind: Kind, _ isOn: Bool) {
+        if isOn {
+            bits.bitwiseOr(kind.rawValue, ordering: .relaxed)
+        } else {
+            bits.bitwiseAnd(~kind.rawValue, ordering: .relaxed)
+        }
+    }
+}
+
+extension RESPConnection {
+    /// Applies the restraints to a command.
+    /// - Returns: true if it was refused, false if it must wait, and nil if it may run.
+    @inline(never)
+    func restrain(_ index: Int, _ arguments: Arguments) -> Bool? {
+        if isRefusedAsBusy(index, arguments) { return true }
+        if shared.oversight.pause.isOn, isHeldByPause(index, arguments) { return false }
+        guard lacksReplicas, isPlainWrite(index) else { return nil }
+        reject(index, ReplicaMinimum.refusal.text)
+        return true
+    }
+}
