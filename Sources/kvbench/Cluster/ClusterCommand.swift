@@ -13,6 +13,9 @@ struct ClusterCommand: ParsableCommand {
             """
     )
 
+    /// The defaults of the options that a YCSB workload replaces.
+    private static let defaults = (mix: "put=50,get=50", keySize: 16, distribution: "uniform", valueSize: "256")
+
     @Option(help: "Spread the connections over these nodes: HOST:PORT,HOST:PORT,...")
     var endpoints = "127.0.0.1:6401,127.0.0.1:6402,127.0.0.1:6403"
     @Option(help: "Open this many connections in total.")
@@ -30,18 +33,20 @@ struct ClusterCommand: ParsableCommand {
     @Option(help: "Run the load for this many seconds before measuring.")
     var warmup = 1.0
     @Option(help: "Mix operations with these weights: put=N,get=N,delete=N.")
-    var mix = "put=50,get=50"
+    var mix = Self.defaults.mix
+    @Option(help: "Run this YCSB core workload, a to f, on --keys records of 1,000 bytes. Load them with --fill.")
+    var workload: String?
     @Option(help: "Use this many distinct keys.")
     var keys: UInt64 = 100_000
     @Option(help: "Set the key size in bytes.")
-    var keySize = 16
+    var keySize = Self.defaults.keySize
     @Option(
         help:
             "Choose keys with this distribution: \(KeyChooser.Order.allCases.map(\.rawValue).joined(separator: ", "))."
     )
-    var distribution = "uniform"
+    var distribution = Self.defaults.distribution
     @Option(help: "Set the value size in bytes: N, or MIN-MAX for uniformly random sizes.")
-    var valueSize = "256"
+    var valueSize = Self.defaults.valueSize
     @Option(help: "Set the random seed.")
     var seed: UInt64 = 1
     @Option(help: "Fail a request and close its connection after this many seconds without a reply.")
@@ -70,6 +75,16 @@ struct ClusterCommand: ParsableCommand {
         guard KeyChooser.Order(rawValue: distribution) != nil else {
             throw ValidationError("unknown distribution '\(distribution)'; see --help for the list")
         }
+        if let workload {
+            guard YCSBWorkload(name: workload) != nil else {
+                throw ValidationError("unknown workload '\(workload)'; expected a letter from a to f")
+            }
+            guard (mix, keySize, distribution, valueSize) == Self.defaults else {
+                throw ValidationError(
+                    "--workload defines the operations and records; remove --mix, --distribution, --key-size and --value-size"
+                )
+            }
+        }
         do {
             _ = try OperationMix(mix)
             _ = try sizes()
@@ -82,10 +97,14 @@ struct ClusterCommand: ParsableCommand {
         do {
             let settings = try settings()
             if fill { try fillKeys(settings) }
-            let (tally, cpu, wall) = try LoadRun.run(settings)
-            let report = LoadReport(settings, tally, cpuSeconds: cpu, wallSeconds: wall)
+            let records = settings.workload.map { _ in RecordCounter(count: keys) }
+            let (tally, cpu, wall) =
+                try records.map { try LoadRun.run(settings, workload: settings.workload, records: $0) }
+                ?? LoadRun.run(settings)
+            var report = LoadReport(settings, tally, cpuSeconds: cpu, wallSeconds: wall)
+            report.records = records?.count
             try show(report, json: json)
-            if let histograms { try write(tally, to: histograms) }
+            if let histograms { try write(tally, names: settings.kindNames, to: histograms) }
             guard report.operations > 0 else { throw BenchmarkError("no request succeeded") }
             if let failedMax, report.failed > failedMax {
                 throw BenchmarkError("\(report.failed) requests failed; --failed-max allows \(failedMax)")
@@ -102,7 +121,9 @@ struct ClusterCommand: ParsableCommand {
         filling.mix = try OperationMix("put=1")
         filling.keys.order = .sequential
         filling.pipeline = max(settings.pipeline, 16)
-        let (tally, _, _) = try LoadRun.run(filling)
+        let (tally, _, _) =
+            try settings.workload == nil
+            ? LoadRun.run(filling) : LoadRun.run(filling, workload: nil, records: RecordCounter(count: 0))
         guard tally.failures.isEmpty else { throw BenchmarkError("--fill could not write the keys: \(tally.failures)") }
     }
 
@@ -125,7 +146,8 @@ struct ClusterCommand: ParsableCommand {
             ),
             valueBytes: try sizes(),
             seed: seed,
-            timeoutSeconds: timeout
+            timeoutSeconds: timeout,
+            workload: workload.flatMap { YCSBWorkload(name: $0) }
         )
     }
 
@@ -137,12 +159,12 @@ struct ClusterCommand: ParsableCommand {
         return low...high
     }
 
-    private func write(_ tally: LoadTally, to folder: String) throws {
+    private func write(_ tally: LoadTally, names: [String], to folder: String) throws {
         try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
-        for (kind, counted) in zip(OperationMix.Kind.allCases, tally.kinds) where counted.operations > 0 {
+        for (name, counted) in zip(names, tally.kinds) where counted.operations > 0 {
             var text = ""
             counted.latencies.outputPercentileDistribution(to: &text, outputValueUnitScalingRatio: 1_000_000)
-            try Data(text.utf8).write(to: URL(filePath: "\(folder)/\(kind.name).hgrm"))
+            try Data(text.utf8).write(to: URL(filePath: "\(folder)/\(name).hgrm"))
         }
     }
 }

@@ -43,7 +43,7 @@ struct KeyChooser {
             return next % settings.count
         case .zipfian:
             // The ranks are scattered, or the hot keys would all stand in one place.
-            return mixed(zipf?.rank(Double(random >> 11) * 0x1p-53) ?? 0) % settings.count
+            return mixed(zipf?.rank(random: random) ?? 0) % settings.count
         }
     }
 
@@ -72,28 +72,46 @@ func decimalDigits(_ number: UInt64) -> Int {
 
 /// Ranks that follow Zipf's law, by the method of Gray et al., "Quickly generating billion-record synthetic databases" (1994).
 struct Zipf {
-    private let count: Double
-    private let theta = 0.99
-    private let alpha: Double
-    private let zeta: Double
-    private let eta: Double
+    private static let theta = 0.99
+    private var count: UInt64
+    /// The sum of the weights of all ranks.
+    private var zeta: Double
+    private var eta = 0.0
 
     init(count: UInt64) {
-        self.count = Double(count)
-        var sum = 0.0
-        for rank in 1...max(count, 1) { sum += 1 / pow(Double(rank), theta) }
-        zeta = sum
-        alpha = 1 / (1 - theta)
-        let two = 1 + 1 / pow(2, theta)
-        eta = (1 - pow(2 / Double(count), 1 - theta)) / (1 - two / zeta)
+        self.init(count: 1, zeta: 1)
+        grow(to: count)
     }
+
+    /// For a count whose `zeta` would take too long to add up.
+    init(count: UInt64, zeta: Double) {
+        self.count = count
+        self.zeta = zeta
+        updateEta()
+    }
+
+    /// Adds ranks, in time proportional to their number.
+    mutating func grow(to newCount: UInt64) {
+        guard newCount > count else { return }
+        for rank in (count + 1)...newCount { zeta += 1 / pow(Double(rank), Self.theta) }
+        count = newCount
+        updateEta()
+    }
+
+    private mutating func updateEta() {
+        let two = 1 + 1 / pow(2, Self.theta)
+        eta = (1 - pow(2 / Double(count), 1 - Self.theta)) / (1 - two / zeta)
+    }
+
+    func rank(random: UInt64) -> UInt64 { rank(Double(random >> 11) * 0x1p-53) }
 
     /// The rank for a number from 0 up to 1; 0 is the most frequent.
     func rank(_ uniform: Double) -> UInt64 {
         let scaled = uniform * zeta
         if scaled < 1 { return 0 }
-        if scaled < 1 + pow(0.5, theta) { return 1 }
-        return UInt64(max(0, min(count - 1, count * pow(eta * uniform - eta + 1, alpha))))
+        if scaled < 1 + pow(0.5, Self.theta) { return 1 }
+        let share = pow(eta * uniform - eta + 1, 1 / (1 - Self.theta))
+        return UInt64(max(0, min(Double(count - 1), Double(count) * share)))
     }
 }
 

@@ -60,8 +60,15 @@ struct LoadReport: Codable {
     var timeline: [Second]
     /// How much of its threads' time the generator itself worked; near 1, it is the bottleneck.
     var clientBusy: Double
+    /// The letter of the YCSB workload, if one ran.
+    var workload: String?
+    /// The number of YCSB records after the run.
+    ///
+    /// A further run takes it as `--keys`.
+    var records: UInt64?
 
     init(_ settings: LoadSettings, _ tally: LoadTally, cpuSeconds: Double, wallSeconds: Double) {
+        workload = settings.workload?.rawValue
         loop = settings.rate == nil ? "closed" : "open"
         endpoints = settings.endpoints.map(\.name)
         threads = settings.threads
@@ -75,9 +82,9 @@ struct LoadReport: Codable {
         failures = tally.failures
         failed = tally.failures.values.reduce(0, +)
         unsent = tally.unsent
-        kinds = zip(OperationMix.Kind.allCases, tally.kinds).filter { $0.1.operations > 0 }.map { kind, counted in
+        kinds = zip(settings.kindNames, tally.kinds).filter { $0.1.operations > 0 }.map { name, counted in
             Kind(
-                kind: kind.name,
+                kind: name,
                 operations: counted.operations,
                 absent: counted.absent,
                 latencyMicroseconds: Latency(counted.latencies)
@@ -100,6 +107,9 @@ struct LoadReport: Codable {
     /// A few lines for people.
     var text: String {
         var lines: [String] = []
+        if let workload, let records {
+            lines.append("YCSB workload \(workload.uppercased()); \(records) records at the end")
+        }
         let asked = rateAsked.map { " at \(fixed($0, 0)) requests a second" } ?? ""
         lines.append(
             "\(loop) loop\(asked): \(connections) connections, \(pipeline) requests each, \(threads) threads, "
@@ -113,14 +123,18 @@ struct LoadReport: Codable {
             lines.append("\(unsent) scheduled requests were not sent: the cluster cannot keep up with --rate")
         }
         for (code, count) in failures.sorted(by: { $0.key < $1.key }) { lines.append("  failed: \(code) \(count)") }
-        lines.append("latency, ms      count      mean       p50       p90       p99     p99.9    p99.99       max")
+        let width = kinds.reduce(8) { max($0, $1.kind.count) }
+        lines.append(
+            filled("latency, ms", width + 9)
+                + "count      mean       p50       p90       p99     p99.9    p99.99       max"
+        )
         for kind in kinds {
             let latency = kind.latencyMicroseconds
             let figures = [
                 latency.mean, latency.p50, latency.p90, latency.p99, latency.p999, latency.p9999, latency.max,
             ]
             lines.append(
-                filled(kind.kind, 8) + padded("\(kind.operations)", 14)
+                filled(kind.kind, width) + padded("\(kind.operations)", 14)
                     + figures.map { padded(fixed($0 / 1_000, 3), 10) }.joined()
                     + (kind.absent > 0 ? "  (\(kind.absent) found nothing)" : "")
             )

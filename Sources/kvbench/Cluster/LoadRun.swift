@@ -3,13 +3,30 @@ import KVPosix
 
 /// Puts a load on a cluster and waits for its end.
 enum LoadRun {
-    /// Runs one thread for each source of `settings` and adds up what they counted.
-    static func run(_ settings: LoadSettings) throws -> (LoadTally, cpuSeconds: Double, wallSeconds: Double) {
+    typealias Outcome = (tally: LoadTally, cpuSeconds: Double, wallSeconds: Double)
+
+    /// Runs the mix of puts, gets and deletes.
+    static func run(_ settings: LoadSettings) throws -> Outcome {
+        try run(settings) { LoadSource(settings, thread: $0, begin: $1) }
+    }
+
+    /// Runs a YCSB workload.
+    ///
+    /// Without a workload, it only inserts records.
+    static func run(_ settings: LoadSettings, workload: YCSBWorkload?, records: RecordCounter) throws -> Outcome {
+        try run(settings) { YCSBSource(settings, workload: workload, records: records, thread: $0, begin: $1) }
+    }
+
+    /// Runs one source on each thread, and adds up what they counted.
+    private static func run<Source: MeteredSource & SendableMetatype>(
+        _ settings: LoadSettings,
+        makeSource: (_ thread: Int, _ begin: UInt64) -> Source
+    ) throws -> Outcome {
         // Connections are made and threads started before the first request is due.
         let begin = nowNanoseconds() + 20_000_000
         let before = (ProcessUsage(), nowNanoseconds())
-        let sources = (0..<settings.threads).map { LoadSource(settings, thread: $0, begin: begin) }
-        var loops: [Running] = []
+        let sources = (0..<settings.threads).map { makeSource($0, begin) }
+        var loops: [Running<Source>] = []
         for (index, source) in sources.enumerated() {
             let share =
                 settings.connections / settings.threads + (index < settings.connections % settings.threads ? 1 : 0)
@@ -27,16 +44,16 @@ enum LoadRun {
             )
         }
         runThreads(loops.map { running in { running.loop.run() } })
-        var total = LoadTally()
-        for source in sources { total.add(source.tally) }
+        var total = LoadTally(kindCount: settings.kindNames.count)
+        for source in sources { total.add(source.meter.tally) }
         let after = (ProcessUsage(), nowNanoseconds())
         return (total, after.0.cpuSeconds - before.0.cpuSeconds, Double(after.1 - before.1) / 1e9)
     }
 
     /// A loop on its way to its thread.
     // SENDABLE: made by one thread, then used by another only.
-    private struct Running: @unchecked Sendable {
-        let loop: RequestLoop<LoadSource>
+    private struct Running<Source: RequestSource>: @unchecked Sendable {
+        let loop: RequestLoop<Source>
     }
 }
 

@@ -18,6 +18,15 @@ struct LoadSettings: Sendable {
     var valueBytes: ClosedRange<Int>
     var seed: UInt64
     var timeoutSeconds: Double
+    /// If set, it replaces `mix`, `valueBytes`, and the order and size of the keys.
+    var workload: YCSBWorkload?
+
+    /// The kinds of operation that are counted separately.
+    var kindNames: [String] {
+        workload == nil ? OperationMix.Kind.allCases.map(\.name) : YCSBWorkload.Operation.allCases.map(\.name)
+    }
+
+    func random(thread: Int) -> SplitMix { SplitMix(seed: seed &+ UInt64(thread) &* 0x5851_f42d_4c95_7f2d) }
 }
 
 /// How often each kind of request is drawn, in parts of the sum.

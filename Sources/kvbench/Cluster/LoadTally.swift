@@ -23,7 +23,8 @@ struct LoadTally {
         )
     }
 
-    var kinds: [PerKind] = OperationMix.Kind.allCases.map { _ in PerKind() }
+    /// In the order of the settings' `kindNames`.
+    var kinds: [PerKind]
     /// By the second in which the request was due.
     var seconds: [PerSecond] = []
     /// Answered with an error, by its code; or not answered.
@@ -35,11 +36,12 @@ struct LoadTally {
 
     private static let secondsMax = 3_600
 
-    mutating func succeeded(_ kind: OperationMix.Kind, isAbsent: Bool, second: Int, nanoseconds: UInt64) {
-        let index = Int(kind.rawValue)
-        kinds[index].operations &+= 1
-        if isAbsent { kinds[index].absent &+= 1 }
-        kinds[index].latencies.record(nanoseconds)
+    init(kindCount: Int) { kinds = (0..<kindCount).map { _ in PerKind() } }
+
+    mutating func succeeded(_ kind: Int, isAbsent: Bool, second: Int, nanoseconds: UInt64) {
+        kinds[kind].operations &+= 1
+        if isAbsent { kinds[kind].absent &+= 1 }
+        kinds[kind].latencies.record(nanoseconds)
         withSecond(second) {
             $0.operations &+= 1
             $0.latencies.record(nanoseconds)

@@ -136,10 +136,18 @@ final class RequestLoop<Source: RequestSource> {
             case .incomplete: break scanning
             case .malformed: return drop(connection, .malformed, now)
             case .reply(let reply, let length):
-                guard let request = connection.pop() else { return drop(connection, .malformed, now) }
-                pendingCount -= 1
+                guard let request = connection.oldest else { return drop(connection, .malformed, now) }
                 taken += length
-                source.completed(request, reply, now: now)
+                switch source.advance(request, reply, into: connection.output) {
+                case .awaitsReply: break
+                case .continued:
+                    _ = connection.pop()
+                    connection.push(IssuedRequest(tag: request.tag, due: request.due, sent: now))
+                case .finished:
+                    _ = connection.pop()
+                    pendingCount -= 1
+                    source.completed(request, reply, now: now)
+                }
             }
         }
         connection.input.consume(taken)

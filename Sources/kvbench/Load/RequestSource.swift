@@ -16,6 +16,26 @@ enum RequestFailure {
     case timedOut
     /// What came is no reply.
     case malformed
+
+    /// The name under which reports count it.
+    var code: String {
+        switch self {
+        case .connectionLost: "connection lost"
+        case .timedOut: "timed out"
+        case .malformed: "malformed reply"
+        }
+    }
+}
+
+/// The state of a request after one of its replies.
+///
+/// A request can consist of several commands.
+enum RequestProgress {
+    case finished
+    /// The next reply on the connection also belongs to this request.
+    case awaitsReply
+    /// The source wrote further commands. Their replies follow those of the other requests in flight.
+    case continued
 }
 
 /// Where a loop's requests come from and its replies go; used on the loop's thread only.
@@ -26,8 +46,18 @@ protocol RequestSource: AnyObject {
     func nextDue(_ now: UInt64) -> UInt64?
     /// Writes that request.
     func issue(into queue: ByteQueue, due: UInt64) -> UInt64
-    /// The reply came.
+    /// Takes each reply, and may write further commands of the same request.
+    func advance(_ request: IssuedRequest, _ reply: ScannedReply, into queue: ByteQueue) -> RequestProgress
+    /// The last reply came.
     func completed(_ request: IssuedRequest, _ reply: ScannedReply, now: UInt64)
     /// No reply will come.
     func failed(_ request: IssuedRequest, _ failure: RequestFailure, now: UInt64)
+}
+
+extension RequestSource {
+    /// By default, a request is one command.
+    @inline(__always)
+    func advance(_ request: IssuedRequest, _ reply: ScannedReply, into queue: ByteQueue) -> RequestProgress {
+        .finished
+    }
 }

@@ -1,0 +1,36 @@
+import Synchronization
+
+/// Numbers the inserts of all threads, and knows which records can be read.
+final class RecordCounter: Sendable {
+    private let next: Atomic<UInt64>
+    /// Changed only while `finishedEarly` is locked.
+    private let firstUnfinished: Atomic<UInt64>
+    /// Inserts that finished before an earlier one.
+    ///
+    /// The timeout of that earlier insert bounds their number.
+    private let finishedEarly = Mutex<Set<UInt64>>([])
+
+    /// A counter for a store that holds the records below `count`.
+    init(count: UInt64) {
+        next = Atomic(count)
+        firstUnfinished = Atomic(count)
+    }
+
+    /// The inserts of all records below this number have finished.
+    var count: UInt64 { firstUnfinished.load(ordering: .relaxed) }
+
+    /// Returns the number of the new record.
+    func beginInsert() -> UInt64 { next.add(1, ordering: .relaxed).oldValue }
+
+    /// As in YCSB, a failed insert also finishes.
+    ///
+    /// Otherwise it would hide all later records.
+    func finishInsert(_ record: UInt64) {
+        finishedEarly.withLock { finished in
+            finished.insert(record)
+            var first = count
+            while finished.remove(first) != nil { first += 1 }
+            firstUnfinished.store(first, ordering: .relaxed)
+        }
+    }
+}
