@@ -9,7 +9,7 @@ TEST_PRODUCTS = kvPackageTests $(PRODUCTS) kvcrash kvchaos kvquickstart kvwatche
 .DEFAULT_GOAL := help
 # Builds would wait for each other's lock, and tests would disturb each other.
 .NOTPARALLEL:
-.PHONY: dist check-deploy help run run-single run-sharded test test-units test-computing test-programs check build build-run build-debug demo clean setup
+.PHONY: bench dist check-deploy help run run-single run-sharded test test-units test-computing test-programs check build build-run build-debug demo clean setup
 
 help:
 	@echo 'make run            Build and run three nodes on this machine. Ctrl-C stops them; the data stays.'
@@ -19,6 +19,7 @@ help:
 	@echo 'make test M=KVLog   Run the tests of one module. F=REGEX selects tests by name.'
 	@echo 'make check          Check the format of Swift files, and that generated code is up to date.'
 	@echo 'make demo           Import a real data set while the leader is killed, and verify every record.'
+	@echo 'make bench          Compare with Redis and etcd for ten minutes, and write build/bench.html. ARGS=--quick is shorter.'
 	@echo 'make build          Build all five programs, optimized, in .build/release.'
 	@echo 'make build M=KVLog  Compile one module, in the debug build.'
 	@echo 'make dist           Pack the programs into a tarball for machines without Swift.'
@@ -95,6 +96,11 @@ check:
 
 demo: build-run
 	@exec scripts/demo
+
+bench:
+	@scripts/setup redis-server redis-tools etcd-server
+	@$(if $(KV_BUILT),,scripts/build-release kvnode kvbench)
+	@exec scripts/bench $(ARGS)
 
 dist: setup
 	@exec scripts/dist

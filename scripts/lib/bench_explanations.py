@@ -1,0 +1,24 @@
+"""The explanation that scripts/bench prints for each goal that is missed."""
+
+PAGE = "docs/performance.md"
+
+# The goals · a heading of the page · the explanation.
+EXPLANATIONS = [
+    (["redis/set-64", "redis/set-256", "redis/set-pipelined", "etcd/put"], "Writes",
+     "Three nodes log, sync and apply each write, and they share the processors and the disk with the load generator."),
+    (["redis/get-64", "redis/get-pipelined", "etcd/get"], "Reads",
+     "The leader confirms with a majority that it still leads before it answers a batch of reads."),
+    (["redis/set-single", "redis/get-single"], "One connection",
+     "A lone request waits for a round trip to a follower, and a write also waits for a sync."),
+    (["large/get", "large/set"], "Large data sets",
+     "The data is larger than the block cache, so reads decompress blocks and writes cause compactions."),
+    (["spread/set", "spread/get"], "Requests at a follower",
+     "A follower forwards each write to the leader, and asks the leader before it answers a batch of reads."),
+    (["large/memory"], "Memory",
+     "Memtables, the block cache, and the indexes and filters of the tables take most of the memory."),
+]
+
+
+def explanation(goal):
+    """The heading and the text for a goal."""
+    return next((heading, text) for goals, heading, text in EXPLANATIONS if goal in goals)
