@@ -23,7 +23,7 @@ USER = [
     ("decompression", r"^libzstd| (ZSTD|HUF|FSE)_"),
     ("flush and compaction", r"^KVStorage .*(Compaction|SSTableBuilder|SSTableWriting|BlockPipeline)"),
     ("reading blocks", r"^KVStorage .*(SSTable|Block|Bloom|IndexFences|ReadScratch)"),
-    ("looking up keys", r"^KVStorage .*(ReadView|Tablet\.(get|read|look))|^KVReplication .*(ShardReader|ShardView|DiskAnswer)"),
+    ("looking up keys", r"^KVStorage .*(ReadView|Tablet\.(get|read|look))|^KVReplication .*(ShardReader|ShardView|DiskAnswer|ReadLookups)"),
     ("applying", r"^KVCollections |^KVReplication .*(ShardStateMachine|ShardGroupMachine|[Aa]ppl(y|ier))"),
     ("log", r"^KVLog |^KVReplication .*(NodeLog|LogLane|GroupLogIndex|LogDurability)"),
     ("peer transport", r"^KVPeer |^KVReplication .*Outbox"),
