@@ -266,6 +266,17 @@ let modules: [Module] = [
         ["KVBase", "KVEnvironment", "KVPosix", "KVStandalone", "KVStorage"],
         in: "Tests/kvcrash"
     ),
+    // The hot paths in one thread, for scripts/bench-guard. CI builds it optimized, so each library costs minutes.
+    Module(
+        "kvguard",
+        .executable,
+        [
+            "CCallgrind", "KVBase", "KVEnvironment", "KVNode", "KVRESP", "KVReplication", "KVService", "KVSimulation",
+            "KVTelemetry", "Logging", "NIOCore",
+        ],
+        in: "Tests/kvguard"
+    ),
+    Module("CCallgrind", .c, in: "Tests/CCallgrind"),
     Module(
         "kvsim",
         .executable,

@@ -1,0 +1,73 @@
+import NIOCore
+
+/// Connections to one node that send in rounds: all of them send in one turn, and then all wait for their replies.
+///
+/// Requests and replies are encoded beforehand, so that a round costs little besides the nodes' work.
+// SENDABLE: the program has one thread.
+final class Clients: @unchecked Sendable {
+    /// What one connection sends in one round, and what must come back.
+    private struct Burst {
+        var requests = ByteBuffer()
+        var replies = ByteBuffer()
+    }
+
+    private final class Planted {}
+
+    /// Whether each operation makes one needless allocation, which the guard must notice.
+    var plantsAllocations = false
+
+    private let home: VirtualThread
+    private let channels: [CheckingChannel]
+    private let pipeline: Int
+    private var bursts: [Burst] = []
+    private var waitingCount = 0
+    private var planted: Planted?
+
+    init(of host: GuardedCluster.Host, connections: Int, pipeline: Int) throws {
+        self.pipeline = pipeline
+        home = host.home
+        channels = (0..<connections).map { _ in CheckingChannel(on: host.loop) }
+        for channel in channels {
+            channel.onAnswered = { [self] in waitingCount -= 1 }
+            try host.server.adopt(channel)
+            channel.pipeline.syncOperations.fireChannelActive()
+        }
+    }
+
+    /// Sets what `finish` sends.
+    func prepare(_ exchanges: [Exchange]) {
+        precondition(exchanges.count.isMultiple(of: channels.count * pipeline), "the last round would be incomplete")
+        bursts = stride(from: 0, to: exchanges.count, by: pipeline).map { start in
+            var burst = Burst()
+            for exchange in exchanges[start..<start + pipeline] {
+                burst.requests.writeBytes(exchange.request)
+                burst.replies.writeBytes(exchange.reply)
+            }
+            return burst
+        }
+    }
+
+    /// Runs all prepared rounds.
+    /// - Throws: `GuardError` if a reply is wrong or missing.
+    func finish() throws {
+        for first in stride(from: 0, to: bursts.count, by: channels.count) {
+            waitingCount = channels.count
+            home.execute { [self] in send(from: first) }
+            let isAnswered = home.time.run { waitingCount == 0 }
+            for channel in channels {
+                if let problem = channel.problem { throw GuardError(problem) }
+            }
+            guard isAnswered else { throw GuardError("\(waitingCount) connections got no complete reply") }
+        }
+    }
+
+    private func send(from first: Int) {
+        for (index, channel) in zip(first..., channels) {
+            channel.send(bursts[index].requests, expecting: bursts[index].replies)
+            if plantsAllocations { for _ in 0..<pipeline { plantAllocation() } }
+        }
+    }
+
+    @inline(never)
+    private func plantAllocation() { planted = Planted() }
+}
