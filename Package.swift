@@ -441,6 +441,12 @@ let computing: Set<String> = [
 /// These modules are on no hot path, so they are optimized for size.
 let small: Set<String> = ["kvctl", "KVBackup", "KVConfiguration"]
 
+/// Release builds may inline and specialize all code of these modules in the modules that import them.
+///
+/// Other modes leave out most `package` declarations. The libraries cannot use this mode: the compiler fails on their
+/// hidden C modules.
+let inlined: Set<String> = ["KVBase", "KVStorage", "KVRaft", "KVService", "KVCollections", "KVTelemetry"]
+
 func swiftSettings(of module: Module) -> [SwiftSetting] {
     var settings: [SwiftSetting] = [
         .enableUpcomingFeature("ExistentialAny"), .enableUpcomingFeature("InternalImportsByDefault"),
@@ -449,6 +455,8 @@ func swiftSettings(of module: Module) -> [SwiftSetting] {
     settings.insert(.treatAllWarnings(as: .error), at: 0)
     // scripts/build-release gives the reason.
     settings.append(.unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release)))
+    let inlining = inlined.contains(module.name) ? "-enable-cmo-everything" : "-cross-module-optimization"
+    settings.append(.unsafeFlags([inlining], .when(configuration: .release)))
     if fuzzes { settings.append(.unsafeFlags(["-sanitize=fuzzer,address"])) }
     if computing.contains(module.name) {
         settings.append(.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug)))
@@ -456,6 +464,11 @@ func swiftSettings(of module: Module) -> [SwiftSetting] {
     if small.contains(module.name) { settings.append(.unsafeFlags(["-Osize"], .when(configuration: .release))) }
     return settings
 }
+
+/// In that mode, several modules export the same specializations of the standard library. Any copy will do.
+let linkerSettings: [LinkerSetting] = [
+    .unsafeFlags(["-Xlinker", "--allow-multiple-definition"], .when(configuration: .release))
+]
 
 // MARK: The package
 
@@ -477,7 +490,14 @@ let targets: [Target] = (modules + extras).filter { needed.contains($0.name) }.m
             cSettings: fuzzes && name == "CLua" ? [.unsafeFlags(["-fsanitize=fuzzer-no-link"])] : nil
         )
     case .library: .target(name: name, dependencies: imports, path: path, swiftSettings: settings)
-    case .executable: .executableTarget(name: name, dependencies: imports, path: path, swiftSettings: settings)
+    case .executable:
+        .executableTarget(
+            name: name,
+            dependencies: imports,
+            path: path,
+            swiftSettings: settings,
+            linkerSettings: linkerSettings
+        )
     case .test: .testTarget(name: name, dependencies: imports, path: path, swiftSettings: settings)
     }
 }
