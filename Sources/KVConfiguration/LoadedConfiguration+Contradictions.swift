@@ -187,13 +187,27 @@ extension LoadedConfiguration {
             "\(formatBytes(configuration.log.retainedMax)) is less than the log normally retains; expected at least log.retain.bytes, "
                 + formatBytes(configuration.log.retainBytes)
         )
-        require(
-            storage.blockCacheBytes < storage.memoryBudgetBytes,
-            "storage.block_cache_bytes",
-            "storage.memory_budget",
-            "\(formatBytes(storage.blockCacheBytes)) uses all of storage.memory_budget; expected less than "
-                + formatBytes(storage.memoryBudgetBytes)
-        )
+        if let cache = storage.blockCacheBytes, let budget = storage.memoryBudgetBytes {
+            require(
+                cache < budget,
+                "storage.block_cache_bytes",
+                "storage.memory_budget",
+                "\(formatBytes(cache)) uses all of storage.memory_budget; expected less than \(formatBytes(budget))"
+            )
+        }
+        if let limit = configuration.memoryLimitBytes,
+            let claimed = storage.memoryBudgetBytes ?? storage.blockCacheBytes
+        {
+            let path = storage.memoryBudgetBytes == nil ? "storage.block_cache_bytes" : "storage.memory_budget"
+            let needed = MemoryPlan.limitBytes(holding: claimed)
+            require(
+                limit >= needed,
+                "memory.limit",
+                path,
+                "\(formatBytes(limit)) is too small for \(path), \(formatBytes(claimed)); expected at least "
+                    + "\(formatBytes(needed)), or remove \(path)"
+            )
+        }
         require(
             storage.levelZeroCompactAt < storage.levelZeroSlowAt,
             "storage.l0.slow_at",

@@ -186,9 +186,9 @@ package struct NodeConfiguration: Sendable, Equatable {
         /// The value of `storage.memtable_bytes`.
         package var memtableBytes = 0
         /// The value of `storage.memory_budget`.
-        package var memoryBudgetBytes = 0
+        package var memoryBudgetBytes: Int?
         /// The value of `storage.block_cache_bytes`.
-        package var blockCacheBytes = 0
+        package var blockCacheBytes: Int?
         /// The value of `storage.compression`.
         package var compression = Compression.none
         /// The value of `storage.l0.compact_at`.
@@ -237,6 +237,8 @@ package struct NodeConfiguration: Sendable, Equatable {
     package struct Threads: Sendable, Equatable {
         /// The value of `threads.loops`; 0 lets the node choose.
         package var loops = 0
+        /// The value of `threads.group_loops`; 0 lets the node choose.
+        package var groupLoops = 0
     }
     /// The settings under `logging`.
     package struct Logging: Sendable, Equatable {
@@ -298,6 +300,8 @@ package struct NodeConfiguration: Sendable, Equatable {
     package var raft = Raft()
     /// The settings under `log`.
     package var log = Log()
+    /// The value of `memory.limit`; nil for a share of the machine's memory.
+    package var memoryLimitBytes: Int?
     /// The settings under `storage`.
     package var storage = Storage()
     /// The settings under `limits`.

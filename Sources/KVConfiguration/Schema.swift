@@ -34,10 +34,11 @@ enum Schema {
         ("auth", "Authentication. See 'kvctl user' and docs/operations/security.md."),
         ("raft", "Consensus."),
         ("log", "The log that all groups of this node share."),
+        ("memory", "The memory of this node: docs/operations/sizing.md."),
         ("storage", "The storage engine; memory is shared by all tablets of this node."),
         ("limits", "Limits on clients and their requests."),
         ("request", "Request timeouts."),
-        ("threads", "Threads that serve clients."),
+        ("threads", "Threads that serve clients and groups."),
         ("logging", "Log messages, written to standard error."),
         ("metrics", "Metrics and health checks."),
         ("alarms", "Thresholds for resource alarms. Alarms clear automatically."),
@@ -251,6 +252,14 @@ enum Schema {
     ]
 
     private static let storage: [Setting] = [
+        .optionalBytes(
+            "memory.limit",
+            \.memoryLimitBytes,
+            "Half of the memory of the machine or the container, with a small block cache.",
+            MemoryPlan.limitBytesMin...1 << 44,
+            "The memory that caches, memtables and buffers share. If it is set, the block cache may use all that "
+                + "the others leave free. Leave room for the operating system's page cache."
+        ),
         .bytes(
             "storage.memtable_bytes",
             \.storage.memtableBytes,
@@ -259,19 +268,19 @@ enum Schema {
             "The size at which a tablet's memtable is flushed to disk. The first flush after startup comes "
                 + "earlier, so that tablets do not all flush together."
         ),
-        .bytes(
+        .optionalBytes(
             "storage.memory_budget",
             \.storage.memoryBudgetBytes,
-            "768MiB",
+            "It follows from memory.limit.",
             8 << 20...1 << 44,
             "The total memory for all memtables and the block cache. If it is exceeded, the largest memtables are flushed."
         ),
-        .bytes(
+        .optionalBytes(
             "storage.block_cache_bytes",
             \.storage.blockCacheBytes,
-            "256MiB",
+            "It follows from memory.limit, or is 256MiB within storage.memory_budget.",
             1 << 20...1 << 44,
-            "The size of the block cache. Less than storage.memory_budget."
+            "The greatest size of the block cache. Less than storage.memory_budget."
         ),
         .choice(
             "storage.compression",
@@ -369,6 +378,14 @@ enum Schema {
             "0",
             0...256,
             "The number of threads that serve clients. 0 means half the number of processors, but at least one."
+        ),
+        .count(
+            "threads.group_loops",
+            \.threads.groupLoops,
+            "0",
+            0...256,
+            "The number of threads on which groups apply writes and look up keys. Each group uses one of them. 0 "
+                + "means half the number of processors, but at least one."
         ),
         .choice(
             "logging.level",

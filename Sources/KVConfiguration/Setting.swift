@@ -67,6 +67,20 @@ extension Setting {
         }
     }
 
+    static func optionalBytes(
+        _ path: String,
+        _ field: any Field<Int?>,
+        _ fallback: String,
+        _ range: ClosedRange<Int>,
+        _ documentation: String
+    ) -> Setting {
+        Setting(path: path, kind: .bytes(range), fallback: .none(fallback), documentation: documentation) {
+            guard case .bytes(let value) = $1 else { return false }
+            $0[keyPath: field] = value
+            return true
+        }
+    }
+
     static func duration(
         _ path: String,
         _ field: any Field<Duration>,

@@ -1,3 +1,4 @@
+package import KVService
 package import NIOCore
 
 /// What bounds a gRPC listener.
@@ -12,6 +13,8 @@ package struct GRPCSettings: Sendable {
     package var unreadBytesMax = 512 << 20
     /// How many bytes of messages that are not whole clients may have sent, over all connections.
     package var unfinishedBytesMax = 512 << 20
+    /// The memory for buffers that all listeners of the node share; nil if only this listener's limits apply.
+    package var buffers: ByteBudget?
     /// How many calls may watch the health at once; everybody may, so that they must not take all connections.
     package var watchesMax = 1_024
     /// How long a connection may be without a call.

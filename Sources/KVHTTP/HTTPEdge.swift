@@ -64,7 +64,7 @@ struct HTTPEdge: HTTPResponder {
         metrics = HTTPMetrics(registry)
         crossOrigin = CrossOrigin(settings.crossOrigins)
         browsers = BrowserGuard(settings)
-        bodies = ByteBudget(bytesMax: settings.bodyBytesTotalMax)
+        bodies = ByteBudget(bytesMax: settings.bodyBytesTotalMax, partOf: settings.buffers)
         scrapes = ScrapeCache(registry, lifetime: settings.scrapeLifetime)
     }
 

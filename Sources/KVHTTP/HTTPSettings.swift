@@ -1,3 +1,4 @@
+package import KVService
 package import NIOCore
 
 /// What bounds an HTTP listener.
@@ -31,6 +32,8 @@ package struct HTTPSettings: Sendable {
     package var servesMetricsOnly = false
     /// How many bytes of bodies that are being read there may be, over all connections.
     package var bodyBytesTotalMax = 512 << 20
+    /// The memory for buffers that all listeners of the node share; nil if only this listener's limits apply.
+    package var buffers: ByteBudget?
     /// How many connections may be open at once; further ones wait in the listen queue.
     package var connectionsMax = 10_000
     /// From how many nanoseconds on a request is logged as slow, with its id; 0 for never.

@@ -25,6 +25,7 @@ package final class Node: KeyValueService, @unchecked Sendable {
     let identityStore: IdentityStore
     let snapshots: SnapshotCoordinator
     let storage: NodeStorage
+    let groupLoops: GroupLoops?
 
     /// The map of group 0, or the configured map until group 0 has one.
     var shardMap: ShardMap
@@ -94,6 +95,9 @@ package final class Node: KeyValueService, @unchecked Sendable {
             hasSeenElection: parts.groups.contains { $0.id == .controller && $0.core.term > 0 }
         )
         storage = NodeStorage(parts, checkedBytesPerSecond: settings.checkedBytesPerSecond, environment: environment)
+        groupLoops = environment.groupLoops.map {
+            GroupLoops($0, clock: environment.clock, workMin: settings.loopWorkMin)
+        }
         controller = parts.controller
         shardMap = parts.controller.state.shardMap ?? parts.initialShardMap
         snapshots = SnapshotCoordinator(

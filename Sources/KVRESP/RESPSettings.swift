@@ -1,4 +1,5 @@
 package import KVBase
+package import KVService
 package import NIOCore
 
 /// What a process takes of its machine.
@@ -74,6 +75,8 @@ package struct RESPSettings: Sendable {
     package var outputBytesMax = 256 << 20
     /// How many bytes of replies may wait for all clients of a listener together before one that does not read is disconnected.
     package var outputBytesTotalMax = 512 << 20
+    /// The memory for buffers that all listeners of the node share; nil if only this listener's limits apply.
+    package var buffers: ByteBudget?
     /// How many bytes may wait for a subscriber or a tracking client before the next push disconnects it.
     package var pushBytesMax = 32 << 20
     /// How many keys are tracked unless CONFIG SET says otherwise.

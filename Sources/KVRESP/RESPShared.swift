@@ -81,9 +81,9 @@ final class RESPShared: Sendable {
     let outputOverflows: Counter
     let inputOverflows: Counter
     /// Bytes of commands that did not run yet.
-    let heldBytes = Atomic<Int>(0)
+    let heldBytes: ByteBudget
     /// Bytes of replies that wait for clients who do not read.
-    let unreadBytes = Atomic<Int>(0)
+    let unreadBytes: ByteBudget
     /// Clients that were let go since they took too long, by why.
     let patienceEnds: [String: Counter]
     /// By the error's code.
@@ -118,6 +118,8 @@ final class RESPShared: Sendable {
         self.service = service
         self.authenticator = authenticator
         self.settings = settings
+        heldBytes = ByteBudget(bytesMax: settings.inputBytesTotalMax, partOf: settings.buffers)
+        unreadBytes = ByteBudget(bytesMax: settings.outputBytesTotalMax, partOf: settings.buffers)
         self.logger = logger
         limits = service.requestLimits
         table = commandTable

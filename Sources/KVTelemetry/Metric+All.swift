@@ -26,6 +26,8 @@ extension Metric {
         .writeStallSecondsTotal, .storageFailuresTotal, .tableCheckedBytesTotal, .storagePressure, .memtableBytes,
         .memtableLimitBytes,
         .sealedMemtables, .blockCacheHitsTotal, .blockCacheMissesTotal, .blockCacheBytes, .blockCacheLimitBytes,
+        .blockInlineReadsTotal, .memoryPlannedBytes, .tableIndexBytes, .clientBufferBytes, .loopBusySecondsTotal,
+        .loopJobsTotal, .groupLoop,
         .bloomNegativesTotal, .bloomFalsePositivesTotal, .shardBytes, .shardMemtableBytes, .shardMovesTotal,
         .shardsMoving, .alarm, .certificateExpiry, .logLinesDroppedTotal, .featureLevel,
         .placementStepsTotal, .placementStepsUnderWay, .placementMovedBytesTotal, .placementUnmetSeconds,

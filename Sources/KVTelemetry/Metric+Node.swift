@@ -258,6 +258,12 @@ extension Metric {
         .counter,
         help: "Blocks that were not in memory."
     )
+    /// Missed blocks that came from the operating system's page cache without a worker thread.
+    package static let blockInlineReadsTotal = Metric(
+        "kv_block_inline_reads_total",
+        .counter,
+        help: "Missed blocks that came from the operating system's page cache without a worker thread."
+    )
     /// Memory used by the block cache.
     package static let blockCacheBytes = Metric(
         "kv_block_cache_bytes",

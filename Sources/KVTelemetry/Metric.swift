@@ -23,6 +23,8 @@ package struct LabelName: Hashable, Sendable, RawRepresentable {
     package static let code = LabelName("code")
     /// A Raft group.
     package static let group = LabelName("group")
+    /// One of the loops that work for groups.
+    package static let loop = LabelName("loop")
     /// A shard.
     package static let shard = LabelName("shard")
     /// Another node.

@@ -92,7 +92,7 @@ final class HostWatch: Sendable {
                 .memoryHigh,
                 isMemoryHigh
                     ? "the process uses \(readings.residentBytes >> 20) of \(readings.memoryLimitBytes >> 20) MiB: lower"
-                        + " storage.memory_budget or raise the memory limit" : nil
+                        + " memory.limit, or give the process more memory" : nil
             ),
             (
                 .descriptorsLow,
@@ -116,12 +116,14 @@ final class HostWatch: Sendable {
             )
         }
         let memory = HostReadings.memoryLimit
-        if UInt64(configuration.storage.memoryBudgetBytes) > memory / 10 * 9 {
+        let claims = [
+            ("memory.limit", configuration.memoryLimitBytes),
+            ("storage.memory_budget", configuration.storage.memoryBudgetBytes),
+        ]
+        for case (let setting, let bytes?) in claims where UInt64(bytes) > memory / 10 * 9 {
             log.warning(
-                "storage.memory_budget exceeds the memory limit of this process: lower it, or raise that limit",
-                metadata: [
-                    "budget_mib": "\(configuration.storage.memoryBudgetBytes >> 20)", "memory_mib": "\(memory >> 20)",
-                ]
+                "\(setting) exceeds the memory limit of this process: lower it, or raise that limit",
+                metadata: ["budget_mib": "\(bytes >> 20)", "memory_mib": "\(memory >> 20)"]
             )
         }
     }

@@ -13,7 +13,7 @@ struct Machine {
 
     init(_ configuration: NodeConfiguration, home: any EventLoop, clock: PosixClock) {
         self.home = home
-        environment = NodeEnvironment(
+        var environment = NodeEnvironment(
             fileSystem: PosixFileSystem(),
             home: NIOScheduler(home),
             logLane: ThreadScheduler(name: "log"),
@@ -29,5 +29,9 @@ struct Machine {
             clock: clock,
             randomness: SystemRandomness()
         )
+        if configuration.groupLoopCount > 1 {
+            environment.groupLoops = ThreadLoops(name: "group", count: configuration.groupLoopCount)
+        }
+        self.environment = environment
     }
 }

@@ -66,6 +66,8 @@ extension NodeMetrics {
         registry.gauge(.memtableLimitBytes).set(Double(storage.memtableBytesMax))
         registry.counter(.blockCacheHitsTotal).set(storage.cacheHits)
         registry.counter(.blockCacheMissesTotal).set(storage.cacheMisses)
+        registry.counter(.blockInlineReadsTotal).set(storage.inlineReads)
+        registry.gauge(.tableIndexBytes).set(Double(storage.indexBytes))
         registry.gauge(.blockCacheBytes).set(Double(storage.cacheBytes))
         registry.gauge(.blockCacheLimitBytes).set(Double(storage.cacheBytesMax))
         registry.counter(.bloomNegativesTotal).set(storage.filterNegatives)

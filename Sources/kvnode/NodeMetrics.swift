@@ -1,4 +1,5 @@
 import KVBase
+import KVConfiguration
 import KVNode
 import KVPeer
 import KVReplication
@@ -22,16 +23,24 @@ final class NodeMetrics: Sendable {
         .raftIsLeader, .raftLeaderID, .raftCommittedIndex, .raftAppliedIndex, .raftLogSize, .raftLogBytes,
         .raftElectionsTotal, .raftLeaderChangesTotal, .raftMessagesRefusedTotal, .raftLeaseReadsTotal,
         .writeStallSecondsTotal, .keys, .dataBytes, .orphanedBytes, .orphansFoundTotal, .leaderScriptsTotal,
-        .historyBytes, .historyOldestTime, .historyTrimsTotal,
+        .historyBytes, .historyOldestTime, .historyTrimsTotal, .groupLoop,
     ]
 
     private let last = Mutex<Last?>(nil)
     private let startSeconds: Double
     private let watch: HostWatch
+    private let memory: MemoryKeeper
     private let certificates: TLSContexts?
 
-    init(_ registry: MetricRegistry, _ watch: HostWatch, _ certificates: TLSContexts?, startMilliseconds: UInt64) {
+    init(
+        _ registry: MetricRegistry,
+        _ watch: HostWatch,
+        _ memory: MemoryKeeper,
+        _ certificates: TLSContexts?,
+        startMilliseconds: UInt64
+    ) {
         self.watch = watch
+        self.memory = memory
         self.certificates = certificates
         startSeconds = Double(startMilliseconds) / 1_000
         registry.collect { [weak self] registry in self?.show(in: registry) }
@@ -58,6 +67,10 @@ final class NodeMetrics: Sendable {
         for group in node.status.groups { show(group, in: registry) }
         for group in node.groups { show(group, in: registry) }
         for (peer, numbers) in last.peers { show(peer, numbers, in: registry) }
+        for (loop, counters) in node.loops.enumerated() {
+            registry.counter(.loopJobsTotal, "\(loop)").set(counters.jobs)
+            registry.counter(.loopBusySecondsTotal, "\(loop)").set(counters.busyNanoseconds)
+        }
         showRequests(node, in: registry)
         showStorage(node, in: registry)
         showPlacement(node, in: registry)
@@ -97,6 +110,8 @@ final class NodeMetrics: Sendable {
         registry.counter(.logLinesDroppedTotal).set(StandardError.droppedLines)
         registry.gauge(.certificateExpiry).set(Double(certificates?.expiry.ends ?? 0))
         registry.gauge(.memoryLimitBytes).set(Double(host.memoryLimitBytes))
+        registry.gauge(.memoryPlannedBytes).set(Double(memory.plan.limitBytes))
+        registry.gauge(.clientBufferBytes).set(Double(memory.buffers.bytes))
         for disk in host.disks {
             registry.gauge(.diskFreeBytes, disk.location).set(Double(disk.free))
             registry.gauge(.diskSizeBytes, disk.location).set(Double(disk.size))
@@ -127,6 +142,7 @@ final class NodeMetrics: Sendable {
         registry.counter(.writeStallSecondsTotal, id).set(group.stalledNanoseconds)
         registry.counter(.leaderScriptsTotal, id).set(group.programs)
         registry.counter(.orphansFoundTotal, id).set(group.orphans)
+        registry.gauge(.groupLoop, id).set(Double(group.loop))
         if let history = group.history {
             registry.gauge(.historyBytes, id).set(Double(history.bytes))
             registry.counter(.historyTrimsTotal, id).set(history.trims)

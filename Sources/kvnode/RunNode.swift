@@ -8,6 +8,7 @@ import KVNode
 import KVPeer
 import KVPosix
 import KVRESP
+import KVService
 import KVTelemetry
 import Logging
 import NIOCore
@@ -43,7 +44,9 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
     let metrics = MetricRegistry(countsRequests: configuration.metrics.countsRequests)
     metrics.takeLibraries()
     let watch = HostWatch(configuration, node, workers: machine.environment.background, log: log)
-    let nodeMetrics = NodeMetrics(metrics, watch, contexts, startMilliseconds: clock.wallMilliseconds)
+    let memory = MemoryKeeper(configuration.memoryPlan, node, workers: machine.environment.errands)
+    machine.home.scheduleRepeatedTask(initialDelay: .zero, delay: MemoryKeeper.interval) { _ in memory.look() }
+    let nodeMetrics = NodeMetrics(metrics, watch, memory, contexts, startMilliseconds: clock.wallMilliseconds)
 
     let security = try Security(configuration, contexts, node, clock, log)
     let consensus = ConsensusService(
@@ -59,7 +62,7 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
     node.reportProcess(metrics, clock)
     try await consensus.start()
     security.start()
-    let resp = makeRESPServices(configuration, node, machine.home, security, metrics, log)
+    let resp = makeRESPServices(configuration, node, machine.home, security, memory.buffers, metrics, log)
     do {
         for service in resp { try await service.start(on: group) }
     } catch {
@@ -75,7 +78,7 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
         backup: node,
         operations: operations,
         commands: resp[0].makeCommandRunner(machine.home),
-        settings: configuration.httpSettings(security),
+        settings: configuration.httpSettings(security, memory.buffers),
         metrics: metrics,
         on: group,
         host: configuration.http.listen.host,
@@ -98,7 +101,7 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
             )
         )
     }
-    let grpc = GRPCService(configuration, node, security, metrics, on: Array(group.makeIterator()), log)
+    let grpc = GRPCService(configuration, node, security, memory.buffers, metrics, on: Array(group.makeIterator()), log)
     operations.follow(\.limits.connections) { grpc.limitConnections(to: $0) }
     log.info("started", metadata: ["version": "\(ProductVersion.text)", "data": "\(configuration.node.dataDirectory)"])
 
@@ -129,7 +132,7 @@ private func makeMetricsServer(
     _ group: any EventLoopGroup,
     _ log: Logger
 ) -> HTTPServer {
-    var settings = configuration.httpSettings(security)
+    var settings = configuration.httpSettings(security, nil)
     settings.servesMetricsOnly = true
     return HTTPServer(
         service: node,
@@ -149,11 +152,12 @@ private func makeRESPServices(
     _ node: Node,
     _ loop: any EventLoop,
     _ security: Security,
+    _ buffers: ByteBudget,
     _ metrics: MetricRegistry,
     _ log: Logger
 ) -> [RESPService] {
     let clock = node.steadyClock
-    var settings = configuration.respSettings(security) { clock.wallMilliseconds }
+    var settings = configuration.respSettings(security, buffers) { clock.wallMilliseconds }
     let makeServer = { settings in
         RESPServer(
             service: node,

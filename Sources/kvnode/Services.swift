@@ -147,12 +147,13 @@ struct GRPCService: Service {
         _ configuration: NodeConfiguration,
         _ node: Node,
         _ security: Security,
+        _ buffers: ByteBudget,
         _ metrics: MetricRegistry,
         on loops: [any EventLoop],
         _ log: Logger
     ) {
         address = configuration.grpc.listen
-        let settings = configuration.grpcSettings(security)
+        let settings = configuration.grpcSettings(security, buffers)
         stopDeadline = settings.stopDeadline
         listener = GRPCListener(
             service: node,

@@ -17,7 +17,10 @@ import Logging
 private let ticksPerHeartbeat = 5
 
 extension NodeConfiguration {
+    var memoryPlan: MemoryPlan { MemoryPlan(self, machineBytes: Int(clamping: HostReadings.memoryLimit)) }
+
     var nodeSettings: NodeSettings {
+        let memory = memoryPlan
         var settings = NodeSettings(
             node: node.id,
             members: cluster.nodes.map { NodeSettings.Member(id: $0.id, peerAddress: $0.peer.description) },
@@ -41,10 +44,12 @@ extension NodeConfiguration {
         settings.slowRequestNanoseconds = logging.slowRequest.wholeNanoseconds
         settings.timesRequests = metrics.countsRequests
         settings.keyspaceFlags = respLimits.keyspaceEvents.flatMap(KeyspaceFlags.init(letters:)) ?? []
-        settings.blockCacheBytes = storage.blockCacheBytes
+        settings.blockCacheBytes = memory.blockCacheBytes
+        settings.indexBytes = memory.indexBytes
+        settings.logBytesInMemory = memory.logBytes
         apply(to: &settings.group)
         settings.tablet.memtableBytes = storage.memtableBytes
-        settings.tablet.memoryBudgetBytes = storage.memoryBudgetBytes - storage.blockCacheBytes
+        settings.tablet.memoryBudgetBytes = memory.memtableBytes
         settings.tablet.isCompressed = storage.compression == .zstd
         settings.tablet.levelZeroCompactAt = storage.levelZeroCompactAt
         settings.tablet.levelZeroSlowAt = storage.levelZeroSlowAt
@@ -107,9 +112,17 @@ extension NodeConfiguration {
         return settings
     }
 
-    func respSettings(_ security: Security, now: @escaping @Sendable () -> UInt64) -> RESPSettings {
+    func respSettings(
+        _ security: Security,
+        _ buffers: ByteBudget,
+        now: @escaping @Sendable () -> UInt64
+    ) -> RESPSettings {
         var settings = RESPSettings(node: node.id, softwareVersion: ProductVersion.text, now: now)
         if tls.isOnRESP, let contexts = security.contexts { settings.secure = { try contexts.secureClients($0) } }
+        settings.buffers = buffers
+        settings.outputBytesMax = min(settings.outputBytesMax, buffers.bytesMax)
+        settings.unreadBytesMax = min(settings.unreadBytesMax, buffers.bytesMax / 4)
+        settings.trackedBytesMax = min(settings.trackedBytesMax, buffers.bytesMax / 2)
         settings.processUsage = { HostProcess.usage }
         settings.idleTimeout = respLimits.idleTimeout
         settings.commandTimeout = respLimits.commandTimeout
@@ -119,8 +132,9 @@ extension NodeConfiguration {
         return settings
     }
 
-    func httpSettings(_ security: Security) -> HTTPSettings {
+    func httpSettings(_ security: Security, _ buffers: ByteBudget?) -> HTTPSettings {
         var settings = HTTPSettings()
+        settings.buffers = buffers
         if tls.isOnHTTP, let contexts = security.contexts {
             settings.secure = { try contexts.secureClients($0) }
             settings.scheme = "https"
@@ -139,8 +153,9 @@ extension NodeConfiguration {
         return settings
     }
 
-    func grpcSettings(_ security: Security) -> GRPCSettings {
+    func grpcSettings(_ security: Security, _ buffers: ByteBudget) -> GRPCSettings {
         var settings = GRPCSettings()
+        settings.buffers = buffers
         if tls.isOnGRPC, let contexts = security.contexts {
             settings.secure = { try contexts.secureHTTP2Clients($0) }
         }
@@ -154,8 +169,12 @@ extension NodeConfiguration {
         return settings
     }
 
+    var groupLoopCount: Int { threads.groupLoops > 0 ? threads.groupLoops : Self.usualLoopCount }
+
+    private static var usualLoopCount: Int { max(1, HostProcess.processors / 2) }
+
     /// How many event loops there are: other threads write the log, read blocks and compact.
-    var loopCount: Int { threads.loops > 0 ? threads.loops : max(1, HostProcess.processors / 2) }
+    var loopCount: Int { threads.loops > 0 ? threads.loops : Self.usualLoopCount }
 
     var loggerLevel: Logger.Level { Logger.Level(rawValue: logging.level.rawValue) ?? .info }
 }

@@ -115,7 +115,9 @@ final class SimulatedCluster: @unchecked Sendable {
         settings.group.leases = options.leases
         settings.tablet.memtableBytes = 8 * 1024
         if let bytes = options.tableBytes { settings.tablet.tableBytes = bytes }
-        settings.blockCacheBytes = 256 * 1024
+        settings.blockCacheBytes = options.usesLoops ? 0 : 256 * 1024
+        settings.loopWorkMin = 1
+        settings.group.asksQuickestForReads = options.usesLoops
         if options.faults.contains(.moves), !options.collections, !options.changes { settings.featureLevel = 2 }
         if options.buggyNode.map({ $0 == id }) ?? true { settings.group.plantedBugs = options.bugs }
         if !options.callsRoll { settings.group.plantedBugs.insert(.skipsRollCall) }
@@ -263,7 +265,7 @@ final class SimulatedCluster: @unchecked Sendable {
         logLane.jobCost = { UInt64(50_000 + random.below(host.logNanosecondsMax)) }
         readers.jobCost = { UInt64(20_000 + random.below(host.diskNanosecondsMax)) }
         background.jobCost = { UInt64(50_000 + random.below(host.diskNanosecondsMax)) }
-        let environment = NodeEnvironment(
+        var environment = NodeEnvironment(
             fileSystem: host.disk,
             home: home,
             logLane: logLane,
@@ -273,6 +275,10 @@ final class SimulatedCluster: @unchecked Sendable {
             clock: host.clock,
             randomness: random
         )
+        if options.usesLoops {
+            environment.groupLoops = SimulatedLoops(count: 2, randomness.split())
+            host.disk.faults.cachedReadProbability = 0.7
+        }
         host.domain = domain
         host.home = home
         host.logLane = logLane

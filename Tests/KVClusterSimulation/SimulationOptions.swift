@@ -59,7 +59,7 @@ package struct SimulationOptions: Sendable {
     package var arguments: String {
         if upgrades { return "--nodes \(nodes) --upgrade" }
         return faultArguments + (applications ? " --applications" : collections ? " --collections" : "")
-            + (changes ? " --changes" : "")
+            + (changes ? " --changes" : "") + (usesLoops ? " --loops" : "")
     }
 
     private var faultArguments: String {
@@ -123,6 +123,8 @@ package struct SimulationOptions: Sendable {
     package var expectsRebuild = false
     /// Whether leaders serve half of the reads by lease.
     package var leases = false
+    /// Whether groups work on several loops, and read most blocks from the system's cache.
+    package var usesLoops = false
     /// After how many ticks without a leader a replica campaigns, at least; nil for the default.
     package var electionTicks: Int?
     /// How long requests wait for a leader, in nanoseconds; nil for the default.

@@ -23,6 +23,10 @@ package struct SimulationTotals: Sendable {
     package var lags = 0
     /// Reads that were served by lease.
     package var leaseReads = 0
+    /// Jobs that groups gave to their loops.
+    package var loopJobs = 0
+    /// Blocks that were read from the system's cache.
+    package var inlineReads = 0
     /// Terms in which a leader was seen.
     package var elections = 0
     /// Nodes that crashed.
@@ -124,6 +128,8 @@ package struct SimulationTotals: Sendable {
         pauses += other.pauses
         lags += other.lags
         leaseReads += other.leaseReads
+        loopJobs += other.loopJobs
+        inlineReads += other.inlineReads
         cuts += other.cuts
         oneWayCuts += other.oneWayCuts
         clockChanges += other.clockChanges
@@ -245,6 +251,7 @@ package struct SimulationTotals: Sendable {
             ("elections", elections),
             ("reads by lease", leaseReads), ("lags", lags), ("crashes", crashes), ("pauses", pauses), ("cuts", cuts),
             ("one-way cuts", oneWayCuts),
+            ("jobs on loops", loopJobs), ("blocks read inline", inlineReads),
             ("clock changes", clockChanges),
             ("slow disks", slowDisks),
             ("wipes", wipes), ("member changes", memberChanges), ("member changes done", memberChangesDone),
@@ -300,6 +307,8 @@ extension SimulationTotals {
                 logCuts += Int(storage.logCuts)
                 snapshots += Int(storage.snapshotsInstalled)
                 leaseReads += host.node?.leaseReads ?? 0
+                loopJobs += host.node?.loopJobs ?? 0
+                inlineReads += host.node?.inlineReads ?? 0
                 stepsAway += host.node?.stepsAway ?? 0
                 rebuilds += host.node?.rebuilds ?? 0
             }

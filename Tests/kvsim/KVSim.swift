@@ -57,6 +57,9 @@ struct KVSim: ParsableCommand {
     @Flag(help: "Follow the change stream with consumers that reconnect anywhere. Combine it with any scenario.")
     var changes = false
 
+    @Flag(help: "Run groups on two loops, and read blocks from the page cache. Combine it with any scenario.")
+    var loops = false
+
     @Flag(help: "Ask for collections while one member is too old for them, then upgrade that member.")
     var upgrade = false
 
@@ -128,6 +131,7 @@ struct KVSim: ParsableCommand {
         options.collections = collections
         if applications { options.useApplications() }
         options.changes = changes
+        options.usesLoops = loops
         options.upgrades = upgrade
         if wipe { options.faults.insert(.wipe) }
         if membership { options.faults.insert(.membership) }

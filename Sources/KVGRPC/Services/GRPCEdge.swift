@@ -34,8 +34,8 @@ final class GRPCEdge: Sendable {
         self.settings = settings
         self.logger = logger
         metrics = GRPCMetrics(registry)
-        unread = ByteBudget(bytesMax: settings.unreadBytesMax)
-        unfinished = ByteBudget(bytesMax: settings.unfinishedBytesMax)
+        unread = ByteBudget(bytesMax: settings.unreadBytesMax, partOf: settings.buffers)
+        unfinished = ByteBudget(bytesMax: settings.unfinishedBytesMax, partOf: settings.buffers)
         reader = RequestReader(limits: service.requestLimits)
     }
 

@@ -34,6 +34,7 @@ extension Node {
         found.moves = (controller.state.moves.count, moving.finishedCount, moving.givenUpCount)
         found.placement = placing.numbers
         found.changes = changeFeed.measured
+        found.loops = groupLoops?.counters ?? [GroupLoops.Counters()]
         found.multiSlotRequests = remote.multiSlotRequests.values.reduce(0, +)
         found.queues.leader = parked.count(.leader)
         found.queues.proxied = proxies.count
@@ -60,7 +61,8 @@ extension Node {
                 programs: group.programsRun,
                 orphans: group.orphansFound,
                 keyCounts: group.keyCounts,
-                history: group.historyNumbers
+                history: group.historyNumbers,
+                loop: groupLoops?.loop(of: group.id) ?? 0
             )
         )
         let queues = group.queues
@@ -95,6 +97,8 @@ extension Node {
         let lookups = shared.blockCache.lookups
         storage.cacheHits = lookups.hits
         storage.cacheMisses = lookups.misses
+        storage.inlineReads = shared.blockCache.inlineReads
+        storage.indexBytes = UInt64(shared.tableCache.bytes)
         storage.cacheBytes = UInt64(max(0, shared.blockCache.bytes))
         storage.cacheBytesMax = UInt64(max(0, shared.blockCache.bytesMax))
         storage.checkedBytes = self.storage.checkedBytes

@@ -192,6 +192,12 @@ extension Node {
     /// How many reads were served by lease since the process started.
     package var leaseReads: Int { sortedGroups.reduce(0) { $0 + Int($1.leaseReads) } }
 
+    /// How many jobs the groups gave to their loops since the process started.
+    package var loopJobs: Int { groupLoops?.counters.reduce(0) { $0 + Int($1.jobs) } ?? 0 }
+
+    /// How many blocks came from the system's cache since the process started.
+    package var inlineReads: Int { Int(storage.shared.blockCache.inlineReads) }
+
     /// How many replicas were rebuilt since the process started.
     package var rebuilds: Int { sortedGroups.reduce(0) { $0 + Int($1.rebuilds) } }
 

@@ -28,7 +28,12 @@ package struct NodeMeasurements: Sendable {
         package var keyCounts: KeyCounts?
         /// The history of changes of its shards; nil if they keep none.
         package var history: HistoryNumbers?
+        /// The loop that works for the group.
+        package var loop: Int
     }
+
+    /// The work that each loop has done side by side with others.
+    package var loops: [GroupLoops.Counters] = []
 
     /// One shard's tablet.
     package struct Shard: Sendable {
@@ -72,7 +77,11 @@ package struct NodeMeasurements: Sendable {
         package var memtableBytesMax: UInt64 = 0
         /// Blocks found in the cache.
         package var cacheHits: UInt64 = 0
-        /// Blocks not found there.
+        /// Blocks that came from the system's cache, without a worker.
+        package var inlineReads: UInt64 = 0
+        /// Bytes of the indexes and filters of open tables.
+        package var indexBytes: UInt64 = 0
+        /// Blocks not found in the block cache.
         package var cacheMisses: UInt64 = 0
         /// Bytes in the cache.
         package var cacheBytes: UInt64 = 0

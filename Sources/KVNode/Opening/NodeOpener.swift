@@ -84,6 +84,7 @@ struct NodeOpener {
         let shared = SharedResources(
             blockCacheBytes: settings.blockCacheBytes,
             tablesOpenMax: settings.tablet.tablesOpenMax,
+            indexBytesMax: settings.indexBytes,
             memtableBytesMax: min(settings.tablet.memoryBudgetBytes, Int(clamping: reserve.rules.memtableBytesMax)),
             reserve: reserve
         )

@@ -61,6 +61,7 @@ extension Node {
             logSlowRequests()
             expireBackups()
             continueDeletions()
+            host.logBytesInMemoryPerGroup = settings.logBytesInMemory / max(1, groups.count - 1)
             if host.isPlacementOn { storage.reclaim(groups) }
             storage.maintain(groups, now: clock.monotonicNanoseconds)
             let isGoingOn = !span.isDue(every: 100)
@@ -73,6 +74,7 @@ extension Node {
         // An idle node checks less often; a change in progress keeps the groups from idling.
         if span.isDue(every: count > 1 ? 20 : 5) { pursueMembership() }
         if span.isDue(every: 100) { announceLeaders(isRepeat: true) }
+        if span.isDue(every: 100) { groupLoops?.rebalance(sortedGroups) }
         if span.isDue(every: 5) { drivePlacement(now: now) }
         retryWaiting()
         retryHeld()

@@ -1,5 +1,6 @@
 import KVBase
 import KVReplication
+import KVStorage
 
 extension Node {
     /// Runs a job on the home scheduler, immediately if the caller is already there.
@@ -7,17 +8,22 @@ extension Node {
         if home.isCurrent { job() } else { home.execute(job) }
     }
 
+    /// How many blocks a loop takes from the system's cache in one turn: a few milliseconds of work.
+    private static let inlineReadsPerLoop = 256
+
     /// Ends a turn: groups propose, messages leave, groups apply, answers leave.
     ///
     /// The disk and the peers get their work first, so that they run while this node applies.
     func endTurn() {
         ticks.turnEnded()
+        storage.shared.blockCache.allowInlineReads(Self.inlineReadsPerLoop * (groupLoops?.counters.count ?? 1))
         if isFormed {
             for group in sortedGroups { group.endTurn() }
         }
         sendForwarded()
         dispatch()
         if isFormed {
+            groupLoops?.work(for: sortedGroups)
             for group in sortedGroups { group.apply() }
         }
         sendMessages()

@@ -18,6 +18,8 @@ package struct NodeEnvironment: Sendable {
     package var background: any WorkerPool
     /// Threads for flushes, which writers wait for where memtables are full: behind no compaction.
     package var flushers: any WorkerPool
+    /// The loops on which groups apply entries and look up keys; nil if the home scheduler does all of that.
+    package var groupLoops: (any ParallelLoops)?
     /// Time.
     package var clock: any Clock
     /// Chance.

@@ -44,6 +44,12 @@ package struct NodeSettings: Sendable {
     package var tablet: TabletSettings
     /// How many bytes the block cache of all tablets takes at most.
     package var blockCacheBytes: Int
+    /// How many bytes the indexes and filters of open tables take at most; nil for a share of `blockCacheBytes`.
+    package var indexBytes: Int?
+    /// How many bytes of recent log entries all groups together keep in memory.
+    package var logBytesInMemory = Int.max
+    /// The least work, in bytes of entries, for which a group's loop is woken.
+    package var loopWorkMin = GroupLoops.usualWorkMin
     /// Sizes that edges enforce.
     package var limits: RequestLimits
     /// How long a request waits for a leader before it hears "no leader", in nanoseconds.

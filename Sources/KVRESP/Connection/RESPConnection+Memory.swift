@@ -1,5 +1,5 @@
+import KVService
 import NIOCore
-import Synchronization
 
 // What the clients of a listener may leave in its memory, all of them together.
 
@@ -10,7 +10,7 @@ extension RESPConnection {
     var hasMuchUnread: Bool {
         guard !isWritable else { return false }
         return unreadBytes + output.readableBytes >= shared.settings.unreadBytesMax
-            || shared.unreadBytes.load(ordering: .relaxed) > shared.settings.outputBytesTotalMax / 2
+            || shared.unreadBytes.isHalfUsed
     }
 
     /// A client that asks and does not read is let go before its replies take all memory.
@@ -32,8 +32,7 @@ extension RESPConnection {
     func leaveUnread(_ count: Int) {
         unreadBytes += count
         noteLoad()
-        let total = shared.unreadBytes.add(count, ordering: .relaxed).newValue
-        guard total > shared.settings.outputBytesTotalMax, !hasOverflowed else { return }
+        guard !shared.unreadBytes.add(count), !hasOverflowed else { return }
         hasOverflowed = true
         shared.outputOverflows.add()
         // Not at once: the replies of this turn are being written.
@@ -43,7 +42,7 @@ extension RESPConnection {
     /// What waited was read, or nobody is left to read it.
     func forgetUnread() {
         guard unreadBytes > 0 else { return }
-        shared.unreadBytes.subtract(unreadBytes, ordering: .relaxed)
+        shared.unreadBytes.remove(unreadBytes)
         unreadBytes = 0
         noteLoad()
     }
@@ -69,8 +68,7 @@ extension RESPConnection {
         guard held != heldBytes else { return true }
         let growth = held - heldBytes
         heldBytes = held
-        let total = shared.heldBytes.add(growth, ordering: .relaxed).newValue
-        return growth <= 0 || total <= shared.settings.inputBytesTotalMax
+        return shared.heldBytes.add(growth) || growth <= 0
     }
 
     /// Less than this every client may have; many do for a moment.

@@ -44,7 +44,7 @@ extension RESPConnection {
         guard !isClosing, !hasOverflowed, hasRoomForPush else { return }
         // Each subscriber gets its own copy of a large message, so the limit for all clients is checked first.
         if pushes.byteCount >= Self.earlyWriteBytes,
-            shared.unreadBytes.load(ordering: .relaxed) > shared.settings.outputBytesTotalMax
+            shared.unreadBytes.isExceeded
         {
             shared.outputOverflows.add()
             return abandonListener()
@@ -95,7 +95,7 @@ extension RESPConnection {
         guard unreadBytes + buffered + pending.stash.readableBytes > limit else { return true }
         // The count of unread bytes falls only when the socket has taken nearly all of them.
         if let waiting = try? channel?.syncOptions?.getOption(.bufferedWritableBytes), waiting < unreadBytes {
-            shared.unreadBytes.subtract(unreadBytes - waiting, ordering: .relaxed)
+            shared.unreadBytes.remove(unreadBytes - waiting)
             unreadBytes = waiting
         }
         guard unreadBytes + buffered + pending.stash.readableBytes > limit else { return true }

@@ -38,8 +38,7 @@ data:
     auth:
       required: true
       bootstrap_file: /run/kv/administrator
-    storage:
-      memory_budget: 512MiB
-      block_cache_bytes: 192MiB
+    memory:
+      limit: 768MiB
     logging:
       format: json

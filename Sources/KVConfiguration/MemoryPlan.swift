@@ -1,0 +1,63 @@
+/// How a node divides its memory limit.
+///
+/// Memtables, buffers, indexes and log entries each have a bound, and together these bounds fit into the limit. The
+/// block cache uses what they leave free, and shrinks when they grow.
+package struct MemoryPlan: Sendable, Equatable {
+    /// The smallest limit; its buffers still hold a command of the greatest size.
+    package static let limitBytesMin = 256 << 20
+    /// The program, its stacks and its small tables.
+    private static let baseBytes = 64 << 20
+    /// The block cache without a configured limit. It is small because the system's cache holds blocks, too.
+    private static let usualCacheBytes = 96 << 20
+    /// The block cache within `storage.memory_budget`.
+    private static let budgetedCacheBytes = 256 << 20
+    private static let usualMemtableBytes = 512 << 20
+    private static let cacheBytesMin = 1 << 20
+
+    /// The bound of the node's resident memory.
+    package let limitBytes: Int
+    /// The bound of all memtables.
+    package let memtableBytes: Int
+    /// The bound of the block cache while nothing else needs the memory.
+    package let blockCacheBytes: Int
+    /// The bound of the indexes and filters of open tables.
+    package let indexBytes: Int
+    /// The bound of all clients' unfinished requests and unread replies.
+    package let bufferBytes: Int
+    /// The bound of the recent log entries of all groups.
+    package let logBytes: Int
+
+    /// The plan for a process that may use `machineBytes` at most.
+    package init(_ configuration: NodeConfiguration, machineBytes: Int) {
+        let (limit, storage) = (configuration.memoryLimitBytes, configuration.storage)
+        let claimed = storage.memoryBudgetBytes ?? storage.blockCacheBytes ?? 0
+        limitBytes = limit ?? max(machineBytes / 2, Self.limitBytesMin, Self.limitBytes(holding: claimed))
+        let shared = limitBytes - Self.baseBytes
+        if let budget = storage.memoryBudgetBytes {
+            let usual = budget > Self.budgetedCacheBytes ? Self.budgetedCacheBytes : budget / 3
+            blockCacheBytes = storage.blockCacheBytes ?? usual
+            memtableBytes = budget - blockCacheBytes
+        } else {
+            blockCacheBytes = storage.blockCacheBytes ?? (limit == nil ? Self.usualCacheBytes : shared)
+            memtableBytes = min(shared / 3, limit == nil ? Self.usualMemtableBytes : .max)
+        }
+        let rest = shared - memtableBytes
+        bufferBytes = rest / 2
+        indexBytes = rest / 4
+        logBytes = rest / 8
+    }
+
+    /// The smallest limit, in whole MiB, that leaves enough for everything else if storage takes `bytes`.
+    static func limitBytes(holding bytes: Int) -> Int {
+        let mebibyte = 1 << 20
+        return (baseBytes + bytes + max(bytes / 2, 128 * mebibyte) + mebibyte - 1) / mebibyte * mebibyte
+    }
+
+    /// The resident memory at which the block cache gives way; the margin absorbs growth until the next measurement.
+    package var targetBytes: Int { limitBytes - limitBytes / 8 }
+
+    /// The capacity of the block cache, if it holds `cachedBytes` of the process's `residentBytes`.
+    package func cacheCapacity(residentBytes: Int, cachedBytes: Int) -> Int {
+        min(blockCacheBytes, max(Self.cacheBytesMin, cachedBytes + targetBytes - residentBytes))
+    }
+}

@@ -1,0 +1,43 @@
+import KVConfiguration
+import KVEnvironment
+import KVNode
+import KVService
+import NIOCore
+import Synchronization
+
+/// Keeps the process within its memory limit: measures the resident memory, and resizes the block cache to fit.
+///
+/// Measuring also covers the memory that no budget counts, such as that of scripts and of the allocator itself.
+final class MemoryKeeper: Sendable {
+    static let interval = TimeAmount.milliseconds(250)
+
+    let plan: MemoryPlan
+    /// The memory for the buffers of all listeners.
+    let buffers: ByteBudget
+    private let node: Node
+    private let workers: any WorkerPool
+    private let isLooking = Atomic(false)
+    private let hasShrunk = Atomic(false)
+
+    init(_ plan: MemoryPlan, _ node: Node, workers: any WorkerPool) {
+        self.plan = plan
+        self.node = node
+        self.workers = workers
+        buffers = ByteBudget(bytesMax: plan.bufferBytes)
+    }
+
+    /// Measures, and leaves any change of the cache to a worker.
+    func look() {
+        let resident = Int(clamping: HostProcess.residentBytes)
+        let capacity = plan.cacheCapacity(residentBytes: resident, cachedBytes: node.blockCacheBytes)
+        let isShort = resident > plan.targetBytes
+        guard isShort || capacity < plan.blockCacheBytes || hasShrunk.load(ordering: .relaxed),
+            !isLooking.exchange(true, ordering: .acquiring)
+        else { return }
+        hasShrunk.store(capacity < plan.blockCacheBytes, ordering: .relaxed)
+        workers.submit { [self] in
+            node.resizeBlockCache(to: capacity, isShort: isShort)
+            isLooking.store(false, ordering: .releasing)
+        }
+    }
+}

@@ -1,0 +1,43 @@
+import KVConfiguration
+import Testing
+
+struct MemoryPlanTests {
+    private func plan(_ flags: String..., machineMiB: Int = 24 << 10) throws -> MemoryPlan {
+        MemoryPlan(try load(least, flags: flags).get().configuration, machineBytes: machineMiB << 20)
+    }
+
+    @Test func `the default limit is half of the machine, with a small block cache`() throws {
+        #expect(try plan().limitBytes == 12 << 30 && plan().blockCacheBytes <= 128 << 20)
+        #expect(try plan(machineMiB: 300).limitBytes == MemoryPlan.limitBytesMin)
+    }
+
+    @Test(arguments: [256, 300, 1_024, 65_536])
+    func `the bounded parts fit into the limit, and the cache may use the rest`(_ limitMiB: Int) throws {
+        let plan = try plan("memory.limit=\(limitMiB)MiB")
+        #expect(plan.limitBytes == limitMiB << 20)
+        #expect(plan.memtableBytes + plan.bufferBytes + plan.indexBytes + plan.logBytes < plan.limitBytes - (64 << 20))
+        #expect(plan.blockCacheBytes > plan.limitBytes / 2)
+        #expect(plan.bufferBytes >= 48 << 20, "a command of the greatest size must fit")
+    }
+
+    @Test func `a storage budget is divided as in earlier releases, and raises the default limit`() throws {
+        let alone = try plan("storage.memory_budget=2GiB", machineMiB: 3_000)
+        #expect(alone.blockCacheBytes == 256 << 20 && alone.memtableBytes == 1_792 << 20 && alone.limitBytes > 2 << 30)
+        let both = try plan("storage.memory_budget=8MiB", "storage.block_cache_bytes=1MiB")
+        #expect(both.blockCacheBytes == 1 << 20 && both.memtableBytes == 7 << 20)
+    }
+
+    @Test func `a limit that is too small for the storage budget is refused with the size that would do`() {
+        let found = problems(least, flags: ["memory.limit=1GiB", "storage.memory_budget=1GiB"])
+        #expect(found.count == 1 && found[0].contains("expected at least 1600MiB, or remove storage.memory_budget"))
+        #expect(problems(least, flags: ["memory.limit=1600MiB", "storage.memory_budget=1GiB"]).isEmpty)
+    }
+
+    @Test func `the cache gives way as other memory grows, and returns afterwards`() throws {
+        let plan = try plan("memory.limit=1GiB")
+        let capacities = [100, 500, 2_000].map {
+            plan.cacheCapacity(residentBytes: ($0 + 300) << 20, cachedBytes: 300 << 20) >> 20
+        }
+        #expect(capacities == [796, 396, 1])
+    }
+}
