@@ -283,6 +283,14 @@ log:
   # Takes a size from 4MiB to 4TiB. Environment: KVNODE_LOG_RETAINED_MAX.
   retained_max: 2GiB
 
+# The memory of this node: docs/operations/sizing.md.
+# memory:
+  # The memory that caches, memtables and buffers share. If it is set, the block cache may use all that the
+  # others leave free. Leave room for the operating system's page cache.
+  # Takes a size from 256MiB to 16TiB. Environment: KVNODE_MEMORY_LIMIT.
+  # Default: Half of the memory of the machine or the container, with a small block cache.
+  # limit: 4GiB
+
 # The storage engine; memory is shared by all tablets of this node.
 storage:
   # The size at which a tablet's memtable is flushed to disk. The first flush after startup comes earlier, so
@@ -292,10 +300,12 @@ storage:
   # The total memory for all memtables and the block cache. If it is exceeded, the largest memtables are
   # flushed.
   # Takes a size from 8MiB to 16TiB. Environment: KVNODE_STORAGE_MEMORY_BUDGET.
-  memory_budget: 768MiB
-  # The size of the block cache. Less than storage.memory_budget.
+  # Default: It follows from memory.limit.
+  # memory_budget: 768MiB
+  # The greatest size of the block cache. Less than storage.memory_budget.
   # Takes a size from 1MiB to 16TiB. Environment: KVNODE_STORAGE_BLOCK_CACHE_BYTES.
-  block_cache_bytes: 256MiB
+  # Default: It follows from memory.limit, or is 256MiB within storage.memory_budget.
+  # block_cache_bytes: 256MiB
   # The compression of tables. A change applies only to new tables.
   # Takes one of zstd, none. Environment: KVNODE_STORAGE_COMPRESSION.
   compression: zstd
@@ -347,11 +357,15 @@ request:
   # Takes a duration from 10ms to 10m. Environment: KVNODE_REQUEST_TIMEOUT.
   timeout: 5s
 
-# Threads that serve clients.
+# Threads that serve clients and groups.
 threads:
   # The number of threads that serve clients. 0 means half the number of processors, but at least one.
   # Takes a number from 0 to 256. Environment: KVNODE_THREADS_LOOPS.
   loops: 0
+  # The number of threads on which groups apply writes and look up keys. Each group uses one of them. 0 means
+  # half the number of processors, but at least one.
+  # Takes a number from 0 to 256. Environment: KVNODE_THREADS_GROUP_LOOPS.
+  group_loops: 0
 
 # Log messages, written to standard error.
 logging:

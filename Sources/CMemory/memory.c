@@ -3,6 +3,7 @@
 #include <malloc.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/uio.h>
 #include <unistd.h>
 
 unsigned long kv_heap_bytes(void) {
@@ -30,3 +31,8 @@ void *kv_map(size_t length, size_t alignment) {
 }
 
 void kv_unmap(void *address, size_t length) { munmap(address, length); }
+
+long kv_read_without_waiting(int descriptor, void *buffer, size_t length, int64_t offset) {
+    struct iovec part = {buffer, length};
+    return preadv2(descriptor, &part, 1, offset, RWF_NOWAIT);
+}

@@ -59,10 +59,11 @@ package enum ConfigurationWriter {
         case .address:
             "kv1.example.net:" + (examplePorts.first { setting.path.hasPrefix($0.prefix) }?.port ?? "7400")
         case .members: "1=127.0.0.1:7400"
+        case .bytes: ["memory.limit": "4GiB", "storage.memory_budget": "768MiB"][setting.path] ?? "256MiB"
         case .text where setting.path == "http.cors_origins": "https://app.example.com"
         case .text where setting.path == "http.host_names": "kv.example.com"
         case .text where setting.path == "node.zone": "rack-a"
-        case .flag, .count, .bytes, .duration, .text, .choice:
+        case .flag, .count, .duration, .text, .choice:
             setting.path.hasPrefix("tls.")
                 ? "/etc/kv/\(setting.path.dropFirst(4)).pem"
                 : setting.path.hasPrefix("auth.") ? "/etc/kv/administrator" : "/fast-disk/log"

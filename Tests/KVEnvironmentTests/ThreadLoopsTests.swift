@@ -27,7 +27,8 @@ struct ThreadLoopsTests {
     @Test func `the jobs of two loops run side by side`() {
         let loops = ThreadLoops(name: "test", count: 2)
         defer { loops.stop() }
-        let (hasBegun, runners) = (DispatchSemaphore(value: 0), Mutex<[Int: Int]>([:]))
+        let hasBegun = DispatchSemaphore(value: 0)
+        let runners = Mutex<[Int: Int]>([:])
         loops.run([0, 1]) { loop, runner in
             if loop == 0 { _ = hasBegun.wait(timeout: .now() + 60) } else { hasBegun.signal() }
             runners.withLock { $0[loop] = runner }

@@ -29,7 +29,8 @@ struct InlineReadTests {
         let shared = SharedResources(blockCacheBytes: 0)
         let harness = try makeHarness(shared)
         shared.blockCache.allowInlineReads(2)
-        #expect(try (0..<3).map { _ in try isFound(in: harness) } == [true, true, false])
+        let found = try (0..<3).map { _ in try isFound(in: harness) }
+        #expect(found == [true, true, false])
         #expect(shared.blockCache.inlineReads == 2)
     }
 
@@ -60,7 +61,8 @@ struct InlineReadTests {
     @Test func `a full cache admits a block only at its second offer`() {
         let cache = BlockCache(bytesMax: 10_000, shardCount: 1)
         for number in 0..<100 as Range<UInt64> { offer(number, to: cache) }
-        #expect((0..<100).filter { cache.find(BlockKey(uid: 1, offset: $0)) != nil } == Array(0..<10))
+        let kept = (0..<100 as Range<UInt64>).filter { cache.find(BlockKey(uid: 1, offset: $0)) != nil }
+        #expect(kept == Array(0..<10))
         offer(99, to: cache)
         #expect(cache.find(BlockKey(uid: 1, offset: 99)) != nil && cache.bytes == 10_000)
     }

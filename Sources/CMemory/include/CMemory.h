@@ -8,7 +8,6 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/mman.h>
-#include <sys/uio.h>
 
 /// Tells the processor that the bytes at `address` will be read soon; never faults, changes nothing.
 static inline void kv_prefetch(const void *address) { __builtin_prefetch(address); }
@@ -46,9 +45,6 @@ static inline void kv_start_writeback(int descriptor, int64_t offset, int64_t le
 }
 
 /// Reads like `pread`, but stops short or fails with EAGAIN instead of waiting for the disk.
-static inline ssize_t kv_read_without_waiting(int descriptor, void *buffer, size_t length, int64_t offset) {
-  struct iovec part = {buffer, length};
-  return preadv2(descriptor, &part, 1, offset, RWF_NOWAIT);
-}
+long kv_read_without_waiting(int descriptor, void *buffer, size_t length, int64_t offset);
 
 #endif

@@ -195,7 +195,7 @@ final class ScriptCall: @unchecked Sendable {
             LoopContext(eventLoop, shared),
             user: connection.service.principal
         )
-        // SAFETY: only the thread touches the host, until it hands the host back to the event loop.
+        // SENDABLE: only the thread touches the host, until it hands the host back to the event loop.
         nonisolated(unsafe) let host = ScriptHost(order, translator, view, .cancellable, watched: script)
         let isStarted = busy.runOnThread(script) { [self, engine, seed, view] in
             let outcome = host.run(engine, seed: seed)
