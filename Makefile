@@ -9,7 +9,7 @@ TEST_PRODUCTS = kvPackageTests $(PRODUCTS) kvcrash kvchaos kvquickstart kvwatche
 .DEFAULT_GOAL := help
 # Builds would wait for each other's lock, and tests would disturb each other.
 .NOTPARALLEL:
-.PHONY: bench dist check-deploy help run run-single run-sharded test test-units test-computing test-programs check build build-run build-debug demo clean setup
+.PHONY: bench dist check-deploy help run run-single run-sharded test test-units test-computing test-programs test-side-by-side check build build-run build-debug demo clean setup
 
 help:
 	@echo 'make run            Build and run three nodes on this machine. Ctrl-C stops them; the data stays.'
@@ -69,9 +69,9 @@ else ifdef F
 test: build-debug
 	$(REPEATABLE) $(NARROW) swift test --skip-build --filter '$(F)'
 else
-# End-to-end tests start real clusters, so they run alone. If one part fails, the others still run.
+# End-to-end tests start real clusters, so they run alone unless SIDE_BY_SIDE is set. If one part fails, the others still run.
 test:
-	@$(MAKE) --no-print-directory --keep-going test-units test-computing test-programs
+	@$(MAKE) --no-print-directory --keep-going test-units $(if $(SIDE_BY_SIDE),test-side-by-side,test-computing test-programs)
 endif
 
 # A seed repeats a run only if dictionaries always have the same order.
@@ -89,6 +89,15 @@ test-computing: build-debug
 
 test-programs: build-debug
 	swift test --skip-build --filter EndToEndTests
+
+# End-to-end tests wait half of the time, which the computing tests can use. `swift test` would hold the build folder's lock.
+test-side-by-side: build-debug
+	@$(REPEATABLE) scripts/lib/at-low-priority .build/debug/kvPackageTests.xctest --testing-library swift-testing \
+	    --filter '$(COMPUTING)' > .build/computing.log 2>&1 & computing=$$!; \
+	  trap 'kill $$computing; exit 130' INT TERM; \
+	  swift test --skip-build --filter EndToEndTests; programs=$$?; \
+	  wait $$computing; computed=$$?; cat .build/computing.log; \
+	  [ $$programs -eq 0 ] && [ $$computed -eq 0 ]
 
 check:
 	@git ls-files -z '*.swift' | grep -zv '/Generated/' | xargs -0 swift format lint --strict
