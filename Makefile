@@ -42,7 +42,7 @@ endif
 
 # By name: `swift build --build-tests` also compiles the tools of other packages, protobuf's compiler in C++ among them.
 build-debug: setup
-	@for product in $(TEST_PRODUCTS); do swift build --product $$product || exit 1; done
+	@for product in $(TEST_PRODUCTS); do swift build $(BUILD_FLAGS) --product $$product || exit 1; done
 
 # The scripts handle Ctrl-C: `exec` hands the terminal's signals to them alone.
 run: build-run
