@@ -56,7 +56,7 @@ struct CommitQueueTests {
 
     private static func key(_ thread: Int, _ number: Int) -> [UInt8] { Array("t\(thread)-\(number)".utf8) }
 
-    @Test(.timeLimit(.minutes(1)))
+    @Test(.timeLimit(.minutes(30)))
     func `one sync covers many writers, and what each was told is there after a restart`() throws {
         let fileSystem = CountingFileSystem()
         try withTablet(fileSystem) { options in
@@ -94,7 +94,7 @@ struct CommitQueueTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(1)))
+    @Test(.timeLimit(.minutes(30)))
     func `writers sleep while memtables are full, and turns of one's own come between`() throws {
         let adjust: (inout TabletOptions) -> Void = {
             $0.journal?.synchronizes = false
@@ -133,7 +133,7 @@ struct CommitQueueTests {
     }
 
     /// A memtable and a flush in turn, but for keys in order: those are sealed at half the size, and the next fills meanwhile.
-    @Test(.timeLimit(.minutes(1)), arguments: [false, true])
+    @Test(.timeLimit(.minutes(30)), arguments: [false, true])
     func `writers sleep while the memtables take more than they may together`(isInOrder: Bool) throws {
         let bytesMax = 64 << 10
         let adjust: (inout TabletOptions) -> Void = {

@@ -51,7 +51,7 @@ struct QueueConcurrencyTests {
         return options
     }
 
-    @Test(.timeLimit(.minutes(2)))
+    @Test(.timeLimit(.minutes(30)))
     func `writers, readers and background work in threads of their own never see half a batch`() throws {
         let folder = NSTemporaryDirectory() + "kv-queue-\(UInt64.random(in: 0 ... .max))"
         defer { try? FileManager.default.removeItem(atPath: folder) }

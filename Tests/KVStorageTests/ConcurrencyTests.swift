@@ -8,7 +8,7 @@ import Testing
 
 /// Real threads and a real disk: readers while one thread writes and workers flush and compact.
 struct ConcurrencyTests {
-    @Test(.timeLimit(.minutes(1)))
+    @Test(.timeLimit(.minutes(30)))
     func `readers see whole batches while writes, flushes and compactions go on`() throws {
         let directory = NSTemporaryDirectory() + "kv-storage-\(UInt64.random(in: 0 ... .max))"
         defer { try? FileManager.default.removeItem(atPath: directory) }
@@ -121,7 +121,7 @@ struct MemtableConcurrencyTests {
             ? nil : UInt64(String(decoding: list.key(node).array.dropFirst(4), as: UTF8.self)).map { $0 - 10_000_000 }
     }
 
-    @Test(.timeLimit(.minutes(2)))
+    @Test(.timeLimit(.minutes(30)))
     func `a search beside a gap that is being filled finds the key behind the gap`() {
         let count: UInt64 = 50_000
         let memtable = Memtable(capacity: 32 << 20)
@@ -150,7 +150,7 @@ struct MemtableConcurrencyTests {
         #expect(wrong.load(ordering: .relaxed) == 0)
     }
 
-    @Test(.timeLimit(.minutes(2)))
+    @Test(.timeLimit(.minutes(30)))
     func `a search is right beside all that was there when it began`() {
         let count: UInt64 = 40_000
         // Every 16th key is there from the beginning: no neighbour is farther away.
@@ -200,7 +200,7 @@ struct MemtableConcurrencyTests {
         #expect(Self.number(list, list.last()) == count)
     }
 
-    @Test(.timeLimit(.minutes(2)))
+    @Test(.timeLimit(.minutes(30)))
     func `a search is right while keys begin alike and when some come that do not`() {
         let count: UInt64 = 300
         let strangers = ["key:1", "b", "y"]

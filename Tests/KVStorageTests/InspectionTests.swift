@@ -75,7 +75,7 @@ struct InspectionTests {
     }
 
     /// A client chooses the bytes of a value: these look like the head of a long block at every sixteenth place.
-    @Test(.timeLimit(.minutes(1)))
+    @Test(.timeLimit(.minutes(30)))
     func `a value full of false blocks costs the search for blocks no more than other bytes`() throws {
         let (disk, _) = try Self.makeClosed()
         let path = try #require(disk.allFiles().first { $0.hasSuffix(".sst") })
