@@ -465,7 +465,7 @@ func swiftSettings(of module: Module) -> [SwiftSetting] {
     return settings
 }
 
-/// In that mode, several modules export the same specializations of the standard library. Any copy will do.
+/// In that mode, several modules export the same specializations of the standard library, and any copy will do.
 let linkerSettings: [LinkerSetting] = [
     .unsafeFlags(["-Xlinker", "--allow-multiple-definition"], .when(configuration: .release))
 ]

@@ -7,7 +7,7 @@ package struct MemoryPlan: Sendable, Equatable {
     package static let limitBytesMin = 256 << 20
     /// The program, its stacks and its small tables.
     private static let baseBytes = 64 << 20
-    /// The block cache without a configured limit. It is small because the system's cache holds blocks, too.
+    /// The block cache without a configured limit; it is small because the system's cache holds blocks, too.
     private static let usualCacheBytes = 96 << 20
     /// The block cache within `storage.memory_budget`.
     private static let budgetedCacheBytes = 256 << 20

@@ -22,13 +22,13 @@ extension Metric {
         .bytes,
         help: "Memory used by unfinished requests and unread replies."
     )
-    /// Time that a loop worked for groups in parallel rounds. Loop 0 is the home loop.
+    /// Time that a loop worked for groups in parallel rounds; loop 0 is the home loop.
     package static let loopBusySecondsTotal = Metric(
         "kv_loop_busy_seconds_total",
         .counter,
         .seconds,
         labels: [.loop],
-        help: "Time that a loop worked for groups in parallel rounds. Loop 0 is the home loop."
+        help: "Time that a loop worked for groups in parallel rounds; loop 0 is the home loop."
     )
     /// Entries and batches of reads that a loop handled in parallel rounds.
     package static let loopJobsTotal = Metric(

@@ -5,7 +5,7 @@ import NIOCore
 /// Requests and replies are encoded beforehand, so that a round costs little besides the nodes' work.
 // SENDABLE: the program has one thread.
 final class Clients: @unchecked Sendable {
-    /// What one connection sends in one round, and what must come back.
+    /// The requests of one connection in one round, and their expected replies.
     private struct Burst {
         var requests = ByteBuffer()
         var replies = ByteBuffer()

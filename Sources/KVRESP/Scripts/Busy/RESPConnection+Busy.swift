@@ -1,7 +1,7 @@
 import KVAccess
 import NIOCore
 
-// What clients see of a script that has passed `busy-reply-threshold`.
+// The replies to clients while a script has passed `busy-reply-threshold`.
 
 /// The part of FUNCTION STATS that describes a running function.
 struct RunningFunction: Sendable {
