@@ -3,19 +3,19 @@
 # `make run` builds only these programs; `make build` adds the offline tools and the load generator.
 RUN_PRODUCTS = kvnode kvctl
 PRODUCTS = $(RUN_PRODUCTS) sstdump walreplay kvbench
-# All tests, and the programs that they start.
-TEST_PRODUCTS = kvPackageTests $(PRODUCTS) kvcrash kvchaos kvquickstart kvwatchexamples
+# The programs that tests start.
+TEST_PROGRAMS = $(PRODUCTS) kvcrash kvchaos kvquickstart kvwatchexamples
 
 .DEFAULT_GOAL := help
 # Builds would wait for each other's lock, and tests would disturb each other.
 .NOTPARALLEL:
-.PHONY: bench dist check-deploy help run run-single run-sharded test test-units test-computing test-programs test-side-by-side check build build-run build-debug demo clean setup
+.PHONY: bench dist check-deploy help run run-single run-sharded test test-units test-computing test-programs test-side-by-side check build build-run build-debug-programs build-debug demo clean setup
 
 help:
 	@echo 'make run            Build and run three nodes on this machine. Ctrl-C stops them; the data stays.'
 	@echo 'make run-single     Build and run one node.'
 	@echo 'make run-sharded    Build and run six nodes in three zones, each with half of the keys.'
-	@echo 'make test           Run all tests.'
+	@echo 'make test           Run the tests. LONG=1 adds the longest end-to-end tests.'
 	@echo 'make test M=KVLog   Run the tests of one module. F=REGEX selects tests by name.'
 	@echo 'make check          Check the format of Swift files, and that generated code is up to date.'
 	@echo 'make demo           Import a real data set while the leader is killed, and verify every record.'
@@ -41,8 +41,11 @@ build-run: setup
 endif
 
 # By name: `swift build --build-tests` also compiles the tools of other packages, protobuf's compiler in C++ among them.
-build-debug: setup
-	@for product in $(TEST_PRODUCTS); do swift build $(BUILD_FLAGS) --product $$product || exit 1; done
+build-debug-programs: setup
+	@for product in $(TEST_PROGRAMS); do swift build $(BUILD_FLAGS) --product $$product || exit 1; done
+
+build-debug: build-debug-programs
+	@swift build $(BUILD_FLAGS) --product kvPackageTests
 
 # The scripts handle Ctrl-C: `exec` hands the terminal's signals to them alone.
 run: build-run
@@ -53,6 +56,10 @@ run-single: build-run
 
 run-sharded: build-run
 	@exec scripts/cluster start --sharded --changes --foreground
+
+ifdef LONG
+export KV_LONG_RUNS = 1
+endif
 
 ifdef M
 # M names a module or its test target, in any letter case.

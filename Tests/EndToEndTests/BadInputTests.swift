@@ -111,15 +111,14 @@ extension EndToEnd {
                     #expect(try connection.ask("EXISTS", "long0", "long4") == .number(0))
                     #expect(try connection.ask("SET", "k\(id)", "v") == .ok)
                 }
+                // A debug build takes longer for 12 MiB than an election timeout, so a write may lose its leader.
                 for first in stride(from: 0, to: 15, by: 3) {
-                    let connection = try RESPConnection(port: cluster.node(follower).resp, within: 30)
                     let pairs = (first..<first + 3).flatMap { [Array("long\($0)".utf8), value] }
-                    #expect(try connection.ask([Array("MSET".utf8)] + pairs) == .ok)
+                    #expect(try cluster.askUntilServed(follower, bytes: [Array("MSET".utf8)] + pairs) == .ok)
                 }
-                let reader = try RESPConnection(port: cluster.node(follower).resp, within: 30)
                 // More than one message between nodes takes.
                 let answer = RESPConnection.Answer.list(Array(repeating: .bulk(value), count: 15))
-                #expect(try reader.ask(words("MGET", 15, nil)) == answer)
+                #expect(try cluster.askUntilServed(follower, bytes: words("MGET", 15, nil)) == answer)
                 #expect(try cluster.askUntilServed(follower, ["GET", "k\(leader)"]) == .bulk([UInt8(ascii: "v")]))
             }
         }

@@ -35,7 +35,8 @@ extension EndToEnd {
             #expect(run.text.contains("were told to every consumer"), "\(run.everything)")
         }
 
-        @Test func `a cluster's life from one node to a restored cluster loses nothing and reads as in the transcript`()
+        @Test(.long)
+        func `a cluster's life from one node to a restored cluster loses nothing and reads as in the transcript`()
             throws
         {
             let run = try script("membership-transcript", ["--records", "100"], within: 400)

@@ -19,7 +19,10 @@ extension EndToEnd {
             }
         }
 
-        @Test(.enabled(if: ForeignClients.hasGRPC, "no .build/python with grpcio; scripts/python-environment makes it"))
+        @Test(
+            .long,
+            .enabled(if: ForeignClients.hasGRPC, "no .build/python with grpcio; scripts/python-environment makes it")
+        )
         func `Python's grpcio gets the same over TLS, as an administrator`() throws {
             let python = try #require(ForeignClients.python)
             try SecureCluster.run { cluster in

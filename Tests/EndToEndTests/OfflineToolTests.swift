@@ -145,7 +145,8 @@ extension EndToEnd {
             return try Self.seen(tablets)
         }
 
-        @Test func `name every damaged byte of a stopped and of a killed node, which serves what is right or refuses`()
+        @Test(.long)
+        func `name every damaged byte of a stopped and of a killed node, which serves what is right or refuses`()
             throws
         {
             var environment = ["KVNODE": Programs.kvnode, "KVCTL": Programs.kvctl]

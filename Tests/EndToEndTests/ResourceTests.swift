@@ -41,16 +41,8 @@ extension EndToEnd {
         @Test func `two groups work on two loops`() throws {
             try TestCluster.run(nodes: 1, settings: ["threads.group_loops=2", "placement.replicas=all"]) { cluster in
                 let node = cluster.nodes[0]
-                for words in [["group", "add"], ["shard", "join", "2", "--wait", "--wait-timeout", "60s"]] {
-                    let done = try Command.run(
-                        Programs.kvctl,
-                        words,
-                        input: [],
-                        environment: cluster.environment,
-                        within: 90
-                    )
-                    try #require(done.code == 0, "\(done.everything)")
-                }
+                try cluster.change("group", "add")
+                try cluster.change("shard", "join", "2", "--wait", "--wait-timeout", "60s")
                 let connection = try RESPConnection(port: node.resp, within: 60)
                 let keys = (0..<500).map { "counter\($0)" }
                 var round: Int64 = 0

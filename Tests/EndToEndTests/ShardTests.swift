@@ -1,24 +1,8 @@
 import Foundation
 import Testing
 
-/// Whether groups can be added: from `PeerProtocol.featureLevel` 2 on.
-private let isOpen = true
-
 extension EndToEnd {
     @Suite struct `shards that move` {
-        @discardableResult
-        private func change(_ cluster: TestCluster, _ words: String...) throws -> String {
-            let done = try Command.run(
-                Programs.kvctl,
-                words,
-                input: [],
-                environment: cluster.environment,
-                within: 90
-            )
-            try #require(done.code == 0, "\(words): \(done.everything)")
-            return done.everything
-        }
-
         /// How many shards each group has, as the nodes say.
         private func counts(_ cluster: TestCluster) throws -> [String: Int] {
             struct Envelope: Decodable {
@@ -34,38 +18,25 @@ extension EndToEnd {
             return Dictionary(grouping: shards, by: \.group).mapValues(\.count)
         }
 
-        @Test(.enabled(if: !isOpen))
-        func `no group is added before that is open, and everything stays as it was`() throws {
-            try TestCluster.run(nodes: 1) { cluster in
-                let refused = try cluster.kvctl("group", "add")
-                #expect(
-                    refused.code != 0 && refused.everything.contains("upgrade it to add groups"),
-                    "\(refused.everything)"
-                )
-                #expect(try change(cluster, "shard", "rebalance").contains("no shard needs to move"))
-                #expect(try counts(cluster) == ["1": 16])
-            }
-        }
-
-        @Test(.enabled(if: isOpen), arguments: TestCluster.layouts)
+        @Test(arguments: TestCluster.layouts)
         func `groups get their share and give it back under load, and no request fails`(_ layout: String) throws {
             try TestCluster.run(nodes: 3, settings: [layout]) { cluster in
                 let load = Load(ports: try [1, 2, 3].map { try cluster.node($0).resp })
-                #expect(try change(cluster, "group", "add").contains("group 2 is added"))
-                let plan = try change(cluster, "shard", "join", "2", "--dry-run")
+                #expect(try cluster.change("group", "add").contains("group 2 is added"))
+                let plan = try cluster.change("shard", "join", "2", "--dry-run")
                 #expect(
                     plan.contains("dry run: nothing was changed") && plan.contains("from group 1 to group 2"),
                     "\(plan)"
                 )
                 #expect(try counts(cluster) == ["1": 16])
-                try change(cluster, "shard", "join", "2", "--wait", "--wait-timeout", "60s")
+                try cluster.change("shard", "join", "2", "--wait", "--wait-timeout", "60s")
                 #expect(try counts(cluster) == ["1": 8, "2": 8])
-                try change(cluster, "group", "add")
-                try change(cluster, "shard", "join", "3", "--wait", "--wait-timeout", "60s")
-                try change(cluster, "shard", "move", "0", "--to", "3", "--wait", "--wait-timeout", "60s")
-                try change(cluster, "shard", "rebalance", "--wait", "--wait-timeout", "60s")
+                try cluster.change("group", "add")
+                try cluster.change("shard", "join", "3", "--wait", "--wait-timeout", "60s")
+                try cluster.change("shard", "move", "0", "--to", "3", "--wait", "--wait-timeout", "60s")
+                try cluster.change("shard", "rebalance", "--wait", "--wait-timeout", "60s")
                 #expect(try counts(cluster).values.sorted() == [5, 5, 6])
-                try change(cluster, "shard", "leave", "1", "--wait", "--wait-timeout", "60s")
+                try cluster.change("shard", "leave", "1", "--wait", "--wait-timeout", "60s")
                 #expect(try counts(cluster) == ["2": 8, "3": 8])
                 let written = load.stop()
                 #expect(load.failures == [])
@@ -78,7 +49,7 @@ extension EndToEnd {
                 }
                 #expect(try cluster.kvctl("status").code == 0)
                 // What is so already is said to be, and what makes no sense is refused by name.
-                #expect(try change(cluster, "shard", "rebalance").contains("no shard needs to move"))
+                #expect(try cluster.change("shard", "rebalance").contains("no shard needs to move"))
                 let refused = try cluster.kvctl("shard", "move", "99", "--to", "2")
                 #expect(refused.code == 5, "\(refused.everything)")
                 #expect(refused.everything.contains("there is no shard 99"), "\(refused.everything)")
@@ -99,12 +70,11 @@ extension EndToEnd {
             return ports
         }
 
-        @Test(.enabled(if: isOpen))
-        func `clients of Redis Cluster are sent to the leader of the group that has the slot now`() throws {
+        @Test func `clients of Redis Cluster are sent to the leader of the group that has the slot now`() throws {
             try TestCluster.run(options: ["--cluster-listeners"]) { cluster in
                 let ports = try cluster.clusterPorts()
-                try change(cluster, "group", "add")
-                try change(cluster, "shard", "join", "2", "--wait", "--wait-timeout", "60s")
+                try cluster.change("group", "add")
+                try cluster.change("shard", "join", "2", "--wait", "--wait-timeout", "60s")
                 let connections = try ports.mapValues { try RESPConnection(port: $0) }
                 let apart: Set = [try #require(ports[1]), try #require(ports[2])]
                 let areApart = Poll.until(60) {

@@ -22,7 +22,8 @@ extension EndToEnd {
             #expect(isFree, "before \(before), now \(now)")
         }
 
-        @Test func `ten thousand connections that say nothing or half a word hold little and are let go`() throws {
+        @Test(.long)
+        func `ten thousand connections that say nothing or half a word hold little and are let go`() throws {
             // Long enough for all to be there at once, on a machine that others use.
             let limits = ["resp.idle_timeout", "resp.command_timeout", "http.idle_timeout", "grpc.idle_timeout"]
             let settings =

@@ -2,6 +2,14 @@ import Foundation
 import Testing
 
 extension TestCluster {
+    /// Runs a kvctl command that must succeed and may wait for a minute; returns what it printed.
+    @discardableResult
+    func change(_ words: String...) throws -> String {
+        let done = try Command.run(Programs.kvctl, words, environment: environment, within: 90)
+        try #require(done.code == 0, "\(words): \(done.everything)")
+        return done.everything
+    }
+
     /// Starts a node without data, adds it, and waits until it is a member.
     func add(_ id: Int) throws {
         let added = try kvctl("member", "add", "\(id)", join(id), "--wait", "--wait-timeout", "50s")

@@ -3,8 +3,8 @@ import KVClient
 import Testing
 
 extension TestCluster {
-    /// The settings of both layouts: placement on, and every group on every node.
-    static let layouts = ["placement.replicas=auto", "placement.replicas=all"]
+    /// The settings of the layouts: placement on, and in long runs also every group on every node.
+    static let layouts = LongRuns.cases("placement.replicas=auto", "placement.replicas=all")
 
     /// Waits until the placement driver is at rest and `condition` holds, and returns that placement.
     @discardableResult

@@ -214,12 +214,22 @@ final class TestCluster: Sendable {
 
     /// Asks a node over RESP until it answers something that is no error; for use right after a failure.
     func askUntilServed(_ id: Int, _ words: [String], within seconds: Double = 30) throws -> RESPConnection.Answer {
+        try askUntilServed(id, bytes: words.map { Array($0.utf8) }, within: seconds, eachWithin: 5)
+    }
+
+    /// The same for words that are long, or are not text.
+    func askUntilServed(
+        _ id: Int,
+        bytes words: [[UInt8]],
+        within seconds: Double = 60,
+        eachWithin attemptSeconds: Double = 30
+    ) throws -> RESPConnection.Answer {
         let port = try node(id).resp
         var last = "no answer"
         var served: RESPConnection.Answer?
         _ = Poll.until(seconds) {
             do {
-                let answer = try RESPConnection(port: port).ask(words.map { Array($0.utf8) })
+                let answer = try RESPConnection(port: port, within: attemptSeconds).ask(words)
                 if case .error(let text) = answer {
                     last = text
                 } else {
@@ -230,7 +240,8 @@ final class TestCluster: Sendable {
             }
             return served != nil
         }
-        return try #require(served, "node \(id), \(words): \(last)")
+        let start = words.prefix(3).map { String(decoding: $0.prefix(40), as: UTF8.self) }
+        return try #require(served, "node \(id), \(start): \(last)")
     }
 
     /// The end of a node's log.
