@@ -26,6 +26,10 @@ package struct MemoryPlan: Sendable, Equatable {
     package let bufferBytes: Int
     /// The bound of the recent log entries of all groups.
     package let logBytes: Int
+    /// The bound of a group's uncommitted writes; the queue of the log holds twice as much.
+    package let uncommittedBytes: Int
+    /// The bound of the send queue for each peer.
+    package let peerQueueBytes: Int
 
     /// The plan for a process that may use `machineBytes` at most.
     package init(_ configuration: NodeConfiguration, machineBytes: Int) {
@@ -45,6 +49,10 @@ package struct MemoryPlan: Sendable, Equatable {
         bufferBytes = rest / 2
         indexBytes = rest / 4
         logBytes = rest / 8
+        // A twelfth of the smallest limit still holds the longest write. The default limit leaves half of the machine free.
+        let queueBytes = limit.map { $0 / 12 } ?? .max
+        uncommittedBytes = min(configuration.raft.uncommittedBytesMax, queueBytes)
+        peerQueueBytes = min(configuration.peerLinks.queueBytesMax, queueBytes)
     }
 
     /// The smallest limit, in whole MiB, that leaves enough for everything else if storage takes `bytes`.

@@ -120,7 +120,7 @@ enum SettingKind: Sendable {
         let digits = text.prefix { $0.utf8.allSatisfy(isDigit) }
         let suffix = String(text[digits.endIndex...])
         let names = units.map(\.name).joined(separator: ", ")
-        guard !digits.isEmpty else {
+        guard !digits.isEmpty, suffix.first != ".", suffix.first != "," else {
             return .wrong(
                 "\(quoted(text)) is not a \(noun); expected a whole number with a unit, such as \(example)",
                 nearest: nil

@@ -48,6 +48,7 @@ extension NodeConfiguration {
         settings.indexBytes = memory.indexBytes
         settings.logBytesInMemory = memory.logBytes
         apply(to: &settings.group)
+        settings.group.uncommittedBytesMax = memory.uncommittedBytes
         settings.tablet.memtableBytes = storage.memtableBytes
         settings.tablet.memoryBudgetBytes = memory.memtableBytes
         settings.tablet.isCompressed = storage.compression == .zstd
@@ -89,7 +90,6 @@ extension NodeConfiguration {
         group.appendBytesMax = raft.batchBytesMax
         group.appendsInFlightMax = raft.inflightMessages
         group.appendBytesInFlightMax = raft.inflightBytes
-        group.uncommittedBytesMax = raft.uncommittedBytesMax
         group.leases = raft.leases
         group.requestTimeoutNanoseconds = request.timeout.wholeNanoseconds
         group.retainedLogBytes = UInt64(log.retainBytes)
@@ -107,7 +107,7 @@ extension NodeConfiguration {
         }
         settings.connectTimeout = peerLinks.connectTimeout
         settings.idleTimeout = peerLinks.idleTimeout
-        settings.queueBytesMax = peerLinks.queueBytesMax
+        settings.queueBytesMax = memoryPlan.peerQueueBytes
         settings.bulkBytesPerSecond = peerLinks.bulkBytesPerSecond
         return settings
     }

@@ -33,6 +33,10 @@ struct ConfigurationErrorTests {
             "f.yaml:2:19: raft.heartbeat: \"50\" has no unit; expected one of ms, s, m, h, such as 250ms"
         ),
         Case(
+            least + "log: {segment_bytes: 1.5GiB}",
+            "f.yaml:2:22: log.segment_bytes: \"1.5GiB\" is not a size; expected a whole number with a unit, such as 64MiB"
+        ),
+        Case(
             least + "log: {segment_bytes: 64MB}",
             "f.yaml:2:22: log.segment_bytes: \"MB\" is not a size unit; expected one of B, KiB, MiB, GiB, TiB, such as 64MiB; "
                 + "nearest: 64MiB"

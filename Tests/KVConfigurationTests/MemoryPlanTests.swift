@@ -1,3 +1,4 @@
+import KVBase
 import KVConfiguration
 import Testing
 
@@ -18,6 +19,14 @@ struct MemoryPlanTests {
         #expect(plan.memtableBytes + plan.bufferBytes + plan.indexBytes + plan.logBytes < plan.limitBytes - (64 << 20))
         #expect(plan.blockCacheBytes > plan.limitBytes / 2)
         #expect(plan.bufferBytes >= 48 << 20, "a command of the greatest size must fit")
+    }
+
+    @Test func `a small limit shortens the queues of writes, which still hold the longest entry`() throws {
+        let small = try plan("memory.limit=256MiB")
+        #expect((Limits.entryBytesMax..<32 << 20).contains(small.uncommittedBytes))
+        #expect(small.peerQueueBytes == small.uncommittedBytes)
+        #expect(try plan("memory.limit=4GiB").uncommittedBytes == 64 << 20)
+        #expect(try plan("raft.uncommitted_bytes_max=256MiB", machineMiB: 1_024).uncommittedBytes == 256 << 20)
     }
 
     @Test func `a storage budget is divided as in earlier releases, and raises the default limit`() throws {
