@@ -20,6 +20,12 @@ import Testing
         #expect(throws: (any Error).self) { try ClusterCommand.parse(words) }
     }
 
+    @Test(arguments: [["--rate", "1e-12"], ["--timeout", "inf"], ["--duration", "nan"], ["--key-size", "1"]])
+    func `a number out of range is refused by the name of its option`(_ words: [String]) throws {
+        let error = try #require(throws: (any Error).self) { try ClusterCommand.parse(words) }
+        #expect(ClusterCommand.message(for: error).hasPrefix("\(words[0]) must be from "))
+    }
+
     @Test func `the first records have the keys that YCSB gives them`() {
         #expect(
             (0..<3).map(ycsbHash) == [6_284_781_860_667_377_211, 8_517_097_267_634_966_620, 1_820_151_046_732_198_393]

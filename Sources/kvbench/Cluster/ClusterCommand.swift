@@ -64,14 +64,19 @@ struct ClusterCommand: ParsableCommand {
     var failedMax: UInt64?
 
     func validate() throws {
-        guard connections > 0, threads > 0, threads <= connections, (pipeline ?? 1) > 0, (pipeline ?? 1) <= 65_536,
-            connections <= 65_536, keys > 0, (5...65_536).contains(keySize), duration > 0, warmup >= 0, timeout > 0,
-            timeout <= 3_600, duration <= 86_400, warmup <= 86_400, (rate ?? 1) > 0, (rate ?? 1) <= 1e8
-        else {
-            throw ValidationError(
-                "counts, sizes and times must be positive, and --threads must not exceed --connections"
-            )
+        func require<Value>(_ option: String, _ value: Value?, in range: ClosedRange<Value>) throws {
+            guard let value, !range.contains(value) else { return }
+            throw ValidationError("\(option) must be from \(range.lowerBound) to \(range.upperBound), not \(value)")
         }
+        try require("--connections", connections, in: 1...65_536)
+        try require("--threads", threads, in: 1...connections)
+        try require("--pipeline", pipeline, in: 1...65_536)
+        try require("--keys", keys, in: 1...UInt64.max)
+        try require("--key-size", keySize, in: 5...65_536)
+        try require("--duration", duration, in: 0.001...86_400)
+        try require("--warmup", warmup, in: 0...86_400)
+        try require("--timeout", timeout, in: 0.001...3_600)
+        try require("--rate", rate, in: 0.001...1e8)
         guard KeyChooser.Order(rawValue: distribution) != nil else {
             throw ValidationError("unknown distribution '\(distribution)'; see --help for the list")
         }
