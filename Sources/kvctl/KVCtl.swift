@@ -12,8 +12,8 @@ struct KVCtl: AsyncParsableCommand {
         commandName: "kvctl",
         abstract: "Read and write keys, and administer a kv cluster.",
         discussion: """
-            Exit codes: 0 ok, 1 error, 2 usage, 3 cannot connect, 4 outcome of a write unknown, 5 not found, 6 unhealthy, \
-            7 partial, 8 not authorised, 9 corruption.
+            Exit codes: 0 ok, 1 error, 2 usage, 3 cannot connect, 4 outcome of a write unknown, \
+            5 not found or a condition did not hold, 6 unhealthy, 7 partial, 8 not authorised, 9 corruption.
             """,
         version: ProductVersion.text,
         subcommands: [

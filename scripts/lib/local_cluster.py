@@ -24,6 +24,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 DEFAULT_DIRECTORY = ROOT / "data"
 SINGLE_DIRECTORY = ROOT / "data" / "run-single"
 SHARDED_DIRECTORY = ROOT / "data" / "run-sharded"
+PORT_ADVICE = "If `make run` or `make run-sharded` is running, stop it first. `scripts/cluster start --base-port auto` picks free ports."
 DATA_GROUP = "1"
 NODES_MAX = 24
 POLL_SECONDS = 0.02
@@ -527,7 +528,7 @@ class LocalCluster:
                     node.launch()
                     continue
                 if not node.pid:
-                    hint = "\n`scripts/cluster start --base-port auto` picks free ports" if "port is in use" in node.log_tail() else ""
+                    hint = f"\n{PORT_ADVICE}" if "port is in use" in node.log_tail() else ""
                     failed.append(f"node {node.id} did not start; its log ({node.log_file}) ends with\n{node.log_tail()}{hint}")
                     waiting.remove(node)
                     # Others that have been a cluster before can be one without it.
