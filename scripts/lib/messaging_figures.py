@@ -121,7 +121,7 @@ def wake_milliseconds(servers, seconds):
 
 def blocked_pop(chosen):
     with both_stores() as stores:
-        return [limited("blocked pop, median ms", *(wake_milliseconds(servers, chosen.rounds * chosen.seconds) for servers in stores), 1)]
+        return [limited("blocked pop, median ms", *(wake_milliseconds(servers, chosen.rounds * chosen.seconds) for servers in stores), 0.3)]
 
 
 def delivery_rate(servers, messages):
@@ -155,7 +155,7 @@ def delivery_rate(servers, messages):
 def published_messages(chosen):
     batch = PUBLISHERS * PIPELINE
     messages = batch * max(10, int(200_000 * chosen.seconds / batch))
-    return [relative_to_redis("messages to ten subscribers", 0.5, lambda servers: delivery_rate(servers, messages), chosen)]
+    return [relative_to_redis("messages to ten subscribers", 0.7, lambda servers: delivery_rate(servers, messages), chosen)]
 
 
 def blocking_cost(servers, count, seconds):
