@@ -8,8 +8,8 @@ import Testing
 
 /// Real threads and a real disk: readers while one thread writes and workers flush and compact.
 struct ConcurrencyTests {
-    @Test(.timeLimit(.minutes(30)))
-    func `readers see whole batches while writes, flushes and compactions go on`() throws {
+    @Test(.timeLimit(.minutes(30)), arguments: [false, true])
+    func `readers see whole batches while writes, flushes and compactions go on`(overwritesInPlace: Bool) throws {
         let directory = NSTemporaryDirectory() + "kv-storage-\(UInt64.random(in: 0 ... .max))"
         defer { try? FileManager.default.removeItem(atPath: directory) }
         let pool = ThreadWorkerPool(name: "storage", count: 2)
@@ -27,6 +27,7 @@ struct ConcurrencyTests {
         options.tableBytes = 16 << 10
         options.baseLevelBytes = 64 << 10
         options.levelMultiplier = 3
+        if overwritesInPlace { options.rewrittenPrefix = key(0, 0)[0] }
         let tablet = try Tablet.create(options)
         let isDone = Atomic<Bool>(false)
         let reads = Atomic<Int>(0)

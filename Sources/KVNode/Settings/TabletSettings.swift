@@ -1,4 +1,5 @@
 import KVEnvironment
+import KVReplication
 import KVStorage
 
 /// The bounds of every tablet of a node; what each means stands at `TabletOptions`.
@@ -44,6 +45,7 @@ package struct TabletSettings: Sendable {
         options.memtableBytes = memtableBytes
         options.firstMemtableBytes =
             memtableBytes / 4 + Int(environment.randomness.next() % UInt64(memtableBytes * 3 / 4 + 1))
+        options.rewrittenPrefix = TabletRows.rewrittenPrefix
         options.tableBytes = tableBytes
         options.baseLevelBytes = baseLevelBytes
         options.levelZeroCompactAt = levelZeroCompactAt

@@ -24,6 +24,10 @@ package enum TabletRows {
     package static let userPrefix: UInt8 = 1
     /// The first byte behind all users' rows.
     package static let userEnd: UInt8 = 2
+    /// The first byte of the rows that a memtable may overwrite in place.
+    ///
+    /// Pages change often, and their readers need several rows of one moment anyway.
+    package static let rewrittenPrefix = CollectionFormat.pagePrefix
 
     static let hasExpiry: UInt8 = 1
     static let hasType: UInt8 = 2

@@ -84,10 +84,11 @@ extension Tablet {
         }
         let active = Memtable(
             id: 1,
-            capacity: options.memtableCapacity,
+            capacity: TabletOptions.memtableCapacity(sealedAt: options.memtableBytes),
             mark: contents.mark,
             lastSequence: contents.lastSequence,
-            ledger: options.shared.memory
+            ledger: options.shared.memory,
+            rewrittenPrefix: options.rewrittenPrefix
         )
         let state = BackgroundState(
             version: version,

@@ -94,7 +94,15 @@ extension Tablet {
     ///
     /// Any thread.
     package func snapshot() -> Snapshot {
-        snapshots.make { visible.load(ordering: .acquiring) }
+        snapshots.make(pinVisible)
+    }
+
+    /// The visible sequence; no row that it sees is overwritten from now on.
+    private func pinVisible() -> UInt64 {
+        pinned.withLock { sequence in
+            sequence = visible.load(ordering: .acquiring)
+            return sequence
+        }
     }
 
     /// A cursor over the keys in `lower ..< upper` (nil: without bound), as of `snapshot` or now.
@@ -109,7 +117,7 @@ extension Tablet {
         fillCache: Bool = true
     ) throws(StorageError) -> TabletIterator {
         let view = currentView
-        let sequence = snapshot?.sequence ?? visible.load(ordering: .acquiring)
+        let sequence = snapshot?.sequence ?? pinVisible()
         return try TabletIterator(
             view,
             of: self,

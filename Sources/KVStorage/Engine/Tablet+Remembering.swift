@@ -24,7 +24,10 @@ extension Tablet {
     ///
     /// Any thread.
     package func recall(_ key: RememberedKey) -> [UInt8]? {
-        if case .remembered(let value) = options.shared.blockCache.value(of: blockKey(key)) { value } else { nil }
+        guard case .remembered(let value) = options.shared.blockCache.value(of: blockKey(key)) else { return nil }
+        // The caller would otherwise wait for one line of memory after the other.
+        value.withUnsafeBytes { if let base = $0.baseAddress { prefetchMemory(base, count: $0.count + 63) } }
+        return value
     }
 
     private func blockKey(_ key: RememberedKey) -> BlockKey {

@@ -64,6 +64,14 @@ extension Tablet {
 
     /// Puts a batch into the active memtable, which has room, and makes it visible.
     package func apply(_ batch: StagedBatch, mark: TabletMark) {
+        guard options.rewrittenPrefix != nil else { return insert(batch, mark: mark) }
+        pinned.withLock { sequence in
+            active.allowRewriting(after: sequence, forBatchOf: batch.memtableBytes)
+            insert(batch, mark: mark)
+        }
+    }
+
+    private func insert(_ batch: StagedBatch, mark: TabletMark) {
         let firstSequence = visible.load(ordering: .relaxed) + 1
         var sequence = firstSequence
         let memtable = active
@@ -109,7 +117,8 @@ extension Tablet {
     /// Home scheduler only.
     /// - Throws: `memtablesFull`.
     func seal(room: Int) throws(StorageError) {
-        let capacity = max(options.memtableCapacity, room + 4096)
+        let size = active.isOftenOverwritten ? options.largeMemtableBytes : options.memtableBytes
+        let capacity = max(TabletOptions.memtableCapacity(sealedAt: size), room + 4096)
         if active.isClean && active.fits(bytes: room) { return }
         let sealed = active
         // Only this scheduler seals: the count does not grow between here and the exchange.
@@ -128,7 +137,8 @@ extension Tablet {
             capacity: capacity,
             mark: sealed.mark,
             lastSequence: sealed.lastSequence,
-            ledger: options.shared.memory
+            ledger: options.shared.memory,
+            rewrittenPrefix: options.rewrittenPrefix
         )
         let now = options.clock.monotonicNanoseconds
         // Before the view, which says by it whether writers have to look for room.
@@ -142,7 +152,7 @@ extension Tablet {
             publishView(state, active: next)
         }
         nextMemtableID += 1
-        sealAt = options.memtableBytes
+        sealAt = size
         sealInOrderAt = min(sealAt, options.memtablesBytesMax / 4)
         active = next
         scheduleWork()

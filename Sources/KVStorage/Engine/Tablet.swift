@@ -11,11 +11,12 @@ import Synchronization
 ///    names the table records the mark at which that memtable was sealed, so after any crash `mark` says exactly what
 ///    the data holds.
 /// 3. Workers compact level 0 into sorted levels, each ten times the one above.
-/// 4. Reads hold a view (memtables and version) and never wait for writers. Any thread.
+/// 4. Reads hold a view (memtables and version) and never wait for writers. Any thread. Only making a snapshot or an
+///    iterator may wait, for the end of one batch.
 ///
 /// It never drops data by time, never sleeps, and never returns bytes that failed their checksum.
 ///
-/// Locks, in this order: `background`, then `viewSlot`. Neither is held across I/O or a callback.
+/// Locks, in this order: `background`, then `viewSlot`; `snapshots`, then `pinned`. None is held across I/O or a callback.
 // SENDABLE: what is marked "writer" is touched only on the home scheduler; `manifest` only by whoever holds the
 // install turn; everything else is in a mutex or atomic.
 package final class Tablet: @unchecked Sendable {
@@ -25,6 +26,8 @@ package final class Tablet: @unchecked Sendable {
     let picker: CompactionPicker
     let snapshots = SnapshotRegistry()
     let visible: Atomic<UInt64>
+    /// The last sequence that a snapshot or an iterator was made at; the writer holds it while it may overwrite rows.
+    let pinned = Mutex<UInt64>(0)
     let viewSlot: Mutex<ReadView>
     let background: Mutex<BackgroundState>
     let manifest: ManifestStore

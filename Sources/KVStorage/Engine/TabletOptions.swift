@@ -30,6 +30,10 @@ package struct TabletOptions: Sendable {
     ///
     /// Tablets that fill alike would flush all at once: where these sizes differ, they do so one after the other.
     package var firstMemtableBytes = Int.max
+    /// The first byte of the keys whose values the memtable overwrites in place; nil for none.
+    ///
+    /// While a batch is being written, other threads may read such rows only at a snapshot or through an iterator.
+    package var rewrittenPrefix: UInt8?
     /// How many sealed memtables make the pressure 1.
     package var sealedMax = 3
     /// How many sealed memtables there may be before writes fail with `memtablesFull`.
@@ -111,7 +115,10 @@ extension TabletOptions {
 
     /// The address space of a memtable: its size when it is sealed, and room for the batch that fills it or that
     /// comes while none may be sealed.
-    var memtableCapacity: Int { memtableBytes + memtableBytes / 4 + 4096 }
+    static func memtableCapacity(sealedAt bytes: Int) -> Int { bytes + bytes / 4 + 4096 }
+
+    /// The size of a memtable that follows one whose rows were often overwritten; holding all those rows saves most flushes.
+    var largeMemtableBytes: Int { max(memtableBytes, min(3 * memtableBytes, shared.memtableBytesMax / 8)) }
 }
 
 /// How a tablet's background work fares.

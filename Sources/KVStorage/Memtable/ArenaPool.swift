@@ -6,6 +6,8 @@ import Synchronization
 ///
 /// Bounded by number, and large ones are not kept: memory that waits here is memory that somebody else lacks, and a large arena is
 /// mapped in large pages, of which few are to be cleared. `trim` lets go of what nobody took for a while.
+///
+/// A reused arena is resident as a whole, however little its memtable holds. So only a few are in use at a time.
 final class ArenaPool: Sendable {
     // SENDABLE: the memory belongs to whoever has taken it out of here.
     private struct Arena: @unchecked Sendable {
@@ -37,21 +39,30 @@ final class ArenaPool: Sendable {
     private static let bytesMin = 1 << 20
 
     private let arenas = Mutex<[Arena]>([])
+    /// How many more bytes of reused arenas may be in use.
+    private let reusableBytes: Atomic<Int>
+
+    init(reusedBytesMax: Int) { reusableBytes = Atomic(reusedBytesMax) }
 
     deinit { removeAll() }
 
     func removeAll() { for arena in arenas.withLock({ exchange(&$0, with: []) }) { arena.free() } }
 
     /// `capacity` bytes of whatever content.
-    func take(_ capacity: Int, alignment: Int) -> UnsafeMutableRawPointer {
-        let kept = arenas.withLock { arenas in
-            arenas.lastIndex { $0.capacity == capacity }.map { arenas.remove(at: $0) }
+    func take(_ capacity: Int, alignment: Int) -> (memory: UnsafeMutableRawPointer, isReused: Bool) {
+        let kept = arenas.withLock { arenas -> Arena? in
+            guard capacity <= reusableBytes.load(ordering: .relaxed),
+                let index = arenas.lastIndex(where: { $0.capacity == capacity })
+            else { return nil }
+            reusableBytes.subtract(capacity, ordering: .relaxed)
+            return arenas.remove(at: index)
         }
-        return (kept ?? Arena(capacity: capacity, alignment: alignment)).memory
+        return ((kept ?? Arena(capacity: capacity, alignment: alignment)).memory, kept != nil)
     }
 
     /// Takes memory back that `take` gave with the same capacity.
-    func give(_ memory: UnsafeMutableRawPointer, _ capacity: Int) {
+    func give(_ memory: UnsafeMutableRawPointer, _ capacity: Int, wasReused: Bool) {
+        if wasReused { reusableBytes.add(capacity, ordering: .relaxed) }
         let arena = Arena(memory: memory, capacity: capacity)
         let dropped = arenas.withLock { arenas -> Arena? in
             guard capacity >= Self.bytesMin, capacity <= Self.arenaBytesMax else { return arena }

@@ -85,9 +85,9 @@ extension KeyList {
             switch stage {
             case .tree:
                 let order = list.order(child).pointee.load(ordering: .acquiring)
-                let position = list.rank(child, order, key, strictly: false)
-                guard position > 0 else { return false }
                 let isLeaf = list.level(child) == 0
+                let position = list.rank(child, order, key, strictly: false, isGuess: isLeaf)
+                guard position > 0 else { return false }
                 child = list.child(child, order, position &- 1)
                 if isLeaf {
                     stage = .anchor

@@ -109,8 +109,10 @@ extension KeyList {
     }
 
     /// How many entries of a node are before the key, or at it unless `strictly`, by their `order`.
+    ///
+    /// With `isGuess`, a single entry with the key's number counts as the key, so that its anchor need not be read yet.
     @inline(__always)
-    func rank(_ node: UInt32, _ order: UInt64, _ key: ByteView, strictly: Bool) -> Int {
+    func rank(_ node: UInt32, _ order: UInt64, _ key: ByteView, strictly: Bool, isGuess: Bool = false) -> Int {
         let number = Self.number(key, skip(node))
         let numbers = numbers(node)
         // All slots, in whatever order: unused ones hold a number that is not smaller. The answers are added up as numbers: a branch on
@@ -128,6 +130,11 @@ extension KeyList {
         }
         guard position < count, numbers[Self.slot(order, position)].load(ordering: .relaxed) == number else {
             return position
+        }
+        if isGuess,
+            position &+ 1 == count || numbers[Self.slot(order, position &+ 1)].load(ordering: .relaxed) != number
+        {
+            return position &+ 1
         }
         return rankAmongEqual(node, order, key, number, from: position, strictly: strictly)
     }

@@ -19,14 +19,14 @@ import Synchronization
 ///
 /// row r, four-byte aligned
 ///   r             u32  anchor: the newest version (0: the anchor itself) · version: the next newer one (0: none)   (atomic)
-///   r +  4        u32  how much its sequence is above that of the first entry that came
-///   r +  8        u32  value length; top two bits: kind
+///   r +  4        u32  how much its sequence is above that of the first entry that came (atomic)
+///   r +  8        u32  value length; top two bits: kind (atomic)
 ///   r + 12        value
 /// ```
 ///
 /// 1. A node is filled completely, then linked with a releasing store; readers load links with acquiring loads. So whoever sees a
 ///    node sees its bytes.
-/// 2. Nothing is ever removed or moved; the memory goes as a whole when its memtable goes.
+/// 2. Nothing is ever removed or moved; the memory goes as a whole when its memtable goes. A row changes only by `RowRewriting`.
 /// 3. Order of entries: key ascending, tag descending: the newest version of a key comes first.
 ///
 /// A reader of an old snapshot walks a key's newer versions one by one: it pays for what was written since, as an iterator does.
@@ -56,8 +56,18 @@ struct KeyList {
     }
 
     @inline(__always)
-    private func row(_ node: UInt32) -> UnsafeMutableRawPointer {
+    func row(_ node: UInt32) -> UnsafeMutableRawPointer {
         base + Int((base + Int(node)).load(fromByteOffset: 8, as: UInt32.self))
+    }
+
+    @inline(__always)
+    func sequenceWord(of row: UnsafeMutableRawPointer) -> UnsafeMutablePointer<Atomic<UInt32>> {
+        (row + 4).assumingMemoryBound(to: Atomic<UInt32>.self)
+    }
+
+    @inline(__always)
+    func lengthWord(of row: UnsafeMutableRawPointer) -> UnsafeMutablePointer<Atomic<UInt32>> {
+        (row + 8).assumingMemoryBound(to: Atomic<UInt32>.self)
     }
 
     /// Where an anchor's newest version stands, or a version's next newer one.
@@ -109,8 +119,8 @@ struct KeyList {
     func tag(_ node: UInt32) -> UInt64 {
         let row = row(node)
         let first = base.load(fromByteOffset: Self.sequenceOffset, as: UInt64.self)
-        let above = row.load(fromByteOffset: 4, as: UInt32.self)
-        let kind = row.load(fromByteOffset: 8, as: UInt32.self) &>> Self.kindShift
+        let above = sequenceWord(of: row).pointee.load(ordering: .relaxed)
+        let kind = lengthWord(of: row).pointee.load(ordering: .relaxed) &>> Self.kindShift
         return EntryTag.make(first &+ UInt64(above), UInt8(truncatingIfNeeded: kind))
     }
 
@@ -119,7 +129,7 @@ struct KeyList {
         let row = row(node)
         return ByteView(
             UnsafeRawPointer(row + Self.rowHeader),
-            Int(row.load(fromByteOffset: 8, as: UInt32.self) & (1 &<< Self.kindShift &- 1))
+            Int(lengthWord(of: row).pointee.load(ordering: .relaxed) & (1 &<< Self.kindShift &- 1))
         )
     }
 

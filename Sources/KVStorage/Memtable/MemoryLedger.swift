@@ -3,10 +3,12 @@ import Synchronization
 
 /// Counts the memory of all memtables of a node, reuses their arenas, and returns freed memory to the system.
 final class MemoryLedger: Sendable {
-    let arenas = ArenaPool()
+    let arenas: ArenaPool
     private let memtableBytesUsed = Atomic<Int>(0)
     private let freedBytes = Atomic<Int>(0)
     private let arenasTrimmedAt = Atomic<UInt64>(0)
+
+    init(memtableBytesMax: Int = .max) { arenas = ArenaPool(reusedBytesMax: memtableBytesMax / 3) }
 
     var memtableBytes: Int { memtableBytesUsed.load(ordering: .relaxed) }
 

@@ -56,6 +56,7 @@ final class Memtable: @unchecked Sendable {
 
     /// The anchors of the coming batch's keys, in its order; 0 for one that was not there.
     private var expected: [UInt32] = []
+    private var rewriting: RowRewriting
 
     /// How many range deletions it has: each makes looking for the others, and adding one, take longer.
     private(set) var rangeCount = 0
@@ -66,6 +67,7 @@ final class Memtable: @unchecked Sendable {
     typealias LogIndexOrNone = UInt64?
 
     private let ledger: MemoryLedger
+    private let isArenaReused: Bool
     /// What was added to the shared budget.
     private var charged = 0
     private var usesLargePages = false
@@ -75,7 +77,8 @@ final class Memtable: @unchecked Sendable {
         capacity: Int,
         mark: TabletMark,
         lastSequence: UInt64,
-        ledger: MemoryLedger
+        ledger: MemoryLedger,
+        rewrittenPrefix: UInt8? = nil
     ) {
         precondition(capacity > KeyList.firstFree && capacity < Int(UInt32.max), "memtable of \(capacity) bytes")
         self.id = id
@@ -84,9 +87,11 @@ final class Memtable: @unchecked Sendable {
         self.mark = mark
         self.lastSequence = lastSequence
         self.ledger = ledger
+        rewriting = RowRewriting(prefix: rewrittenPrefix, capacity: capacity)
         let alignment = capacity > 2 * Self.largePage ? Self.largePage : 64
-        let memory = ledger.arenas.take(capacity, alignment: alignment)
-        list = KeyList(base: memory)
+        let arena = ledger.arenas.take(capacity, alignment: alignment)
+        list = KeyList(base: arena.memory)
+        isArenaReused = arena.isReused
         list.link(KeyList.head).initialize(to: Atomic(0))
         path = .allocate(capacity: Self.levelsMax)
         path.initialize(repeating: Step(node: 0, position: 0), count: Self.levelsMax)
@@ -96,7 +101,7 @@ final class Memtable: @unchecked Sendable {
     deinit {
         ledger.addMemtableBytes(-charged)
         ledger.noteFreed(used)
-        ledger.arenas.give(list.base, capacity)
+        ledger.arenas.give(list.base, capacity, wasReused: isArenaReused)
         path.deallocate()
     }
 
@@ -134,6 +139,9 @@ final class Memtable: @unchecked Sendable {
     /// Whether it holds neither keys nor range deletions (it may still carry a newer mark).
     var isEmpty: Bool { entryCount == 0 && !hasRanges.load(ordering: .acquiring) }
 
+    /// Whether overwriting saved so much that a larger memtable would save much more.
+    var isOftenOverwritten: Bool { rewriting.overwrittenBytes > used / 4 }
+
     /// Whether it outgrew the processor's own cache, so that a search waits for memory.
     var isWorthPrefetching: Bool { used > 256 << 10 }
 
@@ -141,9 +149,18 @@ final class Memtable: @unchecked Sendable {
     func fits(entries: Int, bytes: Int) -> Bool { fits(bytes: Self.worstCase(entries: entries, bytes: bytes)) }
 
     /// Whether entries that take at most `bytes` bytes here have room.
-    func fits(bytes: Int) -> Bool { used - treeBytes + Self.treeBytesMax(entryCount) + bytes <= capacity }
+    func fits(bytes: Int) -> Bool { bytes <= room }
 
-    /// The room that entries may take: their bytes, node and row, alignment of both, what the tree grows by.
+    private var room: Int { capacity - (used - treeBytes + Self.treeBytesMax(entryCount)) }
+
+    /// Lets the next batch, which takes at most `bytes`, overwrite versions after `pinnedSequence`.
+    ///
+    /// Writer only.
+    func allowRewriting(after pinnedSequence: UInt64, forBatchOf bytes: Int) {
+        rewriting.begin(pinnedSequence: pinnedSequence, spareBytes: room - bytes)
+    }
+
+    /// The room that entries may take: their bytes, node and row, alignment of both, a room word, what the tree grows by.
     static func worstCase(entries: Int, bytes: Int) -> Int {
         bytes + entries * (KeyList.nodeHeader + KeyList.rowHeader + 12 + treeBytesPerEntry)
     }
@@ -239,10 +256,23 @@ final class Memtable: @unchecked Sendable {
         isInOrder = false
         let older = list.newest(anchor)
         precondition(list.tag(older) < tag, "version \(tag) after \(list.tag(older))")
+        if rewriting.covers(key), overwrite(older, tag, value) { return }
         let node = storeNode(key, tag, value, flag: KeyList.versionBit)
         list.link(node).initialize(to: Atomic(older))
         list.newerLink(anchor).pointee.store(node, ordering: .releasing)
         if older != anchor { list.newerLink(older).pointee.store(node, ordering: .releasing) }
+    }
+
+    /// Gives a key's newest version another value and sequence, if the rules allow it.
+    private func overwrite(_ node: UInt32, _ tag: UInt64, _ value: ByteView) -> Bool {
+        let (row, oldTag) = (list.row(node), list.tag(node))
+        let room = Int((row - RowRewriting.roomWordBytes).load(as: UInt32.self))
+        guard EntryTag.kind(tag) == EntryKind.put, EntryTag.kind(oldTag) == EntryKind.put,
+            rewriting.replaces(sequence: EntryTag.sequence(oldTag), room: room, withValueOf: value.count)
+        else { return false }
+        entryCount &-= 1
+        fill(row, tag, value)
+        return true
     }
 
     /// Takes room for a node and fills it but for its link to the next.
@@ -255,25 +285,33 @@ final class Memtable: @unchecked Sendable {
     ) -> UInt32 {
         let node = (front &+ 3) & ~3
         let end = node &+ KeyList.nodeHeader &+ key.count
-        let row = (back &- KeyList.rowHeader &- value.count) & ~3
-        precondition(end <= row, "memtable of \(capacity) bytes overrun at \(end), \(row)")
+        let isRewritten = rewriting.covers(key)
+        let room = isRewritten ? rewriting.takeRoom(forValueOf: value.count) : value.count
+        let row = (back &- KeyList.rowHeader &- room) & ~3
+        let start = isRewritten ? row &- RowRewriting.roomWordBytes : row
+        precondition(end <= start, "memtable of \(capacity) bytes overrun at \(end), \(start)")
         front = end
-        back = row
+        back = start
+        if isRewritten { list.base.storeBytes(of: UInt32(room), toByteOffset: start, as: UInt32.self) }
         let offset = UInt32(truncatingIfNeeded: node)
         let address = list.base + node
         address.storeBytes(of: UInt32(truncatingIfNeeded: key.count) | flag, toByteOffset: 4, as: UInt32.self)
         address.storeBytes(of: UInt32(truncatingIfNeeded: row), toByteOffset: 8, as: UInt32.self)
         (address + KeyList.nodeHeader).copyMemory(from: key.base, byteCount: key.count)
-        let rest = list.base + row
+        list.newerLink(offset).initialize(to: Atomic(0))
+        fill(list.base + row, tag, value)
+        return offset
+    }
+
+    @inline(__always)
+    private func fill(_ row: UnsafeMutableRawPointer, _ tag: UInt64, _ value: ByteView) {
         let above = EntryTag.sequence(tag) &- firstSequence
         precondition(above <= UInt32.max, "sequence \(EntryTag.sequence(tag)) after \(firstSequence) in one memtable")
         precondition(value.count < 1 << KeyList.kindShift, "a value of \(value.count) bytes")
         let length = UInt32(truncatingIfNeeded: value.count) | UInt32(EntryTag.kind(tag)) &<< KeyList.kindShift
-        rest.storeBytes(of: UInt32(truncatingIfNeeded: above), toByteOffset: 4, as: UInt32.self)
-        rest.storeBytes(of: length, toByteOffset: 8, as: UInt32.self)
-        list.newerLink(offset).initialize(to: Atomic(0))
-        (rest + KeyList.rowHeader).copyMemory(from: value.base, byteCount: value.count)
-        return offset
+        list.sequenceWord(of: row).pointee.store(UInt32(truncatingIfNeeded: above), ordering: .relaxed)
+        list.lengthWord(of: row).pointee.store(length, ordering: .relaxed)
+        (row + KeyList.rowHeader).copyMemory(from: value.base, byteCount: value.count)
     }
 
     /// Adds a range deletion.

@@ -15,7 +15,7 @@ package final class SharedResources: Sendable {
     private let isLogFull = Atomic<Bool>(false)
     private let isDiscarding = Atomic<Bool>(false)
     let scratches = ReadScratchPool()
-    let memory = MemoryLedger()
+    let memory: MemoryLedger
     private let tabletCount = Atomic<Int>(0)
 
     /// So much the indexes and filters of open tables may take, however small the cache of blocks is.
@@ -38,6 +38,7 @@ package final class SharedResources: Sendable {
         )
         self.memtableBytesMax = memtableBytesMax
         self.reserve = reserve
+        memory = MemoryLedger(memtableBytesMax: memtableBytesMax)
     }
 
     /// The bytes in all memtables, sealed ones included.
