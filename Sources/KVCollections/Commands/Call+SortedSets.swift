@@ -15,30 +15,39 @@ extension Call {
     /// ZADD and ZINCRBY.
     func addScores() throws {
         let options = try addOptions()
+        guard arguments.count > options.first + 2 else {
+            return try addScores(
+                CollectionOfOne((score: try score(options.first), member: arguments[options.first + 1])),
+                options
+            )
+        }
         let pairs = try stride(from: options.first, to: arguments.count, by: 2).map {
             (score: try score($0), member: arguments[$0 + 1])
         }
         try addScores(pairs, options)
     }
 
-    func addScores(_ pairs: [(score: Double, member: Bytes)], _ options: AddOptions) throws {
+    func addScores(_ pairs: some Sequence<(score: Double, member: Bytes)>, _ options: AddOptions) throws {
         let set = try editOrCreate(arguments[0], .sortedSet)
         var (count, last): (Int, Double?) = (0, nil)
         for (given, member) in pairs {
-            let old = try set.score(of: member)
-            guard old == nil ? !options.onlyPresent : !options.onlyNew else { continue }
-            let score = options.increments ? given + (old ?? 0) : given
-            guard !score.isNaN else { throw ServiceError.refused("resulting score is not a number (NaN)") }
-            if let old, (options.onlyGreater && score <= old) || (options.onlyLess && score >= old) { continue }
-            try set.setScore(of: member, to: score, from: old)
-            if old == nil || (options.countsChanges && old != score) { count += 1 }
-            last = score
+            try set.updateScore(of: member) { old in
+                guard old == nil ? !options.onlyPresent : !options.onlyNew else { return nil }
+                let score = options.increments ? given + (old ?? 0) : given
+                guard !score.isNaN else { throw ServiceError.refused("resulting score is not a number (NaN)") }
+                if let old, (options.onlyGreater && score <= old) || (options.onlyLess && score >= old) { return nil }
+                if old == nil || (options.countsChanges && old != score) { count += 1 }
+                last = score
+                return score
+            }
         }
         reply(options.increments ? last.map { .score($0) } ?? .null : .integer(Int64(count)))
     }
 
     private func addOptions() throws -> AddOptions {
         var options = AddOptions(increments: command == .zincrby)
+        // Every option starts with a letter.
+        guard arguments[1].first ?? 0 > UInt8(ascii: "9") else { return try checked(options) }
         while options.first < arguments.count {
             switch arguments[options.first] {
             case let word where word.matches("NX"): options.onlyNew = true

@@ -6,9 +6,9 @@ import KVService
 /// The commands themselves are in one file for each type. They check their arguments in the same order as Redis, so that a
 /// command with two faults gets the same error.
 final class Call {
-    let command: CollectionCommand
+    private(set) var command: CollectionCommand
     /// The arguments after the name; the command's arity has been checked.
-    let arguments: [Bytes]
+    private(set) var arguments: [Bytes]
     let workspace: Workspace
     /// How far the log's time is ahead of the moments in the arguments.
     private(set) var millisecondsAhead: UInt64 = 0
@@ -26,12 +26,19 @@ final class Call {
     }
 
     convenience init(_ request: CollectionRequest, _ workspace: Workspace) throws {
+        self.init(request.command, [], workspace)
+        arguments.reserveCapacity(4)
+        try turn(to: request)
+    }
+
+    /// Takes the command and the arguments of a request; what was edited stays open, and the reply so far stays.
+    func turn(to request: CollectionRequest) throws {
         try workspace.spend(request.encodedArguments.count)
         let bytes = Array(request.encodedArguments)
-        var (reader, arguments) = (CellReader(request.encodedArguments), [Bytes]())
-        arguments.reserveCapacity(4)
+        var reader = CellReader(request.encodedArguments)
+        command = request.command
+        arguments.removeAll(keepingCapacity: true)
         while !reader.isAtEnd { arguments.append(bytes[try reader.readField()]) }
-        self.init(request.command, arguments, workspace)
         millisecondsAhead = min(request.millisecondsAhead, 1 << 48)
         draws = Draws(seed: workspace.context.secret ^ request.seed, workspace.context.revision)
     }
@@ -66,7 +73,7 @@ final class Call {
 
     /// Opens a collection whose changes are saved when the command ends; nil if the key is absent.
     func edit(_ key: Bytes, _ type: ValueType) throws -> StoredCollection? {
-        if let open = edited.first(where: { $0.key.equals(key) }) { return open }
+        for index in edited.indices where edited[index].key.equals(key) { return edited[index] }
         guard let collection = try read(key, type) else { return nil }
         edited.append(collection)
         return collection
@@ -141,8 +148,13 @@ final class Call {
     /// Replies with bytes, or with null.
     func reply(_ bytes: Bytes?) throws {
         guard let bytes else { return reply(.null) }
-        try makeRoom(forReplyOf: bytes.count)
-        bytes.withUnsafeBytes { reply(.bytes($0)) }
+        try bytes.withUnsafeBytes { try reply(view: $0) }
+    }
+
+    @inline(__always)
+    func reply(view: UnsafeRawBufferPointer) throws {
+        try makeRoom(forReplyOf: view.count)
+        reply(.bytes(view))
     }
 
     /// Counts bytes that are about to be added to the reply towards the command's limits.

@@ -37,11 +37,24 @@ extension Call {
         var listing = listing
         let partBytes = workspace.context.partBytes
         if collection.isRanked {
-            try collection.visit(listing.ranks, isReversed: listing.isReversed) { element in
-                try reply(element, listing.columns)
-                listing.ranks = listing.isReversed ? listing.ranks.dropLast() : listing.ranks.dropFirst()
-                return result.count < partBytes
+            let (ranks, isReversed) = (listing.ranks, listing.isReversed)
+            var count = 0
+            if listing.columns == .members {
+                let scoreBytes = collection.type == .sortedSet ? 8 : 0
+                try collection.tree.visitViews(ranks, isReversed: isReversed, collection.space) { entry in
+                    guard entry.count >= scoreBytes else { throw DecodingError.truncated(offset: entry.count) }
+                    try reply(view: UnsafeRawBufferPointer(rebasing: entry[scoreBytes...]))
+                    count += 1
+                    return result.count < partBytes
+                }
+            } else {
+                try collection.visit(ranks, isReversed: isReversed) { element in
+                    try reply(element, listing.columns)
+                    count += 1
+                    return result.count < partBytes
+                }
             }
+            listing.ranks = isReversed ? ranks.dropLast(count) : ranks.dropFirst(count)
             guard listing.ranks.isEmpty || result.count >= partBytes else {
                 throw DecodingError.inconsistent("too few elements")
             }
@@ -71,6 +84,7 @@ extension Call {
         _ columns: Listing.Columns,
         isReversed: Bool = false
     ) throws {
+        result.reserveCapacity(min(48 * ranks.count, 4 << 10))
         reply(columns == .scores ? .pairs(ranks.count) : .array(ranks.count))
         try emit(Listing(key: collection.key, columns: columns, ranks: ranks, isReversed: isReversed), of: collection)
     }

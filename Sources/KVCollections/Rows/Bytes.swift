@@ -22,6 +22,15 @@ func compare(_ a: UnsafeRawBufferPointer, _ b: UnsafeRawBufferPointer) -> Int {
     return a.count - b.count
 }
 
+/// The first eight bytes as a big-endian number, padded with zeros.
+@inline(__always)
+func leadingWord(of bytes: UnsafeRawBufferPointer) -> UInt64 {
+    guard bytes.count < 8 else { return bytes.loadUnaligned(as: UInt64.self).bigEndian }
+    var word: UInt64 = 0
+    for offset in 0..<bytes.count { word |= UInt64(bytes[offset]) &<< UInt64(truncatingIfNeeded: 56 &- 8 &* offset) }
+    return word
+}
+
 extension Bytes {
     init(text: String) { self = Array(text.utf8)[...] }
 

@@ -9,6 +9,12 @@ package protocol CollectionRows {
     func row(of key: Bytes) throws -> KeyRow?
     /// A row of a spread collection; nil if there is none.
     func page(_ key: PageKey) throws -> [UInt8]?
+    /// Says that a page which was read will change; a cache may drop its copy, so that the page can change in place.
+    func willChange(_ key: PageKey)
+}
+
+extension CollectionRows {
+    package func willChange(_ key: PageKey) {}
 }
 
 /// A key's own row.

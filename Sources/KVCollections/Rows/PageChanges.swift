@@ -6,6 +6,7 @@ package struct PageChanges: Sequence, Sendable {
     package struct Element: Sendable {
         package let key: PageKey
         package fileprivate(set) var page: [UInt8]?
+        fileprivate var size: Int
     }
 
     private static let unindexedMax = 8
@@ -24,28 +25,61 @@ package struct PageChanges: Sequence, Sendable {
 
     package func makeIterator() -> IndexingIterator<[Element]> { entries.makeIterator() }
 
+    /// Visits the changes in order, and names to `prefetch` the memory of a page that comes a little later.
+    ///
+    /// After a long entry, the pages have left the processor's cache, and retaining each would wait for it.
+    package func visit(prefetch: (UnsafeRawPointer, _ count: Int) -> Void, _ body: (PageKey, [UInt8]?) -> Void) {
+        for position in 0..<count {
+            if let (address, count) = memory(at: position + 4) { prefetch(address, count) }
+            let change = entries[position]
+            body(change.key, change.page)
+        }
+    }
+
+    /// SAFETY: an array is one reference, which is read here as an address; the result is only a hint and is never dereferenced.
+    private func memory(at position: Int) -> (address: UnsafeRawPointer, count: Int)? {
+        guard position < entries.count, let offset = MemoryLayout<Element>.offset(of: \.page) else { return nil }
+        return entries.withUnsafeBytes { bytes in
+            let start = position * MemoryLayout<Element>.stride + offset
+            return bytes.load(fromByteOffset: start, as: UnsafeRawPointer?.self).map { ($0, entries[position].size) }
+        }
+    }
+
     /// The outer optional is nil if the page has not changed.
     package subscript(key: PageKey) -> [UInt8]?? { position(of: key).map { entries[$0].page } }
 
     /// How much `byteCount` would grow with `merge`.
     package func growth(byMerging other: PageChanges) -> Int {
-        other.entries.reduce(other.byteCount) { sum, change in
-            sum - (position(of: change.key).map { Self.size(of: entries[$0].page) } ?? 0)
+        guard !isEmpty else { return other.byteCount }
+        return other.entries.reduce(other.byteCount) { sum, change in
+            sum - (position(of: change.key).map { entries[$0].size } ?? 0)
         }
     }
 
     package mutating func merge(_ other: PageChanges) {
+        guard !isEmpty else {
+            self = other
+            return
+        }
         for change in other.entries { set(change.key, to: change.page) }
     }
 
+    /// Like the subscript, but gives the page away, so that it can change without a copy; the caller must set it again.
+    mutating func lend(_ key: PageKey) -> [UInt8]?? {
+        guard let position = position(of: key) else { return nil }
+        return .some(entries[position].page.take())
+    }
+
     package mutating func set(_ key: PageKey, to page: [UInt8]?) {
-        byteCount += Self.size(of: page)
+        let change = Element(key: key, page: page, size: (page?.count ?? 0) + CollectionFormat.rowOverheadBytes)
+        byteCount += change.size
         if let position = position(of: key) {
-            byteCount -= Self.size(of: exchange(&entries[position].page, with: page))
+            byteCount -= entries[position].size
+            entries[position] = change
             return
         }
         if entries.isEmpty { entries.reserveCapacity(Self.unindexedMax) }
-        entries.append(Element(key: key, page: page))
+        entries.append(change)
         guard count > Self.unindexedMax else { return }
         guard 4 * count > slots.count else {
             slots[slot(for: key)] = Int32(count)
@@ -54,8 +88,6 @@ package struct PageChanges: Sequence, Sendable {
         slots = Array(repeating: 0, count: Swift.max(64, 4 * slots.count))
         for position in entries.indices { slots[slot(for: entries[position].key)] = Int32(position + 1) }
     }
-
-    private static func size(of page: [UInt8]?) -> Int { (page?.count ?? 0) + CollectionFormat.rowOverheadBytes }
 
     private func position(of key: PageKey) -> Int? {
         guard !slots.isEmpty else { return entries.indices.first { entries[$0].key == key } }

@@ -25,10 +25,10 @@ final class Workspace {
     let packedElementsMax: Int
     private(set) var changes = RowChanges()
     private(set) var workBytes = 0
+    /// The greatest size that the changed pages have had.
+    private(set) var changedBytesPeak = 0
     private let rows: any CollectionRows
     private var heldBytes = 0
-    /// The page that was read last: a member is often looked up and then changed.
-    private var lastRead: (key: PageKey, page: [UInt8]?)?
 
     init(_ rows: any CollectionRows, _ context: CommandContext, slot: Slot?, packedElementsMax: Int) {
         self.rows = rows
@@ -52,18 +52,30 @@ final class Workspace {
     func set(_ key: Bytes, to row: KeyRow?) { changes.keys.append((key, row)) }
 
     func page(_ key: PageKey) throws -> [UInt8]? {
-        let page = if let changed = changes.pages[key] { changed } else { try storedPage(key) }
+        let page = if let changed = changes.pages[key] { changed } else { try rows.page(key) }
         try spend((page?.count ?? 0) + CollectionFormat.accessWorkBytes)
         return page
     }
 
-    private func storedPage(_ key: PageKey) throws -> [UInt8]? {
-        if lastRead?.key != key { lastRead = (key, try rows.page(key)) }
-        return lastRead?.page
+    /// A page to be edited; if it `isLent`, the caller must set it again before anything reads it.
+    func borrow(_ key: PageKey) throws -> (page: [UInt8]?, isLent: Bool) {
+        let lent = changes.pages.lend(key)
+        let page = if let lent { lent } else { try rows.page(key) }
+        try spend((page?.count ?? 0) + CollectionFormat.accessWorkBytes)
+        return (page, lent != nil)
     }
+
+    /// Drops the other references to a page that the caller has read and will set again.
+    func release(_ key: PageKey) {
+        if case .none = changes.pages.lend(key) { rows.willChange(key) }
+    }
+
+    /// The same for a borrowed page that was not lent.
+    func releaseStored(_ key: PageKey) { rows.willChange(key) }
 
     func set(_ key: PageKey, to page: [UInt8]?) throws {
         changes.pages.set(key, to: page)
+        changedBytesPeak = max(changedBytesPeak, changes.pages.byteCount)
         guard changes.pages.byteCount <= Limits.stagedCollectionBytesMax / 4 * 3 else {
             throw ServiceError.changesTooMuch
         }

@@ -61,6 +61,40 @@ struct CellReader {
     mutating func readView() throws -> UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(rebasing: bytes[try readField()])
     }
+
+    /// Skips short cells whose keys certainly come before a key with this `leadingWord`; it may stop early.
+    ///
+    /// The bytes behind a shorter key are compared too. They can only make its number greater, and so end the skipping.
+    ///
+    /// - Parameters:
+    ///   - word: The leading word of the key that is sought.
+    ///   - last: Receives the start of the last cell that is skipped.
+    /// - Returns: how many cells it skipped.
+    @inline(__always)
+    mutating func skipCells(below word: UInt64, last: inout Int) -> Int {
+        guard let base = bytes.baseAddress else { return 0 }
+        let end = bytes.count &- 8
+        var count = 0
+        func length(at offset: Int) -> Int { Int(base.load(fromByteOffset: offset, as: UInt8.self)) }
+        while offset < end {
+            let keyLength = length(at: offset)
+            guard offset &+ 1 &+ keyLength < end else { break }
+            let valueLength = length(at: offset &+ 1 &+ keyLength)
+            guard keyLength | valueLength < 0x80 else { break }
+            // Neighbours mostly have equal lengths. The processor guesses that, and need not wait for each length to be loaded.
+            let (size, countBefore) = (2 &+ keyLength &+ valueLength, count)
+            while offset &+ size < end, length(at: offset) == keyLength,
+                length(at: offset &+ 1 &+ keyLength) == valueLength
+            {
+                guard base.loadUnaligned(fromByteOffset: offset &+ 1, as: UInt64.self).bigEndian < word else {
+                    return count
+                }
+                (last, offset, count) = (offset, offset &+ size, count &+ 1)
+            }
+            guard count > countBefore else { break }
+        }
+        return count
+    }
 }
 
 extension ByteReader {

@@ -15,12 +15,14 @@ struct CellWriter {
     /// An array of exactly `count` bytes, all of which `fill` must write.
     @inline(__always)
     static func make(count: Int, _ fill: (inout CellWriter) -> Void) -> [UInt8] {
-        [UInt8](unsafeUninitializedCapacity: count) { memory, initializedCount in
-            var writer = CellWriter(UnsafeMutableRawBufferPointer(start: memory.baseAddress, count: count))
+        // Clearing is cheaper than the initializer for uninitialized memory, which looks up generic metadata in every call.
+        var bytes = [UInt8](repeating: 0, count: count)
+        bytes.withUnsafeMutableBytes { memory in
+            var writer = CellWriter(memory)
             fill(&writer)
             precondition(writer.offset == count, "a part of a page was not written")
-            initializedCount = count
         }
+        return bytes
     }
 
     @inline(__always)

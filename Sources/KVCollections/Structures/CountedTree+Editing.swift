@@ -41,7 +41,7 @@ extension CountedTree {
 
     /// Replaces an element of an ordered tree; the pages above the point where their two ways part stay as they are.
     mutating func replace(_ old: Bytes, with new: Bytes, _ space: inout PageSpace) throws {
-        var page = root
+        var page = exchange(&root, with: Page())
         try space.workspace.spend(page.size)
         try finish(try replace(old, with: new, in: &page, height, &space), root: page, &space)
     }
@@ -76,7 +76,7 @@ extension CountedTree {
         }
         if root.isEmpty { height = 0 }
         while height > 0, let only = try root.cell(at: 0), only.end == root.size {
-            let number = try root.value(of: only).withUnsafeBytes(Child.init).number
+            let number = try Child(only, of: root).number
             root = try space.node(number)
             try space.setNode(number, to: nil)
             height -= 1
@@ -122,7 +122,7 @@ extension CountedTree {
         _ space: inout PageSpace,
         _ change: (inout Page, _ offset: Int) throws -> Edit
     ) throws {
-        var page = root
+        var page = exchange(&root, with: Page())
         try space.workspace.spend(page.size)
         try finish(try edit(&page, height, place, &space, change), root: page, &space)
     }
@@ -142,9 +142,10 @@ extension CountedTree {
         _ change: (inout Page, _ offset: Int) throws -> Edit
     ) throws -> Edit {
         guard height > 0 else { return try change(&page, Self.locate(place, inLeaf: page).offset) }
-        let (cell, child, placeBelow) = try Self.descend(in: page, to: place)
-        return try edit(child, at: cell, of: &page, height, &space) {
-            try edit(&$0, height - 1, placeBelow, &$1, change)
+        let (cell, child, skipped) = try Self.descend(in: page, to: place)
+        return try edit(child, at: cell, of: &page, height, &space) { below, space in
+            guard case .rank(let rank) = place else { return try edit(&below, height - 1, place, &space, change) }
+            return try edit(&below, height - 1, .rank(rank - skipped), &space, change)
         }
     }
 
@@ -157,10 +158,15 @@ extension CountedTree {
         _ space: inout PageSpace,
         _ change: (inout Page, inout PageSpace) throws -> Edit
     ) throws -> Edit {
-        var below = try space.node(child.number)
+        var (below, isLent) = try space.borrowNode(child.number)
+        // A branch may stay as it is, but a leaf always changes.
+        if height == 1, !isLent { space.workspace.releaseStored(space.key(.node, child.number)) }
         let (sizeBefore, bytesMax) = (below.size, self.bytesMax(height - 1, space))
         var edit = try change(&below, &space)
-        guard edit.changesPage else { return edit }
+        guard edit.changesPage else {
+            if isLent { try space.setNode(child.number, to: below) }
+            return edit
+        }
         guard child.count + edit.growth >= 0 else { throw DecodingError.inconsistent("a count that is too low") }
         if below.isEmpty {
             try space.setNode(child.number, to: nil)
@@ -185,7 +191,7 @@ extension CountedTree {
         let cells = try branch.cells()
         guard cells.count > 1, let index = cells.firstIndex(where: { $0.start == offset }) else { return }
         let (left, right) = index > 0 ? (cells[index - 1], cells[index]) : (cells[0], cells[1])
-        let numbers = try [left, right].map { try branch.value(of: $0).withUnsafeBytes(Child.init).number }
+        let numbers = try [left, right].map { try Child($0, of: branch).number }
         var (joined, second) = (try space.node(numbers[0]), try space.node(numbers[1]))
         if height > 1, let first = try second.cell(at: 0) {
             second.replace(first.range, key: branch.key(of: right), value: second.value(of: first))
@@ -228,12 +234,13 @@ extension CountedTree {
         let (first, last) = (cells[cells.startIndex], cells[cells.endIndex - 1])
         var piece = Piece(separator: [], page: Page(Array(page.bytes[first.start..<last.end])), count: cells.count)
         if height > 0 {
-            piece.count = try cells.reduce(0) { $0 + (try page.value(of: $1).withUnsafeBytes(Child.init).count) }
+            piece.count = try cells.reduce(0) { $0 + (try Child($1, of: page).count) }
             piece.separator = page.key(of: first)
             piece.page.replace(0..<first.range.count, key: [], value: page.value(of: first))
         } else if isOrdered, let previous {
             // The shortest prefix that tells the two leaves apart.
-            let shared = zip(page.key(of: previous), page.key(of: first)).prefix { $0 == $1 }.count
+            let shared = zip(previous.key, first.key).lazy.prefix { page.bytes[$0] == page.bytes[$1] }.count { _ in true
+            }
             piece.separator = page.key(of: first).prefix(shared + 1)
         }
         return piece

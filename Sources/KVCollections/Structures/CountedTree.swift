@@ -28,12 +28,16 @@ struct CountedTree {
             count = try reader.readCount()
         }
 
+        @inline(__always)
+        init(_ cell: Page.Cell, of branch: Page) throws {
+            self = try branch.bytes.withUnsafeBytes { try Child(UnsafeRawBufferPointer(rebasing: $0[cell.value])) }
+        }
+
         var encoded: Bytes {
-            var bytes: [UInt8] = []
-            bytes.reserveCapacity(12)
-            bytes.append(varint: number)
-            bytes.append(varint: UInt64(count))
-            return bytes[...]
+            CellWriter.make(count: CellWriter.size(of: number) + CellWriter.size(of: UInt64(count))) { writer in
+                writer.write(number)
+                writer.write(UInt64(count))
+            }[...]
         }
     }
 
@@ -87,7 +91,20 @@ struct CountedTree {
         _ body: (Bytes) throws -> Bool
     ) throws {
         guard !ranks.isEmpty else { return }
-        _ = try visit(root, height, ranks, isReversed, space, body)
+        _ = try visit(root, height, ranks, isReversed, space) { try body($0.bytes[$1]) }
+    }
+
+    /// The same with views, which spare the reference counting of slices.
+    func visitViews(
+        _ ranks: Range<Int>,
+        isReversed: Bool,
+        _ space: PageSpace,
+        _ body: (UnsafeRawBufferPointer) throws -> Bool
+    ) throws {
+        guard !ranks.isEmpty else { return }
+        _ = try visit(root, height, ranks, isReversed, space) { leaf, element in
+            try leaf.bytes.withUnsafeBytes { try body(UnsafeRawBufferPointer(rebasing: $0[element])) }
+        }
     }
 
     private func visit(
@@ -96,7 +113,7 @@ struct CountedTree {
         _ ranks: Range<Int>,
         _ isReversed: Bool,
         _ space: PageSpace,
-        _ body: (Bytes) throws -> Bool
+        _ body: (_ leaf: Page, _ element: Range<Int>) throws -> Bool
     ) throws -> Bool {
         var parts: [(key: Range<Int>, number: UInt64, first: Int)] = []
         var first = 0
@@ -110,7 +127,7 @@ struct CountedTree {
         if isReversed { parts.reverse() }
         for part in parts {
             if height == 0 {
-                guard try body(page.bytes[part.key]) else { return false }
+                guard try body(page, part.key) else { return false }
             } else {
                 let below = ranks.lowerBound - part.first..<ranks.upperBound - part.first
                 guard try visit(space.node(part.number), height - 1, below, isReversed, space, body) else {
@@ -152,23 +169,15 @@ struct CountedTree {
         return found
     }
 
-    /// Like `step`, but without adding up the counts where the place does not need them.
-    static func descend(in branch: Page, to place: Place) throws -> (cell: Page.Cell, child: Child, below: Place) {
+    /// Like `step`, but `skipped` is 0 for an element, whose search does not need the counts.
+    static func descend(in branch: Page, to place: Place) throws -> (cell: Page.Cell, child: Child, skipped: Int) {
         switch place {
-        case .rank(let rank):
-            let (cell, child, skipped) = try step(in: branch, to: place)
-            return (cell, child, .rank(rank - skipped))
+        case .rank: return try step(in: branch, to: place)
         case .element(let element):
-            var start = 0
-            _ = try element.withUnsafeBytes { element in
-                try branch.first { cell, key, _ in
-                    if cell.start > 0, compare(key, element) > 0 { return true }
-                    start = cell.start
-                    return false
-                }
-            }
-            guard let cell = try branch.cell(at: start) else { throw DecodingError.inconsistent("an empty branch") }
-            return (cell, try branch.value(of: cell).withUnsafeBytes(Child.init), place)
+            guard let first = try branch.cell(at: 0),
+                let cell = try branch.cell(at: branch.seek(above: element, orEqual: false, from: first.end).previous)
+            else { throw DecodingError.inconsistent("an empty branch") }
+            return (cell, try Child(cell, of: branch), 0)
         }
     }
 
@@ -177,15 +186,8 @@ struct CountedTree {
         switch place {
         case .rank(let rank): return (try leaf.cell(index: rank)?.start ?? leaf.size, rank)
         case .element(let element):
-            var index = 0
-            let cell = try element.withUnsafeBytes { element in
-                try leaf.first { _, key, _ in
-                    if compare(key, element) >= 0 { return true }
-                    index += 1
-                    return false
-                }
-            }
-            return (cell?.start ?? leaf.size, index)
+            let found = try leaf.seek(above: element, orEqual: true)
+            return (found.start, found.index)
         }
     }
 }

@@ -22,34 +22,50 @@ struct MemberTable {
 
     // MARK: Members
 
-    func value(of member: Bytes, _ space: PageSpace) throws -> Bytes? {
-        try space.workspace.spend(member.count + 64)
-        let page = try page(covering: position(of: member), space)
-        return try page.find(member).map(page.value)
+    /// Where a member is, or would be added; valid until the table changes.
+    struct Spot {
+        fileprivate let bucket: UInt64
+        fileprivate var page: Page
+        fileprivate let cell: Page.Cell?
+
+        var value: Bytes? { cell.map(page.value) }
     }
+
+    func spot(of member: Bytes, _ space: PageSpace) throws -> Spot {
+        try space.workspace.spend(member.count + 64)
+        let position = position(of: member)
+        let page = try page(covering: position, space)
+        return Spot(bucket: bucket(covering: position).lowerBound, page: page, cell: try page.find(member))
+    }
+
+    func value(of member: Bytes, _ space: PageSpace) throws -> Bytes? { try spot(of: member, space).value }
 
     /// Stores a member's value, or removes the member if the value is nil; returns the old value.
     @discardableResult
     mutating func set(_ member: Bytes, to value: Bytes?, _ space: PageSpace) throws -> Bytes? {
-        try space.workspace.spend(member.count + 64)
-        let position = position(of: member)
-        var page = try page(covering: position, space)
-        let (cell, size) = (try page.find(member), page.size)
-        let old = cell.map(page.value)
+        var spot = try spot(of: member, space)
+        let old = spot.value
         let isSame = if let old, let value { old.equals(value) } else { old == nil && value == nil }
-        guard !isSame else { return old }
-        let range = cell?.range ?? size..<size
+        if !isSame { try change(member, at: &spot, to: value, space) }
+        return old
+    }
+
+    /// Gives a member another value than it has, or removes it if the value is nil.
+    mutating func change(_ member: Bytes, at spot: inout Spot, to value: Bytes?, _ space: PageSpace) throws {
+        var page = exchange(&spot.page, with: Page())
+        if bucketCount == 0 { packed = Page() } else { space.workspace.release(space.key(.bucket, spot.bucket)) }
+        let size = page.size
+        let range = spot.cell?.range ?? size..<size
         if let value { page.replace(range, key: member, value: value) } else { page.remove(range) }
-        count += (value == nil ? 0 : 1) - (old == nil ? 0 : 1)
+        count += (value == nil ? 0 : 1) - (spot.cell == nil ? 0 : 1)
         byteCount += page.size - size
         guard count >= 0, byteCount >= 0 else { throw DecodingError.inconsistent("a count that is too low") }
         guard bucketCount > 0 else {
             packed = page
-            return old
+            return
         }
-        try space.setBucket(bucket(covering: position).lowerBound, to: page)
+        try space.setBucket(spot.bucket, to: page)
         try resize(space)
-        return old
     }
 
     /// Visits the members of one bucket from `position` on, and stops early if `body` returns false.
@@ -87,9 +103,11 @@ struct MemberTable {
 
     // MARK: Buckets
 
-    private func position(of member: Bytes) -> UInt64 {
+    private func position(of member: Bytes) -> UInt64 { member.withUnsafeBytes { position(of: $0) } }
+
+    private func position(of member: UnsafeRawBufferPointer) -> UInt64 {
         guard bucketCount > 0 else { return 0 }
-        return Self.position(ofIndex: Int(member.withUnsafeBytes { SipHash.hash($0, seed: seed) } & 0xffff_ffff))
+        return Self.position(ofIndex: Int(SipHash.hash(member, seed: seed) & 0xffff_ffff))
     }
 
     /// Reverses 32 bits, which also maps a position back to an index.
@@ -140,14 +158,7 @@ struct MemberTable {
     private mutating func split(_ space: PageSpace) throws {
         let halves = nextHalves
         let page = try space.bucket(halves.lower)
-        var (lower, upper) = (Page(), Page())
-        for cell in try page.cells() {
-            if position(of: page.key(of: cell)) < halves.upper {
-                lower.append(cells: page.bytes[cell.range])
-            } else {
-                upper.append(cells: page.bytes[cell.range])
-            }
-        }
+        let (lower, upper) = try page.partition { position(of: $0) < halves.upper }
         bucketCount += 1
         guard !upper.isEmpty else { return }
         try space.setBucket(halves.lower, to: lower)

@@ -14,6 +14,9 @@ struct Page {
         var range: Range<Int> { start..<end }
     }
 
+    /// The most room that a growing page reserves for later cells.
+    private static var spareBytesMax: Int { 160 }
+
     private(set) var bytes: [UInt8]
 
     init(_ bytes: [UInt8] = []) { self.bytes = bytes }
@@ -65,6 +68,29 @@ struct Page {
         }
     }
 
+    /// The first cell whose key is above `bound`, or also equal to it; and how many cells come before it.
+    ///
+    /// - Returns: the starts of that cell, or the page's size, and of the cell before it.
+    @inline(__always)
+    func seek(above bound: Bytes, orEqual: Bool, from offset: Int = 0) throws -> (start: Int, previous: Int, index: Int)
+    {
+        try bound.withUnsafeBytes { bound in
+            try bytes.withUnsafeBytes { bytes in
+                let wanted = leadingWord(of: bound)
+                var (reader, previous, index) = (CellReader(bytes, at: offset), 0, 0)
+                while true {
+                    index &+= reader.skipCells(below: wanted, last: &previous)
+                    guard !reader.isAtEnd else { return (bytes.count, previous, index) }
+                    let (start, order) = (reader.offset, compare(try reader.readView(), bound))
+                    if order > 0 || order == 0 && orEqual { return (start, previous, index) }
+                    _ = try reader.readField()
+                    previous = start
+                    index &+= 1
+                }
+            }
+        }
+    }
+
     func cells() throws -> [Cell] {
         var cells: [Cell] = []
         cells.reserveCapacity(32)
@@ -73,6 +99,21 @@ struct Page {
             return false
         }
         return cells
+    }
+
+    /// The cells for whose keys `isFirst` holds, and the others.
+    func partition(_ isFirst: (_ key: UnsafeRawBufferPointer) -> Bool) throws -> (Page, Page) {
+        var (first, second) = ([UInt8](), [UInt8]())
+        first.reserveCapacity(size)
+        second.reserveCapacity(size)
+        try bytes.withUnsafeBytes { bytes in
+            _ = try self.first { cell, key, _ in
+                let whole = UnsafeRawBufferPointer(rebasing: bytes[cell.range])
+                if isFirst(key) { first.append(contentsOf: whole) } else { second.append(contentsOf: whole) }
+                return false
+            }
+        }
+        return (Page(first), Page(second))
     }
 
     // MARK: Changing
@@ -104,21 +145,24 @@ struct Page {
 
     mutating func remove(_ range: Range<Int>) { splice(range, count: 0) { _ in } }
 
-    /// Replaces a range by `count` bytes, all of which `fill` writes.
+    /// Replaces a range by `count` bytes, all of which `fill` writes; a page that nobody shares changes in place.
     @inline(__always)
     private mutating func splice(_ range: Range<Int>, count: Int, _ fill: (inout CellWriter) -> Void) {
-        guard count != range.count else {
-            return bytes.withUnsafeMutableBytes { bytes in
-                var writer = CellWriter(bytes, at: range.lowerBound)
-                fill(&writer)
-            }
+        let (size, growth) = (size, count - range.count)
+        precondition(range.lowerBound >= 0 && range.upperBound <= size, "a range outside its page")
+        if growth > 0 {
+            let needed = size + growth
+            bytes.reserveCapacity(needed <= bytes.capacity ? needed : needed + min(needed / 4, Self.spareBytesMax))
+            bytes.append(contentsOf: repeatElement(0, count: growth))
         }
-        bytes = bytes.withUnsafeBytes { old in
-            CellWriter.make(count: old.count - range.count + count) { writer in
-                writer.write(UnsafeRawBufferPointer(rebasing: old[..<range.lowerBound]))
-                fill(&writer)
-                writer.write(UnsafeRawBufferPointer(rebasing: old[range.upperBound...]))
+        bytes.withUnsafeMutableBytes { bytes in
+            if growth != 0, let base = bytes.baseAddress {
+                let rest = base + range.upperBound
+                (rest + growth).copyMemory(from: rest, byteCount: size - range.upperBound)
             }
+            var writer = CellWriter(bytes, at: range.lowerBound)
+            fill(&writer)
         }
+        if growth < 0 { bytes.removeLast(-growth) }
     }
 }

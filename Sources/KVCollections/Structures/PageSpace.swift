@@ -21,10 +21,17 @@ struct PageSpace {
         PageKey(slot: slot, id: id, part: part, number: number)
     }
 
-    func node(_ number: UInt64) throws -> Page {
-        guard let bytes = try workspace.page(key(.node, number)), !bytes.isEmpty else {
-            throw DecodingError.inconsistent("the id \(id) and no page \(number)")
-        }
+    func node(_ number: UInt64) throws -> Page { try node(number, workspace.page(key(.node, number))) }
+
+    /// A node to be edited; if it `isLent`, the caller must set it again, even unchanged.
+    func borrowNode(_ number: UInt64) throws -> (page: Page, isLent: Bool) {
+        let (bytes, isLent) = try workspace.borrow(key(.node, number))
+        return (try node(number, bytes), isLent)
+    }
+
+    @inline(__always)
+    private func node(_ number: UInt64, _ bytes: [UInt8]?) throws -> Page {
+        guard let bytes, !bytes.isEmpty else { throw DecodingError.inconsistent("the id \(id) and no page \(number)") }
         return Page(bytes)
     }
 

@@ -13,7 +13,7 @@ extension StoredCollection {
         case .hash: try setField(element.member, to: element.value, expiresAt: element.expiresAt)
         case .list: try insert(element.member, at: count)
         case .set: try addMember(element.member)
-        case .sortedSet: try setScore(of: element.member, to: element.score, from: try score(of: element.member))
+        case .sortedSet: try updateScore(of: element.member) { _ in element.score }
         case .stream:
             try tree.insert(element.member, at: .element(element.member), &space)
             try changed()

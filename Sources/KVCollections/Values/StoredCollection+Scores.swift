@@ -37,11 +37,14 @@ extension StoredCollection {
         return try tree.root.find(member, skipped: 8).map { try SortableScore(tree.root.key(of: $0)).score }
     }
 
-    /// Adds or moves a member, whose score is `old` now.
-    func setScore(of member: Bytes, to score: Double, from old: Double?) throws {
-        guard score != old else { return }
+    /// Adds or moves a member; `decide` gets its present score, and returns the new one or nil to leave it.
+    @inline(__always)
+    func updateScore(of member: Bytes, _ decide: (_ old: Double?) throws -> Double?) throws {
+        var spot = space.isSpread ? try table.spot(of: member, space) : nil
+        let old = space.isSpread ? try spot?.value.map { try SortableScore($0).score } : try score(of: member)
+        guard let score = try decide(old), score != old else { return }
         let entry = SortableScore(score).entry(member)
-        if space.isSpread { try table.set(member, to: entry.prefix(8), space) }
+        if var spot = spot.take() { try table.change(member, at: &spot, to: entry.prefix(8), space) }
         if let old {
             try tree.replace(SortableScore(old).entry(member), with: entry, &space)
         } else {

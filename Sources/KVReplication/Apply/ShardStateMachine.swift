@@ -41,7 +41,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     /// Holds the reply that goes with that row.
     var tokenBuffer: [UInt8] = []
     /// The commands' requests, decoded: views into the payload, gone when `prepare` returns.
-    private var requests: [Request] = []
+    private(set) var requests: [Request] = []
     /// The rows that commands of this entry read, by user key, as they stand after the commands so far.
     ///
     /// Writes to other keys are not tracked: nobody looks at them in this entry. Its keys are views into the payload as
@@ -155,8 +155,17 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         if known.count >= Self.announcedReadsMin, !isOnWorker {
             store.announceReads(TabletRows.userPrefix, known.keys.map(\.bytes))
         }
-        for position in commands.indices where !collections.needsWorker {
-            try prepare(requests[position], commands[position], wantsReply: wantsReplies)
+        var position = 0
+        while position < commands.count, !collections.needsWorker {
+            let series = requests[position].operation == .collectionWrite ? try series(from: position) : []
+            let next = position + max(1, series.count)
+            let isStaged = series.count > 1 ? try stage(series, from: position, wantsReplies: wantsReplies) : false
+            if !isStaged {
+                for single in position..<next where !collections.needsWorker {
+                    try prepare(requests[single], commands[single], wantsReply: wantsReplies)
+                }
+            }
+            position = next
         }
         guard missing.isEmpty, !collections.needsWorker else {
             replies.removeAll(keepingCapacity: true)
@@ -282,7 +291,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         for request in requests where !request.operation.isCompound { known[BorrowedKey(request.key)] = .unread }
     }
 
-    private func isServed(_ command: EntryCommand) -> Bool {
+    func isServed(_ command: EntryCommand) -> Bool {
         (command.epoch == mark.epoch && !mark.flags.contains(.frozen))
             || (plantedBugs.contains(.writesFrozenShard) && !isReleased)
     }

@@ -22,6 +22,9 @@ extension ShardReader {
     ) throws(ApplyError) -> (progress: Progress, rest: Listing?) {
         var context = CommandContext(time: clocks.logged)
         context.wallTime = max(clocks.wall, clocks.logged)
+        if memoryOnly, let range = PackedRange(collection), try answer(range, request.key, at: context.wallTime, body) {
+            return (.answered, nil)
+        }
         if memoryOnly { context.interruptionBytes = Self.homeWorkBytesMax }
         if isInParts { context.partBytes = Self.partBytes }
         let rows = ReadRows(self, context, memoryOnly: memoryOnly)
@@ -34,6 +37,26 @@ extension ShardReader {
         } catch {
             throw ApplyError(error, in: shard)
         }
+    }
+
+    /// Returns false, without a reply, if the engine must run the command.
+    private func answer(
+        _ range: PackedRange,
+        _ key: UnsafeRawBufferPointer,
+        at time: UInt64,
+        _ body: (borrowing Reply) -> Void
+    ) throws(ApplyError) -> Bool {
+        var isAnswered = false
+        _ = try withRow(key, true) { bytes in
+            guard let row = try? StoredValue(bytes), !row.isExpired(at: time),
+                let tokens = range.reply(from: (row.kind, row.bytes))
+            else { return }
+            isAnswered = true
+            tokens.withUnsafeBytes {
+                body(Reply(.result, version: row.version, expiresAt: row.expiresAt, value: $0, type: row.kind.type))
+            }
+        }
+        return isAnswered
     }
 
     /// Reads the next part of a listing, and returns the rest after that part.
@@ -62,7 +85,7 @@ extension ShardReader {
     }
 
     func page(_ key: PageKey, memoryOnly: Bool) throws -> [UInt8]? {
-        if moment == nil, let page = key.remembered.flatMap(store.recall) { return page }
+        if moment == nil, let name = key.remembered, let page = store.recall(name), !page.isEmpty { return page }
         var page: [UInt8]?
         var presence = RowPresence.absent
         try key.withRowKey { key in

@@ -42,14 +42,9 @@ extension ShardStateMachine {
         outcomeFor key: UnsafeRawBufferPointer,
         _ run: (CommandContext) throws -> CommandOutcome
     ) throws(ApplyError) -> StagedReply {
-        var context = CommandContext(time: staged.loggedTime)
-        context.revision = staged.revision
-        context.secret = mark.chainedHash
-        context.recordsEvents = demand.contains(.changes)
-        let workBytesMax =
-            collections.workBytesMax ?? (isOnWorker ? .max : CollectionStage.homeWorkBytesMax(commands.count))
-        context.interruptionBytes = workBytesMax - collections.workBytes
-        guard let outcome = try unlessInterrupted({ try run(context) }) else { return StagedReply(outcome: .absent) }
+        guard let outcome = try unlessInterrupted({ try run(commandContext) }) else {
+            return StagedReply(outcome: .absent)
+        }
         collections.workBytes += outcome.workBytes
         if outcome.usesSecret, !outcome.changes.isEmpty { collections.hasUsedHash = true }
         switch outcome.result {
@@ -63,6 +58,17 @@ extension ShardStateMachine {
             }
             return answer
         }
+    }
+
+    var commandContext: CommandContext {
+        var context = CommandContext(time: staged.loggedTime)
+        context.revision = staged.revision
+        context.secret = mark.chainedHash
+        context.recordsEvents = demand.contains(.changes)
+        let workBytesMax =
+            collections.workBytesMax ?? (isOnWorker ? .max : CollectionStage.homeWorkBytesMax(commands.count))
+        context.interruptionBytes = workBytesMax - collections.workBytes
+        return context
     }
 
     /// The result of `body`; nil if a worker must prepare the entry, which discards everything that was staged.

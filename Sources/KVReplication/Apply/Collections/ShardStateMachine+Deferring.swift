@@ -134,9 +134,8 @@ extension ShardStateMachine {
         for (key, row) in known where row.deferredCapacity != nil {
             sum &+= hash(ofLastRow: key.bytes.count + 1, write(row, to: key.bytes), after: 0)
         }
-        for change in collections.pages {
-            let page = change.page
-            change.key.withRowKey { rowKey in
+        collections.pages.visit(prefetch: prefetchMemory) { key, page in
+            key.withRowKey { rowKey in
                 if let page { page.withUnsafeBytes { batch.put(rowKey, $0) } } else { batch.delete(rowKey) }
                 sum &+= hash(ofLastRow: rowKey.count, page?.count ?? 0, after: 0)
             }
@@ -175,9 +174,11 @@ extension ShardStateMachine {
 
     /// Brings the block cache up to date with the pages that were just committed.
     func rememberPages() {
-        for change in exchange(&collections.pages, with: PageChanges()) {
-            guard let name = change.key.remembered else { continue }
-            store.remember(change.page?.count ?? 0 <= CollectionStage.rememberedBytesMax ? change.page : nil, as: name)
+        let pages = exchange(&collections.pages, with: PageChanges())
+        func prefetchHeader(_ address: UnsafeRawPointer, count _: Int) { prefetchMemory(address, count: 1) }
+        pages.visit(prefetch: prefetchHeader) { key, page in
+            guard let name = key.remembered else { return }
+            store.remember(page?.count ?? 0 <= CollectionStage.rememberedBytesMax ? page : nil, as: name)
         }
     }
 }

@@ -1,0 +1,72 @@
+package import KVBase
+package import KVService
+
+/// The outcome of consecutive commands on one spread collection, which was opened and saved once for all of them.
+///
+/// The rows and the replies equal those of running the commands one by one, byte for byte. Anything unusual is left to that way.
+package struct CommandSeries {
+    package struct Step {
+        /// Where the command's reply is in `replies`.
+        package let reply: Range<Int>
+        /// Whether the command alone would have written the key's row.
+        package let isChange: Bool
+    }
+
+    package let steps: [Step]
+    package let replies: [UInt8]
+    package let changes: RowChanges
+    package let workBytes: Int
+    /// The changes were never larger than this after any of the commands.
+    package let changedBytesMax: Int
+
+    /// Runs requests for one key of this type; nil if one is refused, or if the collection gives up its pages.
+    ///
+    /// - Throws: the same as `CollectionEngine`.
+    package init?(
+        _ requests: [CollectionRequest],
+        type: ValueType,
+        in slot: Slot,
+        on rows: any CollectionRows,
+        _ context: CommandContext
+    ) throws {
+        guard let first = requests.first else { return nil }
+        let workspace = Workspace(rows, context, slot: slot, packedElementsMax: first.packedElementsMax)
+        let call = try Call(first, workspace)
+        var (steps, isWhole) = ([Step](), false)
+        steps.reserveCapacity(requests.count)
+        let outcome = try call.outcome {
+            guard let collection = try call.edit(call.arguments[0], type) else { return }
+            let id = collection.space.id
+            for request in requests {
+                let start = call.result.count
+                collection.isChanged = false
+                try call.turn(to: request)
+                try call.dispatch()
+                guard collection.space.id == id, collection.count > 0 else {
+                    collection.isChanged = false
+                    return
+                }
+                steps.append(Step(reply: start..<call.result.count, isChange: collection.isChanged))
+            }
+            (collection.isChanged, isWhole) = (steps.contains(where: \.isChange), true)
+        }
+        guard isWhole, case .success(let replies) = outcome.result else { return nil }
+        (self.steps, self.replies, changes, workBytes) = (steps, replies, outcome.changes, outcome.workBytes)
+        // All bytes of the key's row were read, or came from arguments.
+        changedBytesMax = workspace.changedBytesPeak + 2 * workBytes
+    }
+
+    /// Whether a series can start with a key's row of this kind.
+    package static func canStart(on kind: ValueKind) -> Bool { kind.isSpread && kind.firstFieldExpiry == 0 }
+
+    /// The type of collection whose series a command can join; nil if it always runs alone.
+    package static func type(for command: CollectionCommand) -> ValueType? {
+        switch command {
+        case .hset, .hmset, .hsetnx, .hdel, .hincrby: .hash
+        case .lpush, .rpush, .lpushx, .rpushx, .lpop, .rpop: .list
+        case .sadd, .srem: .set
+        case .zadd, .zincrby, .zrem, .zpopmin, .zpopmax: .sortedSet
+        default: nil
+        }
+    }
+}

@@ -1,0 +1,41 @@
+import KVCollections
+import KVFakeService
+import KVService
+import Testing
+
+struct PackedRangeTests {
+    /// The shortcut's reply; nil if it does not apply.
+    private func shortcut(_ command: CollectionCommand, _ words: [String], on run: MemoryKeyspace) throws -> [UInt8]? {
+        var batch = RequestBatch()
+        batch.collection(command, words.map { Array($0.utf8) }, tag: 0)
+        return try batch.bytes.withUnsafeBytes { bytes in
+            guard case .collection(let request) = try Request(bytes).body, let row = run.keys[Array(words[0].utf8)]
+            else { return nil }
+            return row.bytes.withUnsafeBytes { PackedRange(request)?.reply(from: (row.kind, $0)) }
+        }
+    }
+
+    @Test func `wherever the shortcut applies, its reply is the engine's`() throws {
+        let run = MemoryKeyspace(packedElementsMax: 6)
+        let ranks = ["0", "1", "3", "9", "-1", "-2", "-9", "01", "x", "\(Int.max)", "\(Int.min)"]
+        var applied = 0
+        for count in 1...7 {
+            let member = String(repeating: "m", count: (count - 1) * 40)
+            try run(.rpush, "list", member)
+            try run(.zadd, "scores", -count, member)
+            for (command, key) in [(.lrange, "list"), (.zrange, "scores"), (.lrange, "scores")]
+                as [(CollectionCommand, _)]
+            {
+                for words in ranks.flatMap({ start in ranks.map { [key, start, $0] } }) {
+                    guard let tokens = try shortcut(command, words, on: run) else { continue }
+                    try run.run(command, words: words)
+                    #expect(try run.last?.result.get() == tokens, "\(command) \(words)")
+                    applied += 1
+                }
+            }
+            #expect(try shortcut(.zrange, ["scores", "0", "-1", "REV"], on: run) == nil)
+        }
+        // Six packed sizes, two commands, and nine valid ranks at each end.
+        #expect(applied == 6 * 2 * 9 * 9)
+    }
+}

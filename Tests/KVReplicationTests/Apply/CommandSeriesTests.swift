@@ -1,0 +1,80 @@
+import KVBase
+import KVService
+import KVSimulation
+import KVStorage
+import Testing
+
+@testable import KVReplication
+
+/// Consecutive commands on one large collection run together; a replica that records events runs them one by one.
+struct CommandSeriesTests {
+    private let stores = [MemoryRowStore(), MemoryRowStore(), MemoryRowStore()]
+
+    /// The three replicas run series, run single commands, and run series on a worker.
+    private func makeReplicas() -> [ApplyBench<MemoryRowStore>] {
+        for store in stores { store.change { $0.mark.flags.insert(.keepsHistory) } }
+        stores[0].change { $0.remembered = [:] }
+        stores[2].change { ($0.remembered, $0.everyKeyIsCold) = ([:], true) }
+        let replicas = stores.map { ApplyBench([$0]) }
+        replicas[1].applier.demand = .changes
+        return replicas
+    }
+
+    private func command(
+        for key: String,
+        isGrowing: Bool,
+        _ below: (Int) -> Int
+    ) -> (CollectionCommand, [String]) {
+        let (member, number) = ("member\(below(1_500))", below(300) == 0 ? "x" : "\(below(900))")
+        let value = String(repeating: "v", count: below(40) == 0 ? 700 : below(30))
+        let choices: [(CollectionCommand, [String])] =
+            switch (key, isGrowing) {
+            case ("hash", true): [(.hset, [member, value]), (.hsetnx, [member, value]), (.hmset, ["a", number])]
+            case ("hash", false): [(.hdel, [member, "member\(below(1_500))"]), (.hincrby, ["count", number])]
+            case ("list", true): [(.lpush, [value]), (.rpush, [value, member]), (.lpushx, [member])]
+            case ("list", false): [(.lpop, []), (.rpop, ["\(below(9))"]), (.rpushx, [member])]
+            case ("set", true): [(.sadd, [member, number])]
+            case ("set", false): [(.srem, [member]), (.srem, [number])]
+            case (_, true):
+                [(.zadd, [number, member]), (.zadd, ["GT", "CH", number, member]), (.zincrby, [number, member])]
+            case (_, false): [(.zrem, [member]), (.zpopmin, []), (.zpopmax, ["\(below(12))"])]
+            }
+        let (command, arguments) = below(200) == 0 ? (.sadd, [member]) : choices[below(choices.count)]
+        return (command, [key] + arguments)
+    }
+
+    @Test(arguments: 1...3 as ClosedRange<UInt64>)
+    func `a series leaves the same rows, history, hash and replies as single commands`(seed: UInt64) throws {
+        let (replicas, random) = (makeReplicas(), SeededRandomness(seed: seed))
+        func below(_ bound: Int) -> Int { Int(random.next() % UInt64(bound)) }
+        var pageCountMax = 0
+        for round in 0..<40 {
+            let payload = replicas[0].payload { batch in
+                for key in ["hash", "list", "set", "scores"] {
+                    for _ in 0..<below(70) {
+                        let (command, words) = command(for: key, isGrowing: below(10) < (round < 20 ? 9 : 1), below)
+                        batch.collection(command, words.map { Array($0.utf8) }, tag: 0)
+                    }
+                    if below(20) == 0 { batch.expire(key, .after(milliseconds: 1_000_000)) }
+                }
+            }
+            let answers = try replicas.map { try $0.apply(payload) }
+            try #require(answers[0] == answers[1] && answers[2] == answers[1], "round \(round)")
+            try #require(stores.allSatisfy { $0.mark == stores[1].mark && $0.rows == stores[1].rows }, "round \(round)")
+            pageCountMax = max(pageCountMax, stores[0].rows.keys.count { $0[0] == TabletRows.rewrittenPrefix })
+        }
+        #expect(pageCountMax > 80)
+    }
+
+    @Test func `a series copies the key's row once, and so does less work`() throws {
+        let replicas = makeReplicas()
+        for _ in 0..<3 {
+            let payload = replicas[0].payload { batch in
+                for _ in 0..<300 { batch.collection(.rpush, [Array("list".utf8), Array("element".utf8)], tag: 0) }
+            }
+            for replica in replicas { try replica.apply(payload) }
+        }
+        let work = replicas.map { $0.applier.shards[0].collections.workBytes }
+        #expect(0 < work[0] && work[0] < work[1] * 9 / 10)
+    }
+}
