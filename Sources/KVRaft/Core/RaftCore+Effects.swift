@@ -14,11 +14,11 @@ extension RaftCore {
             || !output.events.isEmpty
     }
 
-    /// Returns `hasEffects`, for a class that stores the core and asks in every turn.
+    /// Reads computed properties, for a class that stores the core and asks in every turn or tick.
     ///
     /// The compiler copies the whole core out of a class before it calls a getter, but not before a mutating method.
-    @inline(never)
-    package mutating func checkForEffects() -> Bool { hasEffects }
+    @inlinable @inline(never)
+    package mutating func peek<Value>(_ read: (borrowing RaftCore) -> Value) -> Value { read(self) }
 
     /// Hands over what is to be done, in `effects`, whose arrays are emptied and reused; returns whether there is anything.
     @discardableResult
@@ -63,9 +63,10 @@ extension RaftCore {
     /// Whether a follower that could hear of a commit has not been told: the next tick's turn does.
     package var hasUntoldCommit: Bool {
         guard role == .leader else { return false }
-        for position in tracker.replicas.indices
-        where tracker.replicas[position].hasUntold(log.commit) && tracker.replicas[position].replica != replica {
-            return true
+        for position in tracker.replicas.indices where tracker[position].replica != replica {
+            // Field by field, because a method of `Progress` would get a copy of it.
+            let known = min(log.commit, tracker[position].next - 1)
+            if tracker[position].sentCommit < known, !tracker[position].isPaused { return true }
         }
         return false
     }

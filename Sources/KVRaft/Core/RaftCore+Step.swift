@@ -200,9 +200,7 @@ extension RaftCore {
     /// Whether this leader has nothing to tell, and waits for nobody's answer.
     private var isAtRest: Bool {
         log.commit == log.lastIndex && leaderReads.count == 0 && transferTarget == nil && !hasUntoldCommit
-            && tracker.replicas.allSatisfy {
-                $0.replica == replica || ($0.state == .replicate && $0.match == log.lastIndex)
-            }
+            && tracker.haveAll(but: replica, reached: log.lastIndex)
     }
 
     private mutating func tickAsLeader() {

@@ -57,9 +57,6 @@ struct Progress: Sendable {
         )
     }
 
-    /// Whether it could hear of a commit that it was not told.
-    func hasUntold(_ commit: LogIndex) -> Bool { !isPaused && sentCommit < min(commit, next - 1) }
-
     var isPaused: Bool { state == .snapshot || isFlowPaused || awaitsEntries }
 
     mutating func becomeProbe() {

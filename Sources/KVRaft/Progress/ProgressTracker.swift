@@ -93,11 +93,14 @@ struct ProgressTracker: Sendable {
     }
 
     /// The highest index that the quorum holds.
-    var committed: LogIndex {
-        quorum.committed { replica in
-            guard let position = position(of: replica) else { return 0 }
-            return replicas[position].match
+    var committed: LogIndex { reached(own: nil) { $0.pointee.match } }
+
+    /// Whether all other replicas get appends in a stream, and hold this index.
+    func haveAll(but own: ReplicaID, reached index: LogIndex) -> Bool {
+        for position in replicas.indices where replicas[position].replica != own {
+            guard replicas[position].state == .replicate, replicas[position].match == index else { return false }
         }
+        return true
     }
 
     /// Whether the quorum was heard from since the last reset of `isRecentlyActive`; `own` counts always.
@@ -115,16 +118,26 @@ struct ProgressTracker: Sendable {
     }
 
     /// The highest read position that the quorum confirmed; `own` confirms everything.
-    func confirmedRead(own: ReplicaID) -> UInt64 { readPosition(own) { replicas[$0].confirmedRead } }
+    func confirmedRead(own: ReplicaID) -> UInt64 { reached(own: own) { $0.pointee.confirmedRead } }
 
     /// The highest read position that the quorum confirmed with promises that a lease can count on.
-    func promisedRead(own: ReplicaID) -> UInt64 { readPosition(own) { replicas[$0].promisedRead } }
+    func promisedRead(own: ReplicaID) -> UInt64 { reached(own: own) { $0.pointee.promisedRead } }
 
-    /// The highest position that the quorum reached, by what is known of the replica at a place; `own` reached all.
-    private func readPosition(_ own: ReplicaID, _ round: (Int) -> UInt64) -> UInt64 {
-        quorum.committed { replica in
-            guard replica != own else { return .max }
-            return position(of: replica).map(round) ?? 0
+    /// The highest number that the quorum reached; `own` has reached every number.
+    ///
+    /// The closures see only pointers, because each would otherwise get a copy of the tracker or of a progress.
+    @inline(__always)
+    private func reached(own: ReplicaID?, _ number: (UnsafePointer<Progress>) -> UInt64) -> UInt64 {
+        let quorum = quorum
+        return replicas.withUnsafeBufferPointer { replicas in
+            quorum.committed { replica in
+                guard replica != own else { return .max }
+                guard let first = replicas.baseAddress else { return 0 }
+                for position in replicas.indices where first[position].replica == replica {
+                    return number(first + position)
+                }
+                return 0
+            }
         }
     }
 

@@ -7,7 +7,7 @@ import KVService
 extension GroupReplica {
     func carryOutEffects() {
         // Most of a node's groups have nothing to do in a given turn.
-        guard core.checkForEffects() else { return }
+        guard core.peek({ $0.hasEffects }) else { return }
         while stopReason == nil, core.takeEffects(into: &effects) {
             for message in effects.messagesNow { send(message) }
             persist()

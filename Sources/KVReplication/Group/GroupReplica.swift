@@ -134,7 +134,7 @@ package final class GroupReplica: @unchecked Sendable {
             isBehind: tablets.contains { $0.tablet.pressure >= 1 },
             isReadOnly: tablets.contains { if case .readOnly = $0.tablet.state { true } else { false } }
         )
-        pressure.measured(local, in: core.configuration)
+        pressure.measured(local, in: core.peek { $0.configuration })
         if !isQuarantined {
             for hosted in tablets {
                 guard case .damaged(let error) = hosted.tablet.state, hasHeir() else { continue }

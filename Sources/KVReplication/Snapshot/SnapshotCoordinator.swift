@@ -475,7 +475,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
                 sender.tick(now: now)
             }
         }
-        lingering = lingering.filter { $0.value.until > now }
+        if !lingering.isEmpty { lingering = lingering.filter { $0.value.until > now } }
         if !retries.isEmpty { retries = retries.filter { isOwed($0.key) && !isOver($0, now) } }
         for group in damages.keys.sorted() {
             guard let (damage, receiver) = damages[group], let replica = groups[group] else { continue }

@@ -14,7 +14,7 @@ extension GroupReplica {
         dropAppliedTrial()
         if lane.hasWaiting { advanceLane() }
         // The core may now hand over the next page of entries, or leave a joint configuration.
-        if core.checkForEffects() { host.turnEnd.ask() }
+        if core.peek({ $0.hasEffects }) { host.turnEnd.ask() }
     }
 
     /// Applies entries in order, until they reach `bytesMax`, so that replies and messages are not delayed.

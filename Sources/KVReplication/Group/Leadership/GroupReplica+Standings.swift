@@ -24,7 +24,8 @@ extension GroupReplica {
 
     /// As leader: looks at the others anew.
     func judgeStandings() {
-        standings.judge(core.progress, own: replica, commit: core.log.commit, now: host.clock.monotonicNanoseconds)
+        let progress = core.peek { $0.progress }
+        standings.judge(progress, own: replica, commit: core.log.commit, now: host.clock.monotonicNanoseconds)
     }
 
     /// Another leads, or in another term.

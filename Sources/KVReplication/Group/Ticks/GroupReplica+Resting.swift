@@ -10,7 +10,7 @@ extension GroupReplica {
     package var ticksUntilDue: Int {
         guard stopReason == nil else { return .max }
         guard isAtRest else { return ticks.ahead + 1 }
-        let (count, isOver) = ticks.ahead.addingReportingOverflow(core.ticksUntilDue)
+        let (count, isOver) = ticks.ahead.addingReportingOverflow(core.peek { $0.ticksUntilDue })
         return isOver ? .max : count
     }
 
@@ -19,12 +19,13 @@ extension GroupReplica {
             && pipeline.count == 0
             && !pressure.isFull && !isStorageBehind && !pipeline.isInstalling && !isQuarantined
             && core.transferTarget == nil
-            && !core.hasUntoldCommit && durability.hasRecorded(commit: core.log.commit, logged: host.log.commit(id))
+            && !core.peek { $0.hasUntoldCommit }
+            && durability.hasRecorded(commit: core.log.commit, logged: host.log.commit(id))
     }
 
     /// Whether this leader sends heartbeats within the `count` ticks that the node takes now.
     package func isHeartbeatDue(with count: Int) -> Bool {
-        stopReason == nil && core.ticksUntilHeartbeat.map { ticks.ahead + $0 <= count } ?? false
+        stopReason == nil && core.peek { $0.ticksUntilHeartbeat }.map { ticks.ahead + $0 <= count } ?? false
     }
 
     /// Moves this group's heartbeats forward to the last of `count` ticks, when another group sends its own.
@@ -64,7 +65,7 @@ extension GroupReplica {
     ///
     /// Home scheduler only.
     package func logCommit() {
-        guard stopReason == nil, !core.checkForEffects(),
+        guard stopReason == nil, !core.peek({ $0.hasEffects }),
             durability.beginRecording(commit: core.log.commit, logged: host.log.commit(id))
         else { return }
         host.queue(NodeLogWork(group: id, hardState: core.hardState) {})
