@@ -31,6 +31,8 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
 
     /// How many accepted connections may be in their handshake; one more is closed.
     private static let strangersMax = 256
+    /// With more peers, pings and their answers would be a third of an idle node's messages, so they become sparse.
+    private static let denseLinksMax = 4
 
     /// A transport that is not started.
     ///
@@ -303,7 +305,8 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
         lastTick = now
         guard !isLate else { return }
         for link in links.values {
-            for connection in [link.outgoing, link.incoming, link.incomingBulk] { connection?.tick(now: now) }
+            link.outgoing?.tick(now: now, partner: link.isUp && links.count > Self.denseLinksMax ? link.incoming : nil)
+            for connection in [link.incoming, link.incomingBulk] { connection?.tick(now: now) }
             link.bulk.tick(now: now)
         }
     }

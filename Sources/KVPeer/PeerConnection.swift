@@ -79,6 +79,7 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
     /// ECONNRESET and EPIPE of Linux (errno(3)): the module imports no C library for two numbers.
     private static let connectionResetNumber: CInt = 104
     private static let brokenPipeNumber: CInt = 32
+    private static let ticksPerSparsePing = 4
 
     let role: Role
     /// What it is for; the accepting side learns it from the hello.
@@ -96,6 +97,8 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
     private var decoder = PeerFrameDecoder()
     private var arrived = ByteBuffer()
     private var lastArrival = NIODeadline.now()
+    private var ticksSincePing = 0
+    private var hasSentSinceTick = false
     private var handshakeTimer: Scheduled<Void>?
 
     /// A connection for a channel that is about to open.
@@ -114,6 +117,7 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
     /// Sends encoded frames; the future completes when the system has taken them.
     func send(_ frames: ByteBuffer) -> EventLoopFuture<Void>? {
         guard stage == .ready, let channel else { return nil }
+        hasSentSinceTick = true
         return channel.writeAndFlush(frames)
     }
 
@@ -124,13 +128,24 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
     }
 
     /// Sends a ping from the dialling side, and closes the connection where nothing arrived for too long.
-    func tick(now: NIODeadline) {
+    ///
+    /// With a `partner`, the connection from the same peer, the dialling side needs fewer answers: it also counts what arrives
+    /// there. If only this connection breaks, the peer notices the silence and closes both.
+    func tick(now: NIODeadline, partner: PeerConnection? = nil) {
         guard stage == .ready else { return }
-        guard now - lastArrival <= settings.idleTimeout.timeAmount else {
-            fail("nothing arrived for \((now - lastArrival).nanoseconds / 1_000_000) ms")
-            return
+        let silence = now - max(lastArrival, partner?.lastArrival ?? lastArrival)
+        guard silence <= settings.idleTimeout.timeAmount else {
+            return fail("nothing arrived for \(silence.nanoseconds / 1_000_000) ms")
         }
-        if case .dialing = role { write(.ping(at: now)) }
+        guard case .dialing = role else { return }
+        ticksSincePing += 1
+        if partner == nil || ticksSincePing == Self.ticksPerSparsePing {
+            ticksSincePing = 0
+            write(.ping(at: now))
+        } else if !hasSentSinceTick {
+            write(.signOfLife)
+        }
+        hasSentSinceTick = false
     }
 
     // MARK: The channel

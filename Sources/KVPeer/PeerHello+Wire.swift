@@ -73,6 +73,13 @@ extension WireEnvelope {
         return envelope
     }
 
+    /// An answer that nobody asked for, and that shows no clock; every release takes it silently.
+    static var signOfLife: WireEnvelope {
+        var envelope = WireEnvelope()
+        envelope.ping.isAnswer = true
+        return envelope
+    }
+
     /// The answer to a ping: with the asker's own time, so that it knows how long it took, and with what this host's clock shows.
     static func answer(to ping: WirePing, wallMilliseconds: UInt64) -> WireEnvelope {
         var envelope = WireEnvelope()

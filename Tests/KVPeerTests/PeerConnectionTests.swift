@@ -171,6 +171,20 @@ struct PeerConnectionTests {
         #expect(ends.dialler.clocks == [2_000, 2_000])
     }
 
+    @Test func `with a partner, every fourth tick pings, and the others only show life`() throws {
+        let (ends, back) = (try Ends(), try Ends())
+        try ends.shakeHands()
+        for tick in 1...8 {
+            ends.out.tick(now: .now(), partner: back.into)
+            try ends.inChannel.writeInbound(try #require(try ends.outChannel.readOutbound(as: ByteBuffer.self)))
+            try ends.carry()
+            #expect(ends.dialler.clocks.count == 1 + tick / 4)
+        }
+        #expect(ends.dialler.closures.isEmpty && ends.acceptor.closures.isEmpty)
+        ends.out.tick(now: .now() + .seconds(3), partner: back.into)
+        #expect(ends.dialler.closures.map(\.closedByPeer) == [false])
+    }
+
     @Test func `a peer whose release compares no clocks is asked in vain`() throws {
         let ends = try Ends()
         try ends.shakeHands()
