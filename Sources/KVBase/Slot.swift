@@ -17,7 +17,7 @@ package struct Slot: Hashable, Comparable, Sendable, RawRepresentable, CustomStr
     }
 
     /// The slot of a key.
-    /// - Complexity: O(key length), a table look-up a byte.
+    /// - Complexity: O(key length).
     package init(key: UnsafeRawBufferPointer) {
         self.rawValue = crc16(Self.hashedPart(of: key)) & 0x3fff
     }
@@ -35,22 +35,45 @@ package struct Slot: Hashable, Comparable, Sendable, RawRepresentable, CustomStr
     @usableFromInline package var description: String { String(rawValue) }
 
     private static func hashedPart(of key: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
-        guard let open = key.firstIndex(of: UInt8(ascii: "{")) else { return key }
+        guard mayHoldTag(key), let open = key.firstIndex(of: UInt8(ascii: "{")) else { return key }
         guard let close = key[(open + 1)...].firstIndex(of: UInt8(ascii: "}")), close > open + 1 else { return key }
         return UnsafeRawBufferPointer(rebasing: key[(open + 1)..<close])
     }
+
+    /// Looks for an opening brace in eight bytes at a time; true for every shorter key.
+    private static func mayHoldTag(_ key: UnsafeRawBufferPointer) -> Bool {
+        guard key.count >= 8 else { return true }
+        let ones: UInt64 = 0x0101_0101_0101_0101
+        var zeros: UInt64 = 0
+        for offset in stride(from: 0, to: key.count, by: 8) {
+            let word = key.loadUnaligned(fromByteOffset: min(offset, key.count - 8), as: UInt64.self)
+            let others = word ^ (ones &* UInt64(UInt8(ascii: "{")))
+            zeros |= (others &- ones) & ~others
+        }
+        return zeros & (ones << 7) != 0
+    }
 }
 
-private let crc16Table: [UInt16] = (0..<256).map { index in
-    var crc = UInt16(index) << 8
-    for _ in 0..<8 { crc = crc & 0x8000 != 0 ? (crc << 1) ^ 0x1021 : crc << 1 }
+/// At `256 * n + byte`, the CRC of that byte followed by `n` zero bytes.
+private let crc16Table: [UInt16] = (0..<8 * 256).map { index in
+    var crc = UInt16(index % 256) << 8
+    for _ in 0..<8 * (1 + index / 256) { crc = crc & 0x8000 != 0 ? (crc << 1) ^ 0x1021 : crc << 1 }
     return crc
 }
 
+/// CRC-16/XMODEM; eight bytes are looked up side by side, because each single step waits for the one before.
 func crc16(_ bytes: UnsafeRawBufferPointer) -> UInt16 {
     crc16Table.withUnsafeBufferPointer { table in
-        var crc: UInt16 = 0
-        for byte in bytes { crc = (crc << 8) ^ table[Int(UInt8(truncatingIfNeeded: crc >> 8) ^ byte)] }
+        var (crc, offset): (UInt16, Int) = (0, 0)
+        while bytes.count &- offset >= 8 {
+            let word = bytes.loadUnaligned(fromByteOffset: offset, as: UInt64.self).bigEndian ^ (UInt64(crc) << 48)
+            crc = 0
+            for zeros in 0..<8 {
+                crc ^= table[256 &* zeros &+ Int(UInt8(truncatingIfNeeded: word &>> UInt64(8 &* zeros)))]
+            }
+            offset &+= 8
+        }
+        for byte in bytes[offset...] { crc = (crc << 8) ^ table[Int(UInt8(truncatingIfNeeded: crc >> 8) ^ byte)] }
         return crc
     }
 }

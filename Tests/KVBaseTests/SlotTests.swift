@@ -34,3 +34,19 @@ func `only what is between the first braces counts`(key: String, part: String) {
     #expect(Incarnation(Incarnation(77).description) == Incarnation(77))
     #expect(Incarnation("00000000000000zz") == nil)
 }
+
+@Test func `keys of every length have the checksum of its bitwise definition, and a tag counts at every offset`() {
+    for count in 0..<40 {
+        let key = (0..<count).map { UInt8(truncatingIfNeeded: 128 + $0 * count) | 128 }
+        var crc: UInt16 = 0
+        for byte in key {
+            crc ^= UInt16(byte) << 8
+            for _ in 0..<8 { crc = crc & 0x8000 != 0 ? (crc << 1) ^ 0x1021 : crc << 1 }
+        }
+        #expect(Slot(key: key).rawValue == crc & 0x3fff)
+        for offset in 0...count {
+            let tagged = key[..<offset] + Array("{foo}".utf8) + key[offset...]
+            #expect(Slot(key: Array(tagged)).rawValue == 12_182)
+        }
+    }
+}
