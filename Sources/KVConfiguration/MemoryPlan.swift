@@ -30,6 +30,8 @@ package struct MemoryPlan: Sendable, Equatable {
     package let uncommittedBytes: Int
     /// The bound of the send queue for each peer.
     package let peerQueueBytes: Int
+    /// The bound of the requests that were forwarded to leaders, and of those that wait for a leader or a shard.
+    package var waitingBytes: Int { limitBytes / 24 }
 
     /// The plan for a process that may use `machineBytes` at most.
     package init(_ configuration: NodeConfiguration, machineBytes: Int) {

@@ -113,11 +113,15 @@ package final class Node: KeyValueService, @unchecked Sendable {
         messages = MessageHub(keyspaceFlags: settings.keyspaceFlags)
         messageLinks = MessageLinks(messages, home: environment.home)
         let firstID = environment.randomness.next()
-        proxies = OutgoingProxies(countMax: settings.proxiedRequestsMax, firstID: firstID)
+        proxies = OutgoingProxies(
+            countMax: settings.proxiedRequestsMax,
+            bytesMax: settings.waitingBytesMax,
+            firstID: firstID
+        )
         remote = RemoteGroups(calls: OpenCalls(firstID: firstID))
         moving = MovingShards(frozenNanosecondsMax: settings.moveFreezeNanosecondsMax)
         placing = PlacementWork(settings: settings.placement)
-        parked = ParkedRequests(countMax: settings.leaderWaitersMax)
+        parked = ParkedRequests(countMax: settings.leaderWaitersMax, bytesMax: settings.waitingBytesMax)
         peers = Peers(idleNanoseconds: settings.peerIdleNanoseconds)
         access = AccessControl(isDemanded: settings.demandsAuthentication)
         noteFeatureLevel()

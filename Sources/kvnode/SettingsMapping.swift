@@ -47,6 +47,7 @@ extension NodeConfiguration {
         settings.blockCacheBytes = memory.blockCacheBytes
         settings.indexBytes = memory.indexBytes
         settings.logBytesInMemory = memory.logBytes
+        settings.waitingBytesMax = memory.waitingBytes
         apply(to: &settings.group)
         settings.group.uncommittedBytesMax = memory.uncommittedBytes
         settings.tablet.memtableBytes = storage.memtableBytes

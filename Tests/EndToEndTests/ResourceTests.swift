@@ -29,6 +29,15 @@ extension EndToEnd {
                 #expect(try Poll.until(20) { try cluster.reading(1).residentBytes < limit })
                 #expect(Poll.until(20) { metric("kv_block_cache_bytes", of: node) ?? 0 > Double(32 << 20) })
 
+                let large = String(repeating: "v", count: 700_000)
+                let idle = try (0..<250).map { _ in
+                    let connection = try RESPConnection(port: node.resp, within: 60)
+                    try #require(try connection.ask("SET", "large", large) == .ok)
+                    return connection
+                }
+                #expect(try Poll.until(20) { try cluster.reading(1).residentBytes < limit })
+                withExtendedLifetime(idle) {}
+
                 let unfinished =
                     Array("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$4000000\r\n".utf8) + [UInt8](repeating: 1, count: 3_900_000)
                 let crowd = ConnectionCrowd(100, port: node.resp) { _ in unfinished }

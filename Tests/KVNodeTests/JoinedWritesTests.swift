@@ -50,6 +50,30 @@ import Testing
         #expect(sent == expected)
     }
 
+    @Test func `are refused by a queue that holds too many bytes, until it has lost them`() throws {
+        var waiting = WaitingRequests(countMax: 9, bytesMax: 1)
+        var proxies = OutgoingProxies(countMax: 9, bytesMax: 1, firstID: 1)
+        let (origin, item) = (Origin(sink: Nobody(), tag: 0, deadline: 9), Self.batch.items[0])
+        for round in 0..<3 {
+            Self.batch.bytes.withUnsafeBytes { bytes in
+                let taken = (0..<2).map { _ in waiting.add(bytes, item: item, origin: origin, until: 9) }
+                let hadRoom = proxies.hasRoom(for: item)
+                let request = RoutedRequest(bytes: bytes, item: item, shard: ShardID(0), epoch: Epoch(1))
+                proxies.add(request, origin: origin, target: NodeID(2), group: GroupID(1), joinsPrevious: false)
+                let hasRoom = proxies.hasRoom(for: item)
+                #expect(taken == [true, false] && hadRoom && !hasRoom)
+            }
+            let sent = proxies.takeFilled { _ in NodeID(2) }
+            let id = try #require(sent.first).1.id
+            if round == 0 {
+                _ = (waiting.takeAll(), proxies.remove(id))
+            } else {
+                _ = (waiting.takeExpired(at: 9), proxies.answer(id, 0))
+                proxies.forgetIfDone(id)
+            }
+        }
+    }
+
     @Test func `take effect together in each group where they go to several`() {
         var items = Self.batch.items
         // Every other request goes to another group.

@@ -276,6 +276,15 @@ import Testing
         }
     }
 
+    @Test func `a client whose large write met an overload waits half a second for its next command`() throws {
+        let harness = try RESPHarness()
+        harness.service.fail(with: ServiceError(.overloaded, "why"))
+        #expect(try harness.send(encode(["SET", "k", String(repeating: "v", count: 40_000)])) == "-OVERLOADED why\r\n")
+        #expect(try harness.send(encode(["PING"])) == "")
+        harness.channel.embeddedEventLoop.advanceTime(by: .milliseconds(500))
+        #expect(try harness.send(encode(["PING"])) == "+PONG\r\n+PONG\r\n")
+    }
+
     @Test func `keys and values are bytes, not text`() throws {
         let harness = try RESPHarness()
         let odd: [UInt8] = [0, 0xff, 0x0d, 0x0a, 0x80, 0x20]

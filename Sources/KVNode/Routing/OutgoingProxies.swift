@@ -23,8 +23,9 @@ struct OutgoingProxies {
     /// Begins at random and grows, so that an answer to a request from before a restart is never taken for another's.
     private var lastID: UInt64
 
-    init(countMax: Int, firstID: UInt64) {
+    init(countMax: Int, bytesMax: Int = .max, firstID: UInt64) {
         self.countMax = countMax
+        self.bytesMax = bytesMax
         lastID = firstID
     }
 
@@ -36,6 +37,9 @@ struct OutgoingProxies {
     /// How many requests wait for an answer or to be sent.
     private(set) var count = 0
     private let countMax: Int
+    /// The size of the requests in all batches that are kept.
+    private var byteCount = 0
+    private let bytesMax: Int
     private var tookLast = false
 
     /// Batches under way to a node that leads their group no more.
@@ -46,7 +50,7 @@ struct OutgoingProxies {
 
     /// Whether there is room for a request; what joins the one before shares its fate: all of them or none.
     mutating func hasRoom(for item: RequestBatch.Item) -> Bool {
-        if !item.joinsPrevious { tookLast = count < countMax }
+        if !item.joinsPrevious { tookLast = count < countMax && byteCount < bytesMax }
         return tookLast
     }
 
@@ -113,12 +117,14 @@ struct OutgoingProxies {
                 open: 0,
                 deadline: origin.deadline
             )
+        byteCount -= batch.requests.bytes.count
         batch.requests.append(
             request.bytes,
             like: request.item,
             tag: UInt64(batch.origins.count),
             joinsPrevious: joinsPrevious && !batch.origins.isEmpty
         )
+        byteCount += batch.requests.bytes.count
         batch.origins.append(origin)
         batch.open += 1
         filling[key] = batch
@@ -170,6 +176,7 @@ struct OutgoingProxies {
     mutating func forgetIfDone(_ id: UInt64) {
         guard let batch = sent[id], batch.open == 0 else { return }
         sent[id] = nil
+        byteCount -= batch.requests.bytes.count
         outdated.remove(id)
     }
 
@@ -184,6 +191,7 @@ struct OutgoingProxies {
         guard let batch = sent.removeValue(forKey: id) else { return nil }
         if outdated.remove(id) != nil { noteOutdated(batch, by: -1) }
         count -= batch.open
+        byteCount -= batch.requests.bytes.count
         return batch
     }
 

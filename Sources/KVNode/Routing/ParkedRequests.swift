@@ -21,11 +21,11 @@ struct ParkedRequests {
     private var heldShards: Set<ShardID> = []
     private var awaitedGroups: Set<GroupID> = []
 
-    /// Each queue holds up to `countMax` requests.
-    init(countMax: Int) {
-        forLeader = WaitingRequests(countMax: countMax)
-        forEarlierWrites = WaitingRequests(countMax: countMax)
-        forShard = WaitingRequests(countMax: countMax)
+    /// Each queue holds up to `countMax` requests, and takes no more once it has `bytesMax` bytes.
+    init(countMax: Int, bytesMax: Int) {
+        forLeader = WaitingRequests(countMax: countMax, bytesMax: bytesMax)
+        forEarlierWrites = WaitingRequests(countMax: countMax, bytesMax: bytesMax)
+        forShard = WaitingRequests(countMax: countMax, bytesMax: bytesMax)
     }
 
     @inline(__always)

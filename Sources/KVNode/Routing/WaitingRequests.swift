@@ -3,16 +3,19 @@ import KVBase
 import KVReplication
 import KVService
 
-/// A queue of requests that wait for a retry, bounded in length and time.
+/// A queue of requests that wait for a retry, bounded in length, bytes and time.
 struct WaitingRequests {
     typealias Request = (bytes: [UInt8], item: RequestBatch.Item, origin: Origin, until: UInt64)
 
     private var requests: Deque<Request> = []
     private let countMax: Int
+    private let bytesMax: Int
+    private var byteCount = 0
     private var tookLast = false
 
-    init(countMax: Int) {
+    init(countMax: Int, bytesMax: Int = .max) {
         self.countMax = countMax
+        self.bytesMax = bytesMax
     }
 
     var count: Int { requests.count }
@@ -21,20 +24,22 @@ struct WaitingRequests {
     ///
     /// Requests that must take effect atomically are all accepted or all refused.
     mutating func add(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin, until: UInt64) -> Bool {
-        if !item.joinsPrevious { tookLast = requests.count < countMax }
+        if !item.joinsPrevious { tookLast = requests.count < countMax && byteCount < bytesMax }
         guard tookLast else { return false }
         requests.append((Array(bytes), item, origin, until))
+        byteCount += bytes.count
         return true
     }
 
     mutating func takeAll() -> Deque<Request> {
-        defer { requests = [] }
+        defer { (requests, byteCount) = ([], 0) }
         return requests
     }
 
     /// Removes the oldest request if its time is up.
     mutating func takeExpired(at now: UInt64) -> Request? {
         guard let first = requests.first, first.until <= now else { return nil }
+        byteCount -= first.bytes.count
         return requests.removeFirst()
     }
 }

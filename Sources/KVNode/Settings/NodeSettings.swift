@@ -62,6 +62,8 @@ package struct NodeSettings: Sendable {
     package var keyspaceFlags: KeyspaceFlags = []
     /// How many requests may be on their way to other nodes.
     package var proxiedRequestsMax: Int
+    /// How many bytes of requests may be on their way to other nodes, and how many may wait in each queue.
+    package var waitingBytesMax = Int.max
     /// From how many nanoseconds on a request is kept and logged as slow; 0 for never.
     package var slowRequestNanoseconds: UInt64
     /// Whether requests are timed stage by stage.

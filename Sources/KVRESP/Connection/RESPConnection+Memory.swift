@@ -13,6 +13,20 @@ extension RESPConnection {
             || shared.unreadBytes.isHalfUsed
     }
 
+    /// Takes no commands for a while from a client whose large requests were refused for lack of room.
+    ///
+    /// Clients that retry at once would otherwise keep the node busy with reading and refusing, so that it never catches up.
+    func rest() {
+        guard !isResting else { return }
+        isResting = true
+        loop.eventLoop.assumeIsolated().scheduleTask(in: Self.restTime) { [weak self] in
+            self?.isResting = false
+            self?.markDirty()
+        }
+    }
+
+    private static let restTime = TimeAmount.milliseconds(500)
+
     /// A client that asks and does not read is let go before its replies take all memory.
     func checkOutput() {
         let waiting = unreadBytes + output.readableBytes + pending.stash.readableBytes + longReplies.heldBytes

@@ -170,6 +170,7 @@ extension RESPConnection {
         }
         settle(slot.access)
         if reply.outcome == .failed { shared.reject(reply.error) }
+        if reply.outcome == .failed, reply.error?.code == .overloaded, sendsMuch { rest() }
         if reply.outcome == .failed, listening != nil { distrustOwnWrites() }
         if reply.outcome == .failed, reply.error?.code == .permissionDenied { noteDenial(.key, of: Int(slot.command)) }
         if let aggregate = slot.aggregate {

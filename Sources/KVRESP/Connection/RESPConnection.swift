@@ -24,6 +24,9 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
     typealias OutboundIn = Never
     typealias OutboundOut = ByteBuffer
 
+    /// Larger buffers are freed after use, because no budget counts what an idle connection keeps.
+    private static let keptBytesMax = 32 << 10
+
     let shared: RESPShared
     let loop: LoopContext
     let info: ClientInfo
@@ -48,6 +51,9 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
     var heldBytes = 0
     /// The memory that was last reported to `maxmemory-clients`.
     var chargedBytes = 0
+    /// Whether the last batch was large, and whether the client now waits because the node was overloaded.
+    var sendsMuch = false
+    var isResting = false
     private var isPaused = false
     var isReadHeld = false
     private(set) var inputHasEnded = false
@@ -203,7 +209,7 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
         guard context != nil, !isProcessing else { return }
         isProcessing = true
         defer { isProcessing = false }
-        guard !hasMuchUnread else {
+        guard !hasMuchUnread, !isResting else {
             isPaused = true
             return
         }
@@ -275,8 +281,9 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
         submitted.reads += batched.reads
         submitted.writes += batched.writes
         batched = (0, 0)
+        sendsMuch = batch.bytes.count > Self.keptBytesMax
         service.submit(batch, to: self)
-        batch.removeAll()
+        batch.removeAll(keepingAtMost: Self.keptBytesMax)
     }
 
     /// Reads no further; closes once everything before was answered and written.
@@ -322,7 +329,7 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
         guard count > 0 else { return }
         shared.sentBytes.add(UInt64(count))
         context.writeAndFlush(Self.wrapOutboundOut(output), promise: nil)
-        if output.capacity > 256 * 1024 { output = ByteBuffer() } else { output.clear() }
+        if output.capacity > Self.keptBytesMax { output = ByteBuffer() } else { output.clear() }
         if !isWritable { leaveUnread(count) }
     }
 

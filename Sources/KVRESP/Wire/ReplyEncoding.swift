@@ -26,10 +26,12 @@ extension ByteBuffer {
 
     /// `$length`, then the bytes.
     mutating func writeBulk(_ bytes: UnsafeRawBufferPointer) {
-        reserveCapacity(minimumWritableBytes: bytes.count + 24)
-        writeHead(UInt8(ascii: "$"), Int64(bytes.count))
-        writeBytes(bytes)
-        writeStaticString("\r\n")
+        writeWithUnsafeMutableBytes(minimumWritableBytes: Self.headBytesMax + bytes.count + 2) { target in
+            let start = Self.putHead(UInt8(ascii: "$"), Int64(bytes.count), into: target)
+            UnsafeMutableRawBufferPointer(rebasing: target[start...]).copyMemory(from: bytes)
+            (target[start + bytes.count], target[start + bytes.count + 1]) = (0x0d, 0x0a)
+            return start + bytes.count + 2
+        }
     }
 
     /// `$length`, then the text.
@@ -73,34 +75,27 @@ extension ByteBuffer {
         writeHead(isRESP3 ? UInt8(ascii: "~") : UInt8(ascii: "*"), Int64(count))
     }
 
-    /// A type's character, a number and CRLF: at most 1 + 20 + 2 bytes.
+    /// A type's character, a sign and 19 digits, and CRLF.
+    private static var headBytesMax: Int { 23 }
+
     private mutating func writeHead(_ type: UInt8, _ number: Int64) {
-        writeWithUnsafeMutableBytes(minimumWritableBytes: 24) { target in
-            target[0] = type
-            var length = 1
-            var rest = number.magnitude
-            if number < 0 {
-                target[1] = UInt8(ascii: "-")
-                length = 2
-            }
-            var digits = 1
-            var bound: UInt64 = 10
-            while digits < 20, rest >= bound {
-                digits += 1
-                let (next, overflowed) = bound.multipliedReportingOverflow(by: 10)
-                if overflowed { break }
-                bound = next
-            }
-            var offset = length + digits
-            length = offset
-            repeat {
-                offset -= 1
-                target[offset] = UInt8(ascii: "0") + UInt8(truncatingIfNeeded: rest % 10)
-                rest /= 10
-            } while rest > 0
-            target[length] = 0x0d
-            target[length + 1] = 0x0a
-            return length + 2
-        }
+        writeWithUnsafeMutableBytes(minimumWritableBytes: Self.headBytesMax) { Self.putHead(type, number, into: $0) }
+    }
+
+    /// Returns the length of the head.
+    private static func putHead(_ type: UInt8, _ number: Int64, into target: UnsafeMutableRawBufferPointer) -> Int {
+        (target[0], target[1]) = (type, UInt8(ascii: "-"))
+        var (rest, end) = (number.magnitude, number < 0 ? 3 : 2)
+        var bound: UInt64 = 10
+        // No magnitude reaches 10¹⁹, so the bound does not overflow.
+        while rest >= bound { (end, bound) = (end + 1, bound * 10) }
+        var offset = end
+        repeat {
+            offset -= 1
+            target[offset] = UInt8(ascii: "0") + UInt8(truncatingIfNeeded: rest % 10)
+            rest /= 10
+        } while rest > 0
+        (target[end], target[end + 1]) = (0x0d, 0x0a)
+        return end + 2
     }
 }
