@@ -132,7 +132,7 @@ struct Layout {
         }
         let fills = spare.prefix(4).map(\.fillText)
         return "no node can take \(Words.size(groups[group].bytes)) more and stay below \(Words.percent(fill))"
-            + " of its capacity (\(fills.joined(separator: ", "))). Add a node or free up space"
+            + " of its capacity (with the planned moves, \(fills.joined(separator: ", "))). Add a node or free up space"
     }
 
     // MARK: Changes
