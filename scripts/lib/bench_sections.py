@@ -12,16 +12,14 @@ from alternation import alternate
 from bench_meter import etcd_target, kv_target, redis_target, run_kvbench, run_kvbench_grpc, run_redis_benchmark
 from etcd_cluster import etcd_cluster
 from local_cluster import ClusterError, say
-from process_usage import resident_bytes, usage
-from redis_benchmark import CONNECTIONS, SYNC_ALWAYS, three_nodes
+from process_usage import resident_bytes
+from redis_benchmark import CONNECTIONS, SYNC_ALWAYS, settle, three_nodes
 from redis_server import Client, redis_server
 
 KEY_BYTES, VALUE_BYTES = 32, 256
 SMALL_KEYS = 100_000
 ETCD_KEYS, ETCD_KEY_BYTES, ETCD_CONNECTIONS = 10_000, 16, 8
 WARMUP_SHARE = 0.25
-# A cluster counts as settled if its nodes together use less than this share of one processor.
-SETTLED_PERCENT_MAX = 20
 MIXES = {"get": "get=1", "set": "put=1"}
 # The order that YCSB recommends: the workloads that add records come last.
 YCSB_ORDER = "abcfde"
@@ -80,16 +78,6 @@ def load_strings(cluster, keys, key_bytes=KEY_BYTES):
 def string_side(cluster, command, keys, spread=False, key_bytes=KEY_BYTES, connections=CONNECTIONS):
     return lambda seconds: run_kvbench(kv_target(cluster, spread), *strings(keys, key_bytes), "--mix", MIXES[command],
                                        "--connections", connections, "--duration", seconds)
-
-
-def settle(cluster, seconds_max):
-    """Waits for flushes and compactions, and returns whether they finished in time."""
-    deadline = time.monotonic() + seconds_max
-    while time.monotonic() < deadline:
-        _, percent = usage([pid for pids in kv_target(cluster).processes.values() for pid in pids], 0.5)
-        if percent < SETTLED_PERCENT_MAX and not any(node.metric("kv_compaction_backlog_bytes") for node in cluster.nodes):
-            return True
-    return False
 
 
 def peak_resident_bytes(pid):

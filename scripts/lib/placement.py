@@ -57,28 +57,46 @@ def command(*words):
     return b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in words)
 
 
-def set_keys(port, keys, value_bytes, pipeline):
-    """Gives the keys incompressible values. A pipeline that meets an error is sent again."""
+def pipelines(keys, value_bytes, pipeline):
+    """The bytes and the length of each pipeline that gives the keys incompressible values."""
     values = random.Random(keys[0])
-    with socket.create_connection(("127.0.0.1", port), 60) as connection, connection.makefile("rb") as replies:
-        for start in range(0, len(keys), pipeline):
-            batch = keys[start:start + pipeline]
-            request = b"".join(b"*3\r\n$3\r\nSET\r\n$%d\r\n%s\r\n$%d\r\n%s\r\n" % (len(key), key, value_bytes, values.randbytes(value_bytes))
-                               for key in batch)
+    for start in range(0, len(keys), pipeline):
+        batch = keys[start:start + pipeline]
+        yield b"".join(b"*3\r\n$3\r\nSET\r\n$%d\r\n%s\r\n$%d\r\n%s\r\n" % (len(key), key, value_bytes, values.randbytes(value_bytes))
+                       for key in batch), len(batch)
+
+
+def send_pipelines(port, requests):
+    """A pipeline that meets an error is sent again."""
+    with socket.create_connection(("127.0.0.1", port), 60) as connection:
+        for request, count in requests:
             for _ in range(60):
                 connection.sendall(request)
-                errors = {replies.readline() for _ in batch} - {b"+OK\r\n"}
-                if not errors:
+                replies = b""
+                while replies.count(b"\n") < count:
+                    if not (part := connection.recv(1 << 16)):
+                        raise ClusterError(f"port {port} closed the connection")
+                    replies += part
+                if replies == b"+OK\r\n" * count:
                     break
                 time.sleep(0.5)
             else:
-                raise ClusterError(f"writes to port {port} keep failing: {errors.pop()}")
+                raise ClusterError(f"writes to port {port} keep failing: {max(replies.splitlines())}")
 
 
-def fill(cluster, count, value_bytes, pipeline, on_start=lambda: None):
-    """Writes `count` keys, with one connection to the leader of each group. `on_start` is called once the keys are made."""
+def set_keys(port, keys, value_bytes, pipeline):
+    send_pipelines(port, pipelines(keys, value_bytes, pipeline))
+
+
+def fill(cluster, count, value_bytes, pipeline, on_start=None):
+    """Writes `count` keys, with one connection to the leader of each group.
+
+    With `on_start`, all requests are made in memory first, and it is called before the first one is sent.
+    """
     groups = layout(cluster).groups
-    keys = keys_by_group(groups, count)
-    on_start()
+    requests = {group: pipelines(keys, value_bytes, pipeline) for group, keys in keys_by_group(groups, count).items()}
+    if on_start:
+        requests = {group: list(made) for group, made in requests.items()}
+        on_start()
     with concurrent.futures.ThreadPoolExecutor(len(groups)) as threads:
-        list(threads.map(lambda group: set_keys(cluster.node(group.leader or group.nodes[0]).resp, keys[group.id], value_bytes, pipeline), groups))
+        list(threads.map(lambda group: send_pipelines(cluster.node(group.leader or group.nodes[0]).resp, requests[group.id]), groups))

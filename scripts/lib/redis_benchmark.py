@@ -6,12 +6,16 @@ import io
 import pathlib
 import subprocess
 import tempfile
+import time
 
 from local_cluster import ROOT, ClusterError, LocalCluster
+from process_usage import usage
 from redis_server import require
 
 CONNECTIONS = 64
 SYNC_ALWAYS = ["--appendonly", "yes", "--appendfsync", "always"]
+# A cluster counts as settled if its nodes together use less than this share of one processor.
+SETTLED_PERCENT_MAX = 20
 
 
 @contextlib.contextmanager
@@ -35,6 +39,16 @@ def three_nodes(folder, program=None):
         yield cluster
     finally:
         cluster.stop()
+
+
+def settle(cluster, seconds_max):
+    """Waits for flushes and compactions, and returns whether they finished in time."""
+    deadline = time.monotonic() + seconds_max
+    while time.monotonic() < deadline:
+        _, percent = usage([node.pid for node in cluster.nodes], 0.5)
+        if percent < SETTLED_PERCENT_MAX and not any(node.metric("kv_compaction_backlog_bytes") for node in cluster.nodes):
+            return True
+    return False
 
 
 def redis_benchmark(port, words, keys, connections, pipeline, requests):
