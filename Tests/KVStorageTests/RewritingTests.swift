@@ -35,6 +35,9 @@ struct RewritingTests {
         for count in [20, 150, 0, 120] { try put(Array(repeating: 7, count: count), at: [Self.prefix, 1], harness) }
         #expect(harness.tablet.activeMemtableBytes == bytes)
         #expect(try harness.tablet.get([Self.prefix, 1]) == Array(repeating: 7, count: 120))
+        _ = harness.tablet.snapshot()
+        try put([8], at: [Self.prefix, 1], harness)
+        #expect(harness.tablet.activeMemtableBytes == bytes, "a snapshot that has ended keeps nothing")
         try put([1], at: [4, 1], harness)
         let withOther = harness.tablet.activeMemtableBytes
         try put([2], at: [4, 1], harness)
@@ -59,6 +62,23 @@ struct RewritingTests {
         }
         harness.run()
         #expect((32 << 10..<48 << 10).contains(bytesMax) && harness.tablet.statistics.flushes == 1)
+    }
+
+    @Test func `right and wrong guesses of anchors lead to the same rows`() throws {
+        let harness = try TabletHarness(seed: 4) { ($0.rewrittenPrefix, $0.memtableBytes) = (Self.prefix, 2 << 20) }
+        for round in 0..<8 {
+            try harness.write { batch, model in
+                for number in 0..<3_000 {
+                    let scattered = (number * 7_919 + round * 500) % 6_000
+                    let key = [Self.prefix, UInt8(scattered >> 8), UInt8(scattered & 255)]
+                    let value = key + Array(repeating: UInt8(round), count: 60)
+                    batch.put(key, value)
+                    model[key] = value
+                }
+            }
+        }
+        #expect(harness.tablet.activeMemtableBytes > 512 << 10)
+        #expect(try rows(of: harness.tablet.makeIterator(), isReversed: false) == harness.model)
     }
 
     @Test(arguments: 1...12 as ClosedRange<UInt64>)

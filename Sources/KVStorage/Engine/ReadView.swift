@@ -55,6 +55,9 @@ final class SnapshotRegistry: Sendable {
     /// The oldest; nil where there is none.
     var oldest: UInt64? { counts.withLock { $0.keys.min() } }
 
+    /// The newest; nil where there is none.
+    var newest: UInt64? { counts.withLock { $0.isEmpty ? nil : $0.keys.max() } }
+
     /// Rising, each once.
     var sequences: [UInt64] { counts.withLock { $0.keys.sorted() } }
 }

@@ -94,10 +94,10 @@ extension Tablet {
     ///
     /// Any thread.
     package func snapshot() -> Snapshot {
-        snapshots.make(pinVisible)
+        pinned.withLock { _ in snapshots.make { visible.load(ordering: .acquiring) } }
     }
 
-    /// The visible sequence; no row that it sees is overwritten from now on.
+    /// The visible sequence, for an iterator without a snapshot; no row that it sees is overwritten from now on.
     private func pinVisible() -> UInt64 {
         pinned.withLock { sequence in
             sequence = visible.load(ordering: .acquiring)

@@ -66,7 +66,7 @@ extension Tablet {
     package func apply(_ batch: StagedBatch, mark: TabletMark) {
         guard options.rewrittenPrefix != nil else { return insert(batch, mark: mark) }
         pinned.withLock { sequence in
-            active.allowRewriting(after: sequence, forBatchOf: batch.memtableBytes)
+            active.allowRewriting(after: max(sequence, snapshots.newest ?? 0), forBatchOf: batch.memtableBytes)
             insert(batch, mark: mark)
         }
     }

@@ -16,7 +16,7 @@ import Synchronization
 ///
 /// It never drops data by time, never sleeps, and never returns bytes that failed their checksum.
 ///
-/// Locks, in this order: `background`, then `viewSlot`; `snapshots`, then `pinned`. None is held across I/O or a callback.
+/// Locks, in this order: `background`, then `viewSlot`; `pinned`, then `snapshots`. None is held across I/O or a callback.
 // SENDABLE: what is marked "writer" is touched only on the home scheduler; `manifest` only by whoever holds the
 // install turn; everything else is in a mutex or atomic.
 package final class Tablet: @unchecked Sendable {
@@ -26,7 +26,9 @@ package final class Tablet: @unchecked Sendable {
     let picker: CompactionPicker
     let snapshots = SnapshotRegistry()
     let visible: Atomic<UInt64>
-    /// The last sequence that a snapshot or an iterator was made at; the writer holds it while it may overwrite rows.
+    /// The last sequence at which an iterator without a snapshot was made.
+    ///
+    /// The writer holds the lock while it may overwrite rows, and so does whoever makes a snapshot.
     let pinned = Mutex<UInt64>(0)
     let viewSlot: Mutex<ReadView>
     let background: Mutex<BackgroundState>

@@ -15,14 +15,19 @@ extension KeyList {
     ///
     /// - Parameters:
     ///   - next: Gives the keys one after the other, nil at the end.
+    ///   - guess: Gives an anchor that may be that of the key with this number; 0 for none.
     ///   - found: Told of each key that is there: the how manieth it was, from 0, and its anchor.
-    static func walkAhead(_ next: () -> (KeyList, ByteView)?, found: (Int, UInt32) -> Void) {
+    static func walkAhead(
+        _ next: () -> (KeyList, ByteView)?,
+        guess: (Int) -> UInt32 = { _ in 0 },
+        found: (Int, UInt32) -> Void
+    ) {
         withUnsafeTemporaryAllocation(of: Walk.self, capacity: Self.lanes) { walks in
             guard let base = walks.baseAddress else { return }
             var begun = 0
             var count = 0
             while count < Self.lanes, let (list, key) = next() {
-                (base + count).initialize(to: Walk(begun, key, in: list))
+                (base + count).initialize(to: Walk(begun, key, in: list, guess: guess(begun)))
                 begun &+= 1
                 count &+= 1
             }
@@ -35,7 +40,7 @@ extension KeyList {
                     }
                     if base[lane].anchor != 0 { found(base[lane].number, base[lane].anchor) }
                     if let (list, key) = next() {
-                        base[lane] = Walk(begun, key, in: list)
+                        base[lane] = Walk(begun, key, in: list, guess: guess(begun))
                         begun &+= 1
                         lane &+= 1
                     } else {
@@ -50,7 +55,9 @@ extension KeyList {
     /// A search between two of its steps: what it looks at next is on its way into the cache.
     private struct Walk {
         private enum Stage {
-            /// `child` is a node of the tree.
+            /// `child` is an anchor that may be the key's.
+            case guess
+            /// It is a node of the tree.
             case tree
             /// It is the last anchor at or before the key.
             case anchor
@@ -67,16 +74,22 @@ extension KeyList {
         private let list: KeyList
         private let key: ByteView
         private var child: UInt32
-        private var stage = Stage.tree
+        private var stage = Stage.guess
 
         @inline(__always)
-        init(_ number: Int, _ key: ByteView, in list: KeyList) {
+        init(_ number: Int, _ key: ByteView, in list: KeyList, guess: UInt32) {
             self.number = number
             self.list = list
             self.key = key
+            child = guess
+            if guess != 0 { kv_prefetch(list.base + Int(guess)) } else { startAtRoot() }
+        }
+
+        @inline(__always)
+        private mutating func startAtRoot() {
             child = list.root.pointee.load(ordering: .acquiring)
             // Beside the first or last key there is little to fetch.
-            if list.compareCommon(key) != 0 { stage = .over }
+            stage = list.compareCommon(key) == 0 ? .tree : .over
         }
 
         /// Looks at what was fetched and fetches the next; false where the search is over.
@@ -96,8 +109,12 @@ extension KeyList {
                     list.prefetchNode(child)
                 }
                 return true
-            case .anchor:
-                guard child != KeyList.head, compareBytes(list.key(child), key) == 0 else { return false }
+            case .guess, .anchor:
+                guard child != KeyList.head, compareBytes(list.key(child), key) == 0 else {
+                    guard stage == .guess else { return false }
+                    startAtRoot()
+                    return true
+                }
                 anchor = child
                 stage = .newest
                 kv_prefetch(list.newerLink(child))

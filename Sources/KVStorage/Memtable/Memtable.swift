@@ -57,6 +57,7 @@ final class Memtable: @unchecked Sendable {
     /// The anchors of the coming batch's keys, in its order; 0 for one that was not there.
     private var expected: [UInt32] = []
     private var rewriting: RowRewriting
+    private var hints = AnchorHints()
 
     /// How many range deletions it has: each makes looking for the others, and adding one, take longer.
     private(set) var rangeCount = 0
@@ -187,6 +188,12 @@ final class Memtable: @unchecked Sendable {
         self.lastSequence = lastSequence
     }
 
+    /// An anchor that may be this key's; 0 if there is no guess.
+    ///
+    /// Writer only.
+    @inline(__always)
+    func guessAnchor(of key: ByteView) -> UInt32 { rewriting.covers(key) ? hints.guess(key) : 0 }
+
     /// Takes what was looked up for the next batch.
     ///
     /// Writer only.
@@ -299,6 +306,7 @@ final class Memtable: @unchecked Sendable {
         address.storeBytes(of: UInt32(truncatingIfNeeded: row), toByteOffset: 8, as: UInt32.self)
         (address + KeyList.nodeHeader).copyMemory(from: key.base, byteCount: key.count)
         list.newerLink(offset).initialize(to: Atomic(0))
+        if isRewritten, flag == 0, isWorthPrefetching { hints.note(offset, for: key, arenaBytes: capacity) }
         fill(list.base + row, tag, value)
         return offset
     }

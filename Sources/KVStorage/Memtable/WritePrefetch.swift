@@ -6,7 +6,7 @@ package struct WritePrefetch {
     private static let bytesKept = 1 << 20
 
     private var keys: [UInt8] = []
-    private var walks: [(list: KeyList, offset: Int, count: Int)] = []
+    private var walks: [(list: KeyList, offset: Int, count: Int, guess: UInt32)] = []
     /// By walk: the key's anchor; 0 where it is not there.
     private var anchors: [UInt32] = []
     /// Whose the walks are, and how many each has.
@@ -20,7 +20,7 @@ package struct WritePrefetch {
         let list = memtable.list
         var cursor = WriteBatchCursor(batch.bytes)
         while cursor.next({ _, key, _ in
-            walks.append((list, keys.count, key.count))
+            walks.append((list, keys.count, key.count, memtable.guessAnchor(of: key)))
             keys.append(contentsOf: key.buffer)
         }) {}
         memtables.append((memtable, walks.count - before))
@@ -28,7 +28,7 @@ package struct WritePrefetch {
 
     mutating func add(_ prefix: UInt8, _ suffixes: [UnsafeRawBufferPointer], to memtable: Memtable) {
         for suffix in suffixes {
-            walks.append((memtable.list, keys.count, 1 + suffix.count))
+            walks.append((memtable.list, keys.count, 1 + suffix.count, 0))
             keys.append(prefix)
             keys.append(contentsOf: suffix)
         }
@@ -54,6 +54,8 @@ package struct WritePrefetch {
                 let walk = walks[position]
                 position &+= 1
                 return (walk.list, ByteView(bytes.base + walk.offset, walk.count))
+            } guess: { number in
+                walks[number].guess
             } found: { number, anchor in
                 anchors[number] = anchor
             }
