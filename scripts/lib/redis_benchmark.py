@@ -64,9 +64,14 @@ def redis_benchmark(port, words, keys, connections, pipeline, requests):
 
 
 class OneCommand:
-    """A load of one command, which redis-benchmark sends. `data` makes the commands that prepare its keys."""
+    """A load of one command, which redis-benchmark sends. `data` makes the commands that prepare its keys.
 
-    def __init__(self, words, keys, pipeline=1, data=tuple):
+    Two runs of redis-benchmark often draw the same numbers, so that a ZADD or SADD would change nothing. With `is_growing`,
+    each run has a slightly larger range, which gives it other keys and elements.
+    """
+
+    def __init__(self, words, keys, pipeline=1, data=tuple, is_growing=False):
+        self.is_growing = is_growing
         self.words = words
         self.keys = keys
         self.pipeline = pipeline
@@ -82,6 +87,7 @@ class OneCommand:
         return self.run(port, max(least, self.last_rates[port] * seconds))
 
     def run(self, port, requests):
+        self.keys += self.is_growing
         rate = redis_benchmark(port, self.words, self.keys, CONNECTIONS, self.pipeline, int(requests))["rps"]
         # A run that is shorter than redis-benchmark's clock tick reports an infinite rate.
         self.last_rates[port] = min(rate, requests * 1_000)
