@@ -158,8 +158,13 @@ class Comparison:
         if name == b"PFADD" and ours == theirs and ours.startswith("-INVALIDOBJ"):
             # Redis keeps the elements that it added before it found the damage.
             raise KnownDifference
+        if name == b"XREADGROUP" and ours == theirs and is_error(ours) and "NOGROUP" in ours and words[-2] == b">":
+            # The consumer now exists in those of the streams that have the group.
+            raise KnownDifference
         if ours == theirs:
             return True
+        if is_in_script and is_error(ours) and is_error(theirs) and "Wrong number of args" in theirs:
+            return "wrong number of arguments" in ours and "|" in ours
         if name in RANDOM:
             return shape(ours) == shape(theirs) and self.is_possible_draw(words, flat(ours), flat(theirs))
         if name == b"MEMORY" and len(words) > 2 and ours in ("_", "$-1") and theirs[0] == ":":
@@ -175,6 +180,9 @@ class Comparison:
         if name.startswith(b"GEO") and is_error(ours) and is_error(theirs):
             # Redis repeats the command's name as it was typed.
             return ours.lower() == theirs.lower()
+        if name == b"XINFO" and is_in_script:
+            # The order of a map is that of Lua's table.
+            return in_any_order(without_times(name, ours)) == in_any_order(without_times(name, theirs))
         if name in (b"XINFO", b"XPENDING"):
             return without_times(name, ours) == without_times(name, theirs)
         if name == b"ZRANGE" and words[1].endswith(DISTANCES_KEY[3:]):
@@ -267,6 +275,10 @@ def without_times(name, reply, field=None):
         # A pending entry ends with a time and the number of its deliveries.
         return [entry[:-2] + entry[-1:] for entry in reply[1:]]
     return [without_times(name, part, before if isinstance(before, bytes) else None) for before, part in zip([None] + reply, reply)]
+
+
+def in_any_order(reply):
+    return sorted(repr(in_any_order(part)) for part in reply) if isinstance(reply, list) else reply
 
 
 def is_same_distance(ours, theirs):
