@@ -165,6 +165,9 @@ class Comparison:
             return True
         if is_in_script and is_error(ours) and is_error(theirs) and "Wrong number of args" in theirs:
             return "wrong number of arguments" in ours and "|" in ours
+        if name == b"LCS" and is_error(ours) and is_error(theirs):
+            # Both refuse long strings, in different words.
+            return "256 MiB" in ours and "Insufficient memory" in theirs
         if name in RANDOM:
             return shape(ours) == shape(theirs) and self.is_possible_draw(words, flat(ours), flat(theirs))
         if name == b"MEMORY" and len(words) > 2 and ours in ("_", "$-1") and theirs[0] == ":":
