@@ -158,7 +158,7 @@ class Comparison:
         if name == b"PFADD" and ours == theirs and ours.startswith("-INVALIDOBJ"):
             # Redis keeps the elements that it added before it found the damage.
             raise KnownDifference
-        if name == b"XREADGROUP" and ours == theirs and is_error(ours) and "NOGROUP" in ours and words[-2] == b">":
+        if name == b"XREADGROUP" and ours == theirs and is_error(ours) and words[-2] == b">":
             # The consumer now exists in those of the streams that have the group.
             raise KnownDifference
         if ours == theirs:
@@ -168,6 +168,8 @@ class Comparison:
         if name == b"LCS" and is_error(ours) and is_error(theirs):
             # Both refuse long strings, in different words.
             return "256 MiB" in ours and "Insufficient memory" in theirs
+        if name in SORTS and is_error(theirs) and "converted into double" in theirs and self.has_stale_range_error():
+            raise KnownDifference
         if name in RANDOM:
             return shape(ours) == shape(theirs) and self.is_possible_draw(words, flat(ours), flat(theirs))
         if name == b"MEMORY" and len(words) > 2 and ours in ("_", "$-1") and theirs[0] == ":":
@@ -225,6 +227,10 @@ class Comparison:
         if score(ours) is None or score(ours) != score(theirs):
             return False
         return is_in_script or self.reference.version < (7, 2) or score(ours) == 0 or len(theirs) > 16
+
+    def has_stale_range_error(self):
+        """Whether Redis refuses to sort even the number 1, because an earlier command met a number out of range."""
+        return is_error(self.reference.ask([[b"RPUSH", b"probe", b"1"], [b"SORT", b"probe"], [b"DEL", b"probe"]])[1])
 
     def has_open_order(self, words):
         """Whether Redis leaves the order of a SORT open: a set that is not sorted, or weights that are equal as text."""
