@@ -6,7 +6,9 @@
 struct RowRewriting {
     /// The size of the word before a row.
     static let roomWordBytes = 4
-    /// After overwriting this many times its capacity, a memtable fills up as usual. This bounds the log that a restart replays.
+    /// After overwriting this many times its capacity, a memtable fills up as usual.
+    ///
+    /// This bounds the log that a restart replays.
     private static let capacitiesMax = 12
     /// A longer value gets no spare bytes.
     private static let growingBytesMax = 4 << 10
