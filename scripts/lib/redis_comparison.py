@@ -229,8 +229,8 @@ class Comparison:
         return is_in_script or self.reference.version < (7, 2) or score(ours) == 0 or len(theirs) > 16
 
     def has_stale_range_error(self):
-        """Whether Redis refuses to sort even the number 1, because an earlier command met a number out of range."""
-        return is_error(self.reference.ask([[b"RPUSH", b"probe", b"1"], [b"SORT", b"probe"], [b"DEL", b"probe"]])[1])
+        """Whether Redis refuses to sort even the number 1.5, because an earlier command met a number out of range."""
+        return is_error(self.reference.ask([[b"RPUSH", b"probe", b"1.5"], [b"SORT", b"probe"], [b"DEL", b"probe"]])[1])
 
     def has_open_order(self, words):
         """Whether Redis leaves the order of a SORT open: a set that is not sorted, or weights that are equal as text."""
