@@ -55,12 +55,9 @@ extension Call {
         }
     }
 
-    /// Computes a field's new value from its old one, which is 0 if absent; the field keeps its expiry.
+    /// Updates the field that the command names; an absent field counts as 0.
     private func updateField(_ update: (Bytes) throws -> Bytes) throws {
-        let hash = try editOrCreate(arguments[0], .hash)
-        let field = try hash.field(arguments[1])
-        let value = try update(field.map(hash.value(of:)) ?? Bytes(text: "0"))
-        try hash.setField(arguments[1], to: value, expiresAt: field?.expiresAt ?? 0)
+        try editOrCreate(arguments[0], .hash).updateField(arguments[1]) { try update($0 ?? Bytes(text: "0")) }
     }
 
     // MARK: Fields that expire

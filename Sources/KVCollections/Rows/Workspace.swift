@@ -70,9 +70,6 @@ final class Workspace {
         if case .none = changes.pages.lend(key) { rows.willChange(key) }
     }
 
-    /// The same for a borrowed page that was not lent.
-    func releaseStored(_ key: PageKey) { rows.willChange(key) }
-
     func set(_ key: PageKey, to page: [UInt8]?) throws {
         changes.pages.set(key, to: page)
         changedBytesPeak = max(changedBytesPeak, changes.pages.byteCount)

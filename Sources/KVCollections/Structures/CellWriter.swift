@@ -15,7 +15,6 @@ struct CellWriter {
     /// An array of exactly `count` bytes, all of which `fill` must write.
     @inline(__always)
     static func make(count: Int, _ fill: (inout CellWriter) -> Void) -> [UInt8] {
-        // Clearing is cheaper than the initializer for uninitialized memory, which looks up generic metadata in every call.
         var bytes = [UInt8](repeating: 0, count: count)
         bytes.withUnsafeMutableBytes { memory in
             var writer = CellWriter(memory)

@@ -160,7 +160,7 @@ extension CountedTree {
     ) throws -> Edit {
         var (below, isLent) = try space.borrowNode(child.number)
         // A branch may stay as it is, but a leaf always changes.
-        if height == 1, !isLent { space.workspace.releaseStored(space.key(.node, child.number)) }
+        if height == 1, !isLent { space.workspace.release(space.key(.node, child.number)) }
         let (sizeBefore, bytesMax) = (below.size, self.bytesMax(height - 1, space))
         var edit = try change(&below, &space)
         guard edit.changesPage else {
@@ -239,8 +239,8 @@ extension CountedTree {
             piece.page.replace(0..<first.range.count, key: [], value: page.value(of: first))
         } else if isOrdered, let previous {
             // The shortest prefix that tells the two leaves apart.
-            let shared = zip(previous.key, first.key).lazy.prefix { page.bytes[$0] == page.bytes[$1] }.count { _ in true
-            }
+            let difference = zip(previous.key, first.key).first { page.bytes[$0] != page.bytes[$1] }
+            let shared = difference.map { $1 - first.key.lowerBound } ?? min(previous.key.count, first.key.count)
             piece.separator = page.key(of: first).prefix(shared + 1)
         }
         return piece

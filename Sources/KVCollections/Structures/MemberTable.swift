@@ -44,6 +44,12 @@ struct MemberTable {
     @discardableResult
     mutating func set(_ member: Bytes, to value: Bytes?, _ space: PageSpace) throws -> Bytes? {
         var spot = try spot(of: member, space)
+        return try set(member, at: &spot, to: value, space)
+    }
+
+    /// The same for a member whose spot is known, which saves reading its bucket again.
+    @discardableResult
+    mutating func set(_ member: Bytes, at spot: inout Spot, to value: Bytes?, _ space: PageSpace) throws -> Bytes? {
         let old = spot.value
         let isSame = if let old, let value { old.equals(value) } else { old == nil && value == nil }
         if !isSame { try change(member, at: &spot, to: value, space) }

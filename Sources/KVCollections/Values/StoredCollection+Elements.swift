@@ -189,12 +189,16 @@ extension StoredCollection {
     func remove(_ member: Bytes) throws -> Bool {
         switch type {
         case .hash:
-            guard try field(member) != nil else { return false }
-            try store(member, field: nil)
+            var spot = try table.spot(of: member, space)
+            guard try field(at: spot) != nil else { return false }
+            try store(member, at: &spot, field: nil)
         case .sortedSet:
-            guard let score = try score(of: member) else { return false }
-            try tree.remove(SortableScore(score).entry(member), &space)
-            if space.isSpread { try table.set(member, to: nil, space) }
+            let score =
+                try space.isSpread
+                ? table.set(member, to: nil, space).map { try SortableScore($0) }
+                : self.score(of: member).map { SortableScore($0) }
+            guard let score else { return false }
+            try tree.remove(score.entry(member), &space)
         default: guard try table.set(member, to: nil, space) != nil else { return false }
         }
         isChanged = true

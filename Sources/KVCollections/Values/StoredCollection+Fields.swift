@@ -45,8 +45,10 @@ struct Field {
 
 extension StoredCollection {
     /// A field that exists and has not expired.
-    func field(_ name: Bytes) throws -> Field? {
-        guard let field = try table.value(of: name, space).map(Field.init) else { return nil }
+    func field(_ name: Bytes) throws -> Field? { try field(at: table.spot(of: name, space)) }
+
+    func field(at spot: MemberTable.Spot) throws -> Field? {
+        guard let field = try spot.value.map(Field.init) else { return nil }
         return field.isExpired(at: time) ? nil : field
     }
 
@@ -62,15 +64,30 @@ extension StoredCollection {
         return old?.isExpired(at: time) ?? true
     }
 
+    /// Computes a field's new value from its old one, which is nil if absent; the field keeps its expiry.
+    func updateField(_ name: Bytes, _ update: (Bytes?) throws -> Bytes) throws {
+        var spot = try table.spot(of: name, space)
+        let old = try field(at: spot)
+        let new = Field(value: try update(old.map(value(of:))), expiresAt: old?.expiresAt ?? 0)
+        try store(name, at: &spot, field: new)
+        try changed()
+    }
+
     /// Stores or removes a field, with its long value and its entry among the expiries; returns what was stored before.
     @discardableResult
     func store(_ name: Bytes, field: Field?) throws -> Field? {
+        var spot = try table.spot(of: name, space)
+        return try store(name, at: &spot, field: field)
+    }
+
+    @discardableResult
+    func store(_ name: Bytes, at spot: inout MemberTable.Spot, field: Field?) throws -> Field? {
         var field = field
         if space.isSpread, let value = field?.value, value.count > CollectionFormat.inlineValueBytesMax {
             field?.page = try space.addNode(Page(Array(value)))
             field?.value = []
         }
-        let old = try table.set(name, to: field?.encoded, space).map(Field.init)
+        let old = try table.set(name, at: &spot, to: field?.encoded, space).map(Field.init)
         if let page = old?.page, page != field?.page { try space.setNode(page, to: nil) }
         if old?.isExpired(at: time) == true { expiredCount -= 1 }
         let (before, after) = (old?.expiresAt ?? 0, field?.expiresAt ?? 0)

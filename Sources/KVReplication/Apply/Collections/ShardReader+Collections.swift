@@ -22,7 +22,7 @@ extension ShardReader {
     ) throws(ApplyError) -> (progress: Progress, rest: Listing?) {
         var context = CommandContext(time: clocks.logged)
         context.wallTime = max(clocks.wall, clocks.logged)
-        if memoryOnly, let range = PackedRange(collection), try answer(range, request.key, at: context.wallTime, body) {
+        if memoryOnly, let read = PackedRead(collection), try answer(read, request.key, at: context.wallTime, body) {
             return (.answered, nil)
         }
         if memoryOnly { context.interruptionBytes = Self.homeWorkBytesMax }
@@ -41,7 +41,7 @@ extension ShardReader {
 
     /// Returns false, without a reply, if the engine must run the command.
     private func answer(
-        _ range: PackedRange,
+        _ read: PackedRead,
         _ key: UnsafeRawBufferPointer,
         at time: UInt64,
         _ body: (borrowing Reply) -> Void
@@ -49,7 +49,7 @@ extension ShardReader {
         var isAnswered = false
         _ = try withRow(key, true) { bytes in
             guard let row = try? StoredValue(bytes), !row.isExpired(at: time),
-                let tokens = range.reply(from: (row.kind, row.bytes))
+                let tokens = read.reply(from: (row.kind, row.bytes))
             else { return }
             isAnswered = true
             tokens.withUnsafeBytes {

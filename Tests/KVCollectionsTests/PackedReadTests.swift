@@ -3,7 +3,7 @@ import KVFakeService
 import KVService
 import Testing
 
-struct PackedRangeTests {
+struct PackedReadTests {
     /// The shortcut's reply; nil if it does not apply.
     private func shortcut(_ command: CollectionCommand, _ words: [String], on run: MemoryKeyspace) throws -> [UInt8]? {
         var batch = RequestBatch()
@@ -11,11 +11,37 @@ struct PackedRangeTests {
         return try batch.bytes.withUnsafeBytes { bytes in
             guard case .collection(let request) = try Request(bytes).body, let row = run.keys[Array(words[0].utf8)]
             else { return nil }
-            return row.bytes.withUnsafeBytes { PackedRange(request)?.reply(from: (row.kind, $0)) }
+            return row.bytes.withUnsafeBytes { PackedRead(request)?.reply(from: (row.kind, $0)) }
         }
     }
 
-    @Test func `wherever the shortcut applies, its reply is the engine's`() throws {
+    @Test func `a field that the shortcut reads is the engine's`() throws {
+        let run = MemoryKeyspace(packedElementsMax: 4)
+        let names = ["", "a", "ab", "b", "absent"]
+        var applied = 0
+        for (index, name) in ["ab", "", "b", "a", "spreads"].enumerated() {
+            try run(.hset, "hash", name, String(repeating: "v", count: index * 70))
+            for words in names.map({ ["hash", $0] }) {
+                guard let tokens = try shortcut(.hget, words, on: run) else { continue }
+                try run.run(.hget, words: words)
+                #expect(try run.last?.result.get() == tokens, "\(words)")
+                applied += 1
+            }
+        }
+        #expect(applied == 4 * names.count)
+    }
+
+    @Test func `the shortcut leaves other types and fields that expire to the engine`() throws {
+        let run = MemoryKeyspace(packedElementsMax: 4)
+        try run(.sadd, "set", "a")
+        try run(.hset, "hash", "a", "1", "b", "2")
+        try run(.hexpire, "hash", 100, "FIELDS", 1, "a")
+        for words in [["set", "a"], ["hash", "a"], ["hash", "b"]] {
+            #expect(try shortcut(.hget, words, on: run) == nil, "\(words)")
+        }
+    }
+
+    @Test func `a range that the shortcut reads is the engine's`() throws {
         let run = MemoryKeyspace(packedElementsMax: 6)
         let ranks = ["0", "1", "3", "9", "-1", "-2", "-9", "01", "x", "\(Int.max)", "\(Int.min)"]
         var applied = 0

@@ -1,0 +1,76 @@
+import KVBase
+package import KVService
+
+/// A shortcut for HGET, and for LRANGE and ZRANGE by rank, which answers straight from the row of a packed collection.
+///
+/// The reply must equal the engine's, byte for byte. Anything unusual or wrong is left to the engine.
+///
+/// SAFETY: it holds a view into the request; whoever makes one keeps that alive and unchanged.
+package struct PackedRead {
+    private enum Selection {
+        case field(UnsafeRawBufferPointer)
+        case ranks(start: Int, stop: Int)
+    }
+
+    private let type: ValueType
+    private let selection: Selection
+
+    /// Nil unless the request is one of the three commands, with valid arguments and no option.
+    package init?(_ request: CollectionRequest) {
+        switch request.command {
+        case .hget: type = .hash
+        case .lrange: type = .list
+        case .zrange: type = .sortedSet
+        default: return nil
+        }
+        var reader = CellReader(request.encodedArguments)
+        guard (try? reader.readField()) != nil, let first = try? reader.readView() else { return nil }
+        if type == .hash {
+            selection = .field(first)
+        } else {
+            guard let start = decimal(first), let stop = (try? reader.readView()).flatMap(decimal) else { return nil }
+            selection = .ranks(start: Int(start), stop: Int(stop))
+        }
+        guard reader.isAtEnd else { return nil }
+    }
+
+    /// The reply's tokens; nil unless the row is a packed collection of the command's type.
+    package func reply(from row: (kind: ValueKind, bytes: UnsafeRawBufferPointer)) -> [UInt8]? {
+        guard let (cells, count) = PackedAddition.cells(of: row, type) else { return nil }
+        switch selection {
+        case .field(let name): return try? reply(field: name, cells)
+        case .ranks(let start, let stop): return try? reply(ranks(from: start, through: stop, count: count), cells)
+        }
+    }
+
+    private func reply(field name: UnsafeRawBufferPointer, _ cells: UnsafeRawBufferPointer) throws -> [UInt8]? {
+        var (reader, token) = (CellReader(cells), ResultToken.null)
+        var valueBytes = 0
+        while !reader.isAtEnd {
+            let (key, stored) = (try reader.readView(), try reader.readView())
+            guard key.count == name.count, compare(key, name) == 0 else { continue }
+            // Only a field without flags has its value directly after them.
+            guard stored.first == 0 else { return nil }
+            (token, valueBytes) = (.bytes(.init(rebasing: stored[1...])), stored.count)
+            break
+        }
+        var tokens: [UInt8] = []
+        tokens.reserveCapacity(valueBytes + 8)
+        tokens.append(token: token)
+        return tokens
+    }
+
+    private func reply(_ wanted: Range<Int>, _ cells: UnsafeRawBufferPointer) throws -> [UInt8]? {
+        let scoreBytes = type == .sortedSet ? 8 : 0
+        var (reader, tokens) = (CellReader(cells), [UInt8]())
+        tokens.reserveCapacity(cells.count + 8)
+        tokens.append(token: .array(wanted.count))
+        for rank in 0..<wanted.upperBound {
+            let entry = try reader.readView()
+            _ = try reader.readField()
+            guard entry.count >= scoreBytes else { return nil }
+            if rank >= wanted.lowerBound { tokens.append(token: .bytes(.init(rebasing: entry[scoreBytes...]))) }
+        }
+        return tokens
+    }
+}
