@@ -70,4 +70,13 @@ package struct MemoryPlan: Sendable, Equatable {
     package func cacheCapacity(residentBytes: Int, cachedBytes: Int) -> Int {
         min(blockCacheBytes, max(Self.cacheBytesMin, cachedBytes + targetBytes - residentBytes))
     }
+
+    /// The capacity of the buffers, if they hold `bufferedBytes` and the process has `uncachedBytes` outside the cache.
+    ///
+    /// A buffered request is copied on its way to a memtable, so buffers give way while a quarter of the limit is still free.
+    /// Their smallest capacity holds the longest write.
+    package func bufferCapacity(uncachedBytes: Int, bufferedBytes: Int) -> Int {
+        let free = limitBytes / 4 * 3 - uncachedBytes
+        return min(bufferBytes, max(bufferBytes / 3, bufferedBytes + free / 2))
+    }
 }

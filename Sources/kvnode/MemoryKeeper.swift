@@ -5,7 +5,7 @@ import KVService
 import NIOCore
 import Synchronization
 
-/// Keeps the process within its memory limit: measures the resident memory, and resizes the block cache to fit.
+/// Keeps the process within its memory limit: measures the resident memory, and resizes the cache and the buffers to fit.
 ///
 /// Measuring also covers the memory that no budget counts, such as that of scripts and of the allocator itself.
 final class MemoryKeeper: Sendable {
@@ -18,6 +18,8 @@ final class MemoryKeeper: Sendable {
     private let workers: any WorkerPool
     private let isLooking = Atomic(false)
     private let hasShrunk = Atomic(false)
+    /// The part of `buffers` that the keeper has taken, so that clients cannot use it.
+    private let withheldBytes = Atomic(0)
 
     init(_ plan: MemoryPlan, _ node: Node, workers: any WorkerPool) {
         self.plan = plan
@@ -26,10 +28,14 @@ final class MemoryKeeper: Sendable {
         buffers = ByteBudget(bytesMax: plan.bufferBytes)
     }
 
+    /// How much of `buffers` the clients use.
+    var bufferedBytes: Int { max(0, buffers.bytes - withheldBytes.load(ordering: .relaxed)) }
+
     /// Measures, and leaves any change of the cache to a worker.
     func look() {
-        let resident = Int(clamping: HostProcess.residentBytes)
-        let capacity = plan.cacheCapacity(residentBytes: resident, cachedBytes: node.blockCacheBytes)
+        let (resident, cached) = (Int(clamping: HostProcess.residentBytes), node.blockCacheBytes)
+        resizeBuffers(to: plan.bufferCapacity(uncachedBytes: resident - cached, bufferedBytes: bufferedBytes))
+        let capacity = plan.cacheCapacity(residentBytes: resident, cachedBytes: cached)
         let isShort = resident > plan.targetBytes
         guard isShort || capacity < plan.blockCacheBytes || hasShrunk.load(ordering: .relaxed),
             !isLooking.exchange(true, ordering: .acquiring)
@@ -39,5 +45,10 @@ final class MemoryKeeper: Sendable {
             node.resizeBlockCache(to: capacity, isShort: isShort)
             isLooking.store(false, ordering: .releasing)
         }
+    }
+
+    private func resizeBuffers(to capacity: Int) {
+        let withheld = buffers.bytesMax - capacity
+        _ = buffers.add(withheld - withheldBytes.exchange(withheld, ordering: .relaxed))
     }
 }

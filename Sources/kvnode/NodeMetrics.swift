@@ -111,7 +111,7 @@ final class NodeMetrics: Sendable {
         registry.gauge(.certificateExpiry).set(Double(certificates?.expiry.ends ?? 0))
         registry.gauge(.memoryLimitBytes).set(Double(host.memoryLimitBytes))
         registry.gauge(.memoryPlannedBytes).set(Double(memory.plan.limitBytes))
-        registry.gauge(.clientBufferBytes).set(Double(memory.buffers.bytes))
+        registry.gauge(.clientBufferBytes).set(Double(memory.bufferedBytes))
         for disk in host.disks {
             registry.gauge(.diskFreeBytes, disk.location).set(Double(disk.free))
             registry.gauge(.diskSizeBytes, disk.location).set(Double(disk.size))

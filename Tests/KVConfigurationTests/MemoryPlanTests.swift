@@ -49,4 +49,13 @@ struct MemoryPlanTests {
         }
         #expect(capacities == [796, 396, 1])
     }
+
+    @Test func `buffers give way before the limit, and always hold the longest write`() throws {
+        let plan = try plan("memory.limit=256MiB")
+        let capacities = [50, 152, 192, 300].map {
+            plan.bufferCapacity(uncachedBytes: $0 << 20, bufferedBytes: 30 << 20)
+        }
+        #expect(capacities.map { $0 >> 20 } == [64, 50, 30, 21])
+        #expect(capacities.allSatisfy { $0 > Limits.batchBytesMax })
+    }
 }

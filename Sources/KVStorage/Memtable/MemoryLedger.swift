@@ -8,7 +8,7 @@ final class MemoryLedger: Sendable {
     private let freedBytes = Atomic<Int>(0)
     private let arenasTrimmedAt = Atomic<UInt64>(0)
 
-    init(memtableBytesMax: Int = .max) { arenas = ArenaPool(reusedBytesMax: memtableBytesMax / 3) }
+    init(memtableBytesMax: Int = .max) { arenas = ArenaPool(reusedBytesMax: memtableBytesMax / 8) }
 
     var memtableBytes: Int { memtableBytesUsed.load(ordering: .relaxed) }
 
