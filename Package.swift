@@ -106,6 +106,7 @@ let modules: [Module] = [
     Module("CCRC32C", .c),
     Module("CMemory", .c),
     Module("CEpoll", .c),
+    Module("CMalloc", .c),
     Module("CLua", .c),
     Module("CConsole", .c),
 
@@ -180,9 +181,9 @@ let modules: [Module] = [
         "kvnode",
         .executable,
         [
-            "KVAccess", "KVBase", "KVConfiguration", "KVEnvironment", "KVGRPC", "KVHTTP", "KVListening", "KVNode",
-            "KVPeer", "KVPosix", "KVRESP", "KVReplication", "KVService", "KVTLS", "KVTelemetry", "ArgumentParser",
-            "Logging", "NIOCore", "NIOPosix", "ServiceLifecycle", "UnixSignals",
+            "CMalloc", "KVAccess", "KVBase", "KVConfiguration", "KVEnvironment", "KVGRPC", "KVHTTP", "KVListening",
+            "KVNode", "KVPeer", "KVPosix", "KVRESP", "KVReplication", "KVService", "KVTLS", "KVTelemetry",
+            "ArgumentParser", "Logging", "NIOCore", "NIOPosix", "ServiceLifecycle", "UnixSignals",
         ]
     ),
 

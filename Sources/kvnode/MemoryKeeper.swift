@@ -1,3 +1,4 @@
+import CMalloc
 import KVConfiguration
 import KVEnvironment
 import KVNode
@@ -27,6 +28,11 @@ final class MemoryKeeper: Sendable {
         self.workers = workers
         buffers = ByteBudget(bytesMax: plan.bufferBytes)
     }
+
+    /// Stops the allocator from keeping freed blocks that are large for this limit.
+    ///
+    /// By default it keeps blocks of up to 32 MiB for reuse, in each thread's heap, which a small limit has no room for.
+    static func fitAllocator(toLimit bytes: Int) { kv_malloc_map_from(Int32(min(bytes / 1024, 32 << 20))) }
 
     /// How much of `buffers` the clients use.
     var bufferedBytes: Int { max(0, buffers.bytes - withheldBytes.load(ordering: .relaxed)) }

@@ -24,6 +24,7 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
     // Until there is something to hand over. The first process of a container would otherwise ignore them.
     for number in [SIGTERM, SIGINT] { signal(number) { _exit(128 + $0) } }
     HostProcess.prepare()
+    if let limit = configuration.memoryLimitBytes { MemoryKeeper.fitAllocator(toLimit: limit) }
     // Every logger of the process, those inside packages too.
     let format = configuration.logging.format
     LogLevelControl.shared.level = configuration.loggerLevel
