@@ -97,6 +97,8 @@ extension NodeConfiguration {
         group.retainedLogEntries = UInt64(log.retainEntries)
         group.retainedLogNanoseconds = log.retainTime.wholeNanoseconds
         group.snapshotLogBytesMax = UInt64(log.retainedMax)
+        // At a low rate, a window of full chunks would take so long that the sender took them for lost.
+        group.snapshotChunkBytes = min(group.snapshotChunkBytes, peerLinks.bulkBytesPerSecond / 16)
     }
 
     func peerSettings(_ contexts: TLSContexts?) -> PeerSettings {

@@ -35,6 +35,18 @@ extension EndToEnd {
             return members.filter { $0.role == "voter" && $0.state == "steady" }.map(\.id)
         }
 
+        @Test func `a snapshot at the lowest rate is sent once`() throws {
+            try TestCluster.run(nodes: 1, settings: ["peer.bulk_bytes_per_second=64KiB"]) { cluster in
+                // Random bytes, which no compression makes smaller.
+                let value = (0..<600_000).map { _ in UInt8.random(in: 0...255) }
+                let connection = try RESPConnection(port: cluster.node(1).resp)
+                try #require(try connection.ask([Array("SET".utf8), Array("large".utf8), value]) == .ok)
+                try cluster.add(2)
+                let sent = try #require(metric("kv_snapshot_sent_bytes_total", of: cluster.node(1)))
+                #expect((600_000..<750_000).contains(sent))
+            }
+        }
+
         @Test(arguments: TestCluster.layouts)
         func `a cluster grows from one to three to five and shrinks to three under load, and no request fails`(
             _ layout: String
