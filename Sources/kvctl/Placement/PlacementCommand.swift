@@ -150,8 +150,8 @@ private struct PlacementDivide: AsyncParsableCommand {
         abstract: "Allow the cluster to divide groups, although clients use transactions over several slots.",
         discussion: """
             More nodes can share the data only if there are several groups. With several groups, all keys in \
-            MULTI/EXEC must be in one group, or share a {tag}. Read docs/operations/placement.md first. On a \
-            terminal, the command asks for confirmation.
+            MULTI/EXEC must be in one group, or share a {tag}. The agreement also covers all later dividing. Read \
+            docs/operations/placement.md first. On a terminal, the command asks for confirmation.
             """
     )
     @OptionGroup var order: OrderOptions

@@ -89,7 +89,12 @@ final class RedisImport {
     private static func next(_ reader: inout RDBReader) throws -> RDBItem? {
         do { return try reader.next() } catch {
             if case .unreadable(let cause) = error { throw cause }
-            let remedy = "check it with redis-check-rdb, or save it again with Redis 7.4 or older"
+            let remedy =
+                switch error {
+                case .unsupportedVersion, .unsupported: "save it again with Redis 7.4 or older"
+                case .wrongChecksum, .damaged: "keys that were already stored may be wrong, so import an intact copy"
+                default: "check it with redis-check-rdb, or save it again"
+                }
             throw CtlFailure(.error, "bad_rdb", "cannot read Redis's data: \(error); \(remedy)")
         }
     }
