@@ -47,7 +47,7 @@ package struct TabletOptions: Sendable {
     /// How level 0 and the levels above the last are compressed.
     package var upperCodec = BlockCodec.zstd(level: -1)
     /// How the last level is compressed.
-    package var bottomCodec = BlockCodec.zstd(level: 1)
+    package var bottomCodec = BlockCodec.zstdByTrial
     /// A compaction ends a table at this size.
     package var tableBytes: UInt64 = 32 << 20
     /// The base level's greatest size.

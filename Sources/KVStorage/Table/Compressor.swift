@@ -6,13 +6,19 @@ package enum BlockCodec: Equatable, Sendable {
     case none
     /// zstd at this level (−7 … 19); a block that would shrink by less than 12 % is stored as it is.
     case zstd(level: Int)
+    /// zstd at level 1 where `LevelTrial` finds that worth the slower reads, and at level −1 elsewhere.
+    case zstdByTrial
 
-    var storedLevel: UInt64 {
+    /// The zstd level, or the higher one if there are two.
+    var level: Int? {
         switch self {
-        case .none: 0
-        case .zstd(let level): UInt64(level + 100)
+        case .none: nil
+        case .zstd(let level): level
+        case .zstdByTrial: LevelTrial.denseLevel
         }
     }
+
+    var storedLevel: UInt64 { level.map { UInt64($0 + 100) } ?? 0 }
 }
 
 /// A zstd context for writing, used by one table builder after another.
@@ -29,7 +35,7 @@ final class Compressor {
     ///
     /// Good until the next call.
     func compress(_ raw: ByteView, _ codec: BlockCodec) -> ByteView? {
-        guard case .zstd(let level) = codec, let context else { return nil }
+        guard let level = codec.level, let context else { return nil }
         if self.level != level {
             ZSTD_CCtx_setParameter(context, ZSTD_c_compressionLevel, Int32(level))
             self.level = level

@@ -43,6 +43,7 @@ final class SSTableBuilder {
     private let index: BlockBuilder
     private let firstKey = GrowBuffer(capacity: 256)
     private let scratch = GrowBuffer(capacity: 256)
+    private var trial = LevelTrial()
     private var hashes = KeyHashes()
     private var ranges: [RangeTombstone] = []
     private var blockCount: UInt32 = 0
@@ -63,9 +64,12 @@ final class SSTableBuilder {
     ) throws(StorageError) {
         self.settings = settings
         self.compressor = compressor
-        // What is stored as it is needs nobody's help, nor the copy.
-        pipeline =
-            settings.codec == .none ? nil : helpers.map { BlockPipeline(settings.codec, compressor, helpers: $0) }
+        // Uncompressed blocks need no help, and trials must see the blocks in order.
+        if case .zstd = settings.codec, let helpers {
+            pipeline = BlockPipeline(settings.codec, compressor, helpers: helpers)
+        } else {
+            pipeline = nil
+        }
         output = OutputFile(file)
         data = BlockBuilder(restartInterval: settings.restartInterval, capacity: settings.blockBytes * 2)
         index = BlockBuilder(restartInterval: 1, capacity: 64 * 1024)
@@ -178,7 +182,8 @@ final class SSTableBuilder {
             pipeline.add(raw, separator: scratch.view)
             if let piece = pipeline.next() { try write(piece) }
         } else {
-            try writeData(raw, compressed: compressor.compress(raw, settings.codec), separator: scratch.view)
+            let codec = settings.codec == .zstdByTrial ? trial.codec(for: raw, compressor) : settings.codec
+            try writeData(raw, compressed: compressor.compress(raw, codec), separator: scratch.view)
         }
         data.reset()
     }
