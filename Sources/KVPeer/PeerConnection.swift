@@ -1,4 +1,5 @@
 import KVBase
+import KVListening
 import KVReplication
 import NIOCore
 
@@ -93,6 +94,8 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
     private(set) var hasHeard = false
     private weak var owner: (any PeerConnectionOwner)?
     private let settings: PeerSettings
+    /// Nil if the connection has TLS, or no socket.
+    private var socketWriter: SocketWriter?
     private var stage = Stage.opening
     private var decoder = PeerFrameDecoder()
     private var arrived = ByteBuffer()
@@ -118,7 +121,7 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
     func send(_ frames: ByteBuffer) -> EventLoopFuture<Void>? {
         guard stage == .ready, let channel else { return nil }
         hasSentSinceTick = true
-        return channel.writeAndFlush(frames)
+        return write(frames, to: channel)
     }
 
     /// Says goodbye and closes, or only closes where there is no reason to tell; the owner hears no more of it.
@@ -153,6 +156,7 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
     func channelActive(context: ChannelHandlerContext) {
         let channel = context.channel
         self.channel = channel
+        if settings.secureDialed == nil, settings.secureAccepted == nil { socketWriter = SocketWriter(channel) }
         lastArrival = .now()
         handshakeTimer = channel.eventLoop.scheduleTask(in: settings.connectTimeout.timeAmount) { [self] in
             if stage != .ready { fail("the handshake took longer than \(settings.connectTimeout)") }
@@ -416,6 +420,11 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
             // Only an envelope of 4 GiB cannot be encoded, and these hold a few bounded texts.
             preconditionFailure("\(error)")
         }
-        return channel.writeAndFlush(buffer)
+        return write(buffer, to: channel)
+    }
+
+    private func write(_ bytes: ByteBuffer, to channel: any Channel) -> EventLoopFuture<Void> {
+        guard let socketWriter else { return channel.writeAndFlush(bytes) }
+        return socketWriter.write(bytes) ?? channel.eventLoop.makeSucceededVoidFuture()
     }
 }

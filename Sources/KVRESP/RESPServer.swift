@@ -127,6 +127,7 @@ package final class RESPServer: Sendable {
             return
         }
         let connection = RESPConnection(shared, loop(of: channel.eventLoop), info)
+        if shared.settings.secure == nil { connection.socketWriter = SocketWriter(channel) }
         try channel.pipeline.syncOperations.addHandler(connection)
         connection.activity.commandAt = NIODeadline.now().uptimeNanoseconds
         shared.attach(connection)

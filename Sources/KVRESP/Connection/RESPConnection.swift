@@ -1,5 +1,6 @@
 import KVAccess
 import KVBase
+import KVListening
 import KVService
 import KVTelemetry
 import NIOCore
@@ -81,6 +82,8 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
     // Output.
     var output = ByteBuffer()
     var longReplies = LongReplies()
+    /// Nil if the connection has TLS, or no socket.
+    var socketWriter: SocketWriter?
     private var isDirty = false
     /// Bytes written while the socket was not writable.
     var unreadBytes = 0
@@ -133,7 +136,10 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
         isWritable = context.channel.isWritable
     }
 
-    func handlerRemoved(context: ChannelHandlerContext) { self.context = nil }
+    func handlerRemoved(context: ChannelHandlerContext) {
+        self.context = nil
+        socketWriter = nil
+    }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard !isClosing else { return drop(Self.unwrapInboundIn(data)) }
@@ -328,7 +334,11 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
         let count = output.readableBytes
         guard count > 0 else { return }
         shared.sentBytes.add(UInt64(count))
-        context.writeAndFlush(Self.wrapOutboundOut(output), promise: nil)
+        if let socketWriter {
+            socketWriter.write(output)
+        } else {
+            context.writeAndFlush(Self.wrapOutboundOut(output), promise: nil)
+        }
         if output.capacity > Self.keptBytesMax { output = ByteBuffer() } else { output.clear() }
         if !isWritable { leaveUnread(count) }
     }

@@ -1,0 +1,48 @@
+import Glibc
+package import NIOCore
+
+/// Writes straight to a channel's socket while the channel has nothing queued, which saves the pipeline's work.
+///
+/// The channel gets whatever the socket does not take, so it still handles slow readers and reports errors. All writes of
+/// the channel must go through this object, and no handler may change them, as TLS does.
+///
+/// On the channel's event loop only.
+package final class SocketWriter {
+    private let channel: any Channel
+    /// The pipeline's `withUnsafeTransportIfAvailable` would repeat this cast for each write, at a cost of microseconds.
+    private let socket: any NIOTransportAccessibleChannelCore<NIOBSDSocket.Handle>
+    /// How many writes the channel has not finished; later bytes must not overtake them.
+    private var queuedCount = 0
+
+    /// Nil if the channel has no socket.
+    package init?(_ channel: any Channel) {
+        guard let socket = channel as? any NIOTransportAccessibleChannelCore<NIOBSDSocket.Handle> else { return nil }
+        self.channel = channel
+        self.socket = socket
+    }
+
+    /// Writes and flushes.
+    ///
+    /// - Returns: nil if the socket took all bytes at once; otherwise the future of the channel's write.
+    @discardableResult
+    package func write(_ bytes: ByteBuffer) -> EventLoopFuture<Void>? {
+        let sent = queuedCount == 0 ? send(bytes) : 0
+        guard sent < bytes.readableBytes else { return nil }
+        var rest = bytes
+        rest.moveReaderIndex(forwardBy: sent)
+        queuedCount += 1
+        let written = channel.writeAndFlush(rest)
+        written.assumeIsolated().whenComplete { _ in self.queuedCount -= 1 }
+        return written
+    }
+
+    /// How many bytes the socket took; 0 if it is full, broken or closed.
+    private func send(_ bytes: ByteBuffer) -> Int {
+        let sent = try? socket.withUnsafeTransport { descriptor in
+            bytes.withUnsafeReadableBytes { Glibc.send(descriptor, $0.baseAddress, $0.count, Self.flags) }
+        }
+        return max(0, sent ?? 0)
+    }
+
+    private static var flags: CInt { CInt(MSG_DONTWAIT | MSG_NOSIGNAL) }
+}
