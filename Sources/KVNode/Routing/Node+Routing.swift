@@ -143,7 +143,7 @@ extension Node {
     ) -> Route.Facts {
         let item = request.item
         var facts = Route.Facts(isForwarded: item.isForwarded, isRetry: isRetry, wantsRedirect: item.redirects)
-        if case .some = retirement { facts.isRetired = true }
+        facts.isRetired = isRetired
         if group == nil {
             facts.replica = remote.isPlaced ? .elsewhere : groups.isOpening(id) ? .opening : .absent
         }

@@ -86,8 +86,11 @@ extension Node {
         group.closeFiles { [self] in closeFiles(of: groups.dropFirst(), completion) }
     }
 
+    var isRetired: Bool { isStopping || participation.isRetired }
+
     /// Why this node no longer serves requests; nil while it does.
     var retirement: ServiceError? {
+        guard isRetired else { return nil }
         if isStopping { return stoppingError }
         if participation.isSuperseded {
             return ServiceError(
@@ -101,7 +104,6 @@ extension Node {
                 "this process is a copy of node \(settings.node) and serves no requests; use another node"
             )
         }
-        guard isRemoved else { return nil }
         return ServiceError(.unavailable, "node \(settings.node) was removed from the cluster; use another node")
     }
 

@@ -32,6 +32,8 @@ package struct EntryBuilder: Sendable {
     /// The payload's size in bytes.
     package var size: Int { payload.count }
 
+    mutating func reserveCapacity(_ bytes: Int) { payload.reserveCapacity(bytes) }
+
     /// Adds a request as its maker encoded it; returns its ordinal in the entry.
     @discardableResult
     package mutating func append(_ request: UnsafeRawBufferPointer, shard: ShardID, epoch: Epoch) -> Int {

@@ -111,15 +111,9 @@ package struct ShardReader<Store: RowStore>: Sendable {
         _ memoryOnly: Bool,
         _ body: (UnsafeRawBufferPointer) -> Void
     ) throws(ApplyError) -> RowPresence {
-        // The row's key is built on the stack: a read allocates nothing here.
-        let result = withUnsafeTemporaryAllocation(byteCount: userKey.count + 1, alignment: 1) {
-            key -> Result<RowPresence, StorageError> in
-            key[0] = TabletRows.userPrefix
-            UnsafeMutableRawBufferPointer(rebasing: key[1...]).copyMemory(from: userKey)
+        let result = TabletRows.withRowKey(of: userKey) { key -> Result<RowPresence, StorageError> in
             do throws(StorageError) {
-                return .success(
-                    try store.withRow(UnsafeRawBufferPointer(key), at: moment, memoryOnly: memoryOnly, body)
-                )
+                return .success(try store.withRow(key, at: moment, memoryOnly: memoryOnly, body))
             } catch {
                 return .failure(error)
             }

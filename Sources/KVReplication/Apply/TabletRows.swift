@@ -46,6 +46,16 @@ package enum TabletRows {
         return bytes
     }
 
+    /// Calls `body` with the row key of a user's key, which it builds on the stack.
+    @inline(__always)
+    static func withRowKey<R>(of userKey: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer) -> R) -> R {
+        withUnsafeTemporaryAllocation(byteCount: userKey.count + 1, alignment: 1) { key in
+            key[0] = userPrefix
+            UnsafeMutableRawBufferPointer(rebasing: key[1...]).copyMemory(from: userKey)
+            return body(UnsafeRawBufferPointer(key))
+        }
+    }
+
     /// The row key of one of the system's own rows.
     package static func internalKey(_ name: String) -> [UInt8] { [internalPrefix] + Array(name.utf8) }
 

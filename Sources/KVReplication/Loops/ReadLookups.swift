@@ -43,7 +43,7 @@ struct ReadLookups {
         while cost < bytesMax, !untouched.isEmpty {
             var batch = untouched.removeFirst()
             var (replies, unanswered, position) = ([UInt8](), Set<Int>(), 0)
-            let rest = batch.serve { request, _ in
+            let rest = batch.serve(prefetchingIn: shards) { request, _ in
                 let start = replies.count
                 if request.item.operation != .readOn {
                     _ = try? shards.read(request, now: request.item.hasWaitedForTime ? nil : now) { reply in

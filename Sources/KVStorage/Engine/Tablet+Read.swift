@@ -20,7 +20,7 @@ extension Tablet {
         var cover: UInt64 = 0
         for memtable in view.memtables {
             if let ranges = memtable.rangeTombstones { cover = max(cover, ranges.newestCovering(key, at: sequence)) }
-            let node = memtable.list.find(key, seekTag)
+            let node = memtable.find(key, hash: hash, seekTag)
             if node != 0 {
                 let tag = memtable.list.tag(node)
                 if EntryTag.kind(tag) != EntryKind.put || EntryTag.sequence(tag) < cover { return body(.absent) }
@@ -35,6 +35,13 @@ extension Tablet {
             noteReadError(error)
             throw error
         }
+    }
+
+    /// Says that this key will be read soon, so that `prefetch` can bring its value into the processor's cache.
+    ///
+    /// Home scheduler only.
+    package func announceRead(_ key: UnsafeRawBufferPointer, to prefetch: inout ReadPrefetch) {
+        prefetch.add(ByteView(key), in: active)
     }
 
     private func search<R>(

@@ -1,24 +1,51 @@
-/// Guesses a key's anchor from its hash, which spares the writer a search of the tree; every guess must be checked.
+import Synchronization
+
+/// Guesses a key's anchor from its hash, which spares a search of the tree; every guess must be checked.
 ///
-/// Rows that are overwritten in place are looked up again and again, and their keys begin alike, which makes the tree slow.
-struct AnchorHints {
+/// A search waits for memory at each level of the tree, and a guess waits once. One writer notes anchors, and any thread
+/// may guess. A later key with the same slot replaces an earlier one.
+struct AnchorHints: ~Copyable {
+    typealias Slot = UnsafeMutablePointer<Atomic<UInt32>>
+
     private static let arenaBytesPerSlot = 128
 
-    /// Empty until the first key is noted; a later key with the same slot replaces an earlier one.
-    private var slots: [UInt32] = []
+    /// Nil until the first anchor is noted, so that small memtables pay nothing.
+    private let slots = Atomic<Slot?>(nil)
+    private let slotCount: Int
 
-    mutating func note(_ anchor: UInt32, for key: ByteView, arenaBytes: Int) {
-        if slots.isEmpty {
-            let wanted = max(1, arenaBytes / Self.arenaBytesPerSlot)
-            slots = Array(repeating: 0, count: 1 << (Int.bitWidth - 1 - wanted.leadingZeroBitCount))
-        }
-        slots[slot(of: key)] = anchor
+    init(arenaBytes: Int) {
+        let wanted = max(1, arenaBytes / Self.arenaBytesPerSlot)
+        slotCount = 1 << (Int.bitWidth - 1 - wanted.leadingZeroBitCount)
     }
 
-    /// The anchor of this or another key; 0 if there is none.
+    deinit { slots.load(ordering: .acquiring)?.deallocate() }
+
+    var byteCount: Int { slots.load(ordering: .relaxed) == nil ? 0 : slotCount * MemoryLayout<UInt32>.size }
+
+    /// Notes an anchor whose node is complete.
+    ///
+    /// Writer only.
     @inline(__always)
-    func guess(_ key: ByteView) -> UInt32 { slots.isEmpty ? 0 : slots[slot(of: key)] }
+    func note(_ anchor: UInt32, hash: UInt64) {
+        let first = slots.load(ordering: .relaxed) ?? allocate()
+        first[position(of: hash)].store(anchor, ordering: .releasing)
+    }
+
+    /// The anchor of a key with this hash, or of another key; 0 if there is none.
+    @inline(__always)
+    func guess(hash: UInt64) -> UInt32 { slot(hash: hash)?.pointee.load(ordering: .acquiring) ?? 0 }
+
+    /// Where the guess for this hash is kept; the pointer is valid as long as the hints are.
+    @inline(__always)
+    func slot(hash: UInt64) -> Slot? { slots.load(ordering: .acquiring).map { $0 + position(of: hash) } }
 
     @inline(__always)
-    private func slot(of key: ByteView) -> Int { Int(truncatingIfNeeded: hashKey(key)) & (slots.count &- 1) }
+    private func position(of hash: UInt64) -> Int { Int(truncatingIfNeeded: hash) & (slotCount &- 1) }
+
+    private func allocate() -> Slot {
+        let first = Slot.allocate(capacity: slotCount)
+        for position in 0..<slotCount { (first + position).initialize(to: Atomic(0)) }
+        slots.store(first, ordering: .releasing)
+        return first
+    }
 }

@@ -175,11 +175,17 @@ struct KeyList {
     }
 
     /// The newest version of `key` at or below `tag`; 0 where there is none.
+    ///
+    /// `guess` is an anchor that may be the key's, or 0.
     @inline(__always)
-    func find(_ key: ByteView, _ tag: UInt64) -> UInt32 {
-        if anchor(after: Self.head) == 0 { return 0 }
-        let (anchor, _, isFound) = search(key, strictly: false)
-        guard isFound else { return 0 }
+    func find(_ key: ByteView, _ tag: UInt64, guess: UInt32 = 0) -> UInt32 {
+        var anchor = guess
+        if guess == 0 || compareBytes(self.key(guess), key) != 0 {
+            if self.anchor(after: Self.head) == 0 { return 0 }
+            let found = search(key, strictly: false)
+            guard found.isFound else { return 0 }
+            anchor = found.anchor
+        }
         var node = newest(anchor)
         while self.tag(node) > tag {
             if node == anchor { return 0 }

@@ -11,12 +11,13 @@ import Synchronization
 /// 3. It keeps the mark of the last batch, which the flush makes durable together with the data, and the applied
 ///    index of the first, from which the Raft log must be kept while this memtable is not on disk.
 ///
-// SENDABLE: `list` is safe for one writer and many readers; the writer's own fields are touched only on the tablet's
-// home scheduler until the seal, which publishes them through the tablet's mutex; `ranges` has its own mutex.
+// SENDABLE: `list` and `hints` are safe for one writer and many readers; the writer's own fields are touched only on the
+// tablet's home scheduler until the seal, which publishes them through the tablet's mutex; `ranges` has its own mutex.
 final class Memtable: @unchecked Sendable {
     let id: UInt64
     let list: KeyList
     let capacity: Int
+    let hints: AnchorHints
 
     // Owned by the writer until the seal.
     /// Where the next node may start.
@@ -57,7 +58,6 @@ final class Memtable: @unchecked Sendable {
     /// The anchors of the coming batch's keys, in its order; 0 for one that was not there.
     private var expected: [UInt32] = []
     private var rewriting: RowRewriting
-    private var hints = AnchorHints()
 
     /// How many range deletions it has: each makes looking for the others, and adding one, take longer.
     private(set) var rangeCount = 0
@@ -84,6 +84,7 @@ final class Memtable: @unchecked Sendable {
         precondition(capacity > KeyList.firstFree && capacity < Int(UInt32.max), "memtable of \(capacity) bytes")
         self.id = id
         self.capacity = capacity
+        hints = AnchorHints(arenaBytes: capacity)
         back = capacity
         self.mark = mark
         self.lastSequence = lastSequence
@@ -117,8 +118,9 @@ final class Memtable: @unchecked Sendable {
     func chargeGrowth() {
         let used = used
         if used > 2 * Self.largePage, !usesLargePages { useLargePages() }
-        ledger.addMemtableBytes(used - charged)
-        charged = used
+        let bytes = used + hints.byteCount
+        ledger.addMemtableBytes(bytes - charged)
+        charged = bytes
     }
 
     /// The size of a large page of memory.
@@ -188,11 +190,13 @@ final class Memtable: @unchecked Sendable {
         self.lastSequence = lastSequence
     }
 
-    /// An anchor that may be this key's; 0 if there is no guess.
+    /// The newest version of `key` at or below `tag`; 0 if there is none.
     ///
-    /// Writer only.
+    /// Any thread.
     @inline(__always)
-    func guessAnchor(of key: ByteView) -> UInt32 { rewriting.covers(key) ? hints.guess(key) : 0 }
+    func find(_ key: ByteView, hash: UInt64, _ tag: UInt64) -> UInt32 {
+        list.find(key, tag, guess: hints.guess(hash: hash))
+    }
 
     /// Takes what was looked up for the next batch.
     ///
@@ -233,6 +237,8 @@ final class Memtable: @unchecked Sendable {
                 _ = descend(to: key)
                 plant(node)
             }
+            // A load in key order is rarely read back at once, and should not pay for hints.
+            if !isInOrder { noteAnchor(node, of: key) }
             return
         }
         let (before, next, isFound) = descend(to: key)
@@ -242,6 +248,12 @@ final class Memtable: @unchecked Sendable {
         // Read from the leaf, the next one is there at once; the link of the key before has to be waited for.
         link(node, after: before, before: next != 0 ? next : list.anchor(after: before))
         plant(node)
+        noteAnchor(node, of: key)
+    }
+
+    @inline(__always)
+    private func noteAnchor(_ anchor: UInt32, of key: ByteView) {
+        if isWorthPrefetching { hints.note(anchor, hash: hashKey(key)) }
     }
 
     /// Notes the sequence from which those of all entries count.
@@ -263,6 +275,8 @@ final class Memtable: @unchecked Sendable {
         isInOrder = false
         let older = list.newest(anchor)
         precondition(list.tag(older) < tag, "version \(tag) after \(list.tag(older))")
+        // The key may have come before there were hints, or have lost its slot.
+        noteAnchor(anchor, of: key)
         if rewriting.covers(key), overwrite(older, tag, value) { return }
         let node = storeNode(key, tag, value, flag: KeyList.versionBit)
         list.link(node).initialize(to: Atomic(older))
@@ -306,7 +320,6 @@ final class Memtable: @unchecked Sendable {
         address.storeBytes(of: UInt32(truncatingIfNeeded: row), toByteOffset: 8, as: UInt32.self)
         (address + KeyList.nodeHeader).copyMemory(from: key.base, byteCount: key.count)
         list.newerLink(offset).initialize(to: Atomic(0))
-        if isRewritten, flag == 0, isWorthPrefetching { hints.note(offset, for: key, arenaBytes: capacity) }
         fill(list.base + row, tag, value)
         return offset
     }

@@ -20,7 +20,7 @@ package struct WritePrefetch {
         let list = memtable.list
         var cursor = WriteBatchCursor(batch.bytes)
         while cursor.next({ _, key, _ in
-            walks.append((list, keys.count, key.count, memtable.guessAnchor(of: key)))
+            walks.append((list, keys.count, key.count, memtable.hints.guess(hash: hashKey(key))))
             keys.append(contentsOf: key.buffer)
         }) {}
         memtables.append((memtable, walks.count - before))

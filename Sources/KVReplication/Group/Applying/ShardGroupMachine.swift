@@ -12,6 +12,7 @@ package final class ShardGroupMachine: GroupStateMachine {
     package private(set) var tablets: [HostedTablet]
     package private(set) var activeTablets: [HostedTablet]
     private var applier: EntryApplier<Tablet>
+    private var readPrefetch = ReadPrefetch()
     private let readers: any WorkerPool
     private let home: any Scheduler
     private var plantedBugs: PlantedBugs = []
@@ -173,6 +174,17 @@ package final class ShardGroupMachine: GroupStateMachine {
                 home.execute { resume(error) }
             }
         }
+    }
+
+    /// Brings the values that these requests will get into the processor's cache.
+    func prefetch(_ requests: some Sequence<RoutedRequest>) {
+        for request in requests where request.item.operation == .get {
+            guard let tablet = applier[request.shard]?.store, let key = try? Request(request.bytes).key else {
+                continue
+            }
+            TabletRows.withRowKey(of: key) { tablet.announceRead($0, to: &readPrefetch) }
+        }
+        readPrefetch.run()
     }
 
     package func read(

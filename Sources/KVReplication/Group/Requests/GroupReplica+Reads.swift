@@ -30,7 +30,7 @@ extension GroupReplica {
             var batch = reads.takeServable(applied: core.log.applied)
         {
             let now = logTime
-            let rest = batch.serve { request, origin in
+            let rest = batch.serve(prefetchingIn: machine as? ShardGroupMachine) { request, origin in
                 bytes += serve(request, origin: origin, now: now)
                 return bytes < settings.readBytesMax
             }

@@ -1,6 +1,7 @@
 import DequeModule
 import KVBase
 import KVService
+import KVStorage
 
 /// Reads of a leader: those that fill the next round, those whose round is under way, and those that are confirmed and wait for
 /// the applied index.
@@ -12,6 +13,11 @@ struct PendingReads {
         let shard: ShardID
         let epoch: Epoch
         let origin: Origin
+
+        func request(in buffer: UnsafeRawBufferPointer) -> RoutedRequest {
+            let bytes = UnsafeRawBufferPointer(rebasing: buffer[offset..<(offset + Int(item.length))])
+            return RoutedRequest(bytes: bytes, item: item, shard: shard, epoch: epoch)
+        }
     }
 
     /// Reads that share a round.
@@ -55,22 +61,28 @@ struct PendingReads {
 
         /// Calls `body` with one read after the other while it says to go on; returns how many it had.
         @discardableResult
-        private func visitWhile(_ body: (RoutedRequest, Origin) -> Bool) -> Int {
+        private func visitWhile(
+            prefetchingIn shards: ShardGroupMachine? = nil,
+            _ body: (RoutedRequest, Origin) -> Bool
+        ) -> Int {
             bytes.withUnsafeBytes { buffer in
-                for (position, read) in items.enumerated() {
-                    let view = UnsafeRawBufferPointer(
-                        rebasing: buffer[read.offset..<(read.offset + Int(read.item.length))]
-                    )
-                    let request = RoutedRequest(bytes: view, item: read.item, shard: read.shard, epoch: read.epoch)
-                    if !body(request, read.origin) { return position + 1 }
+                for position in items.indices {
+                    if position.isMultiple(of: ReadPrefetch.readsMax), position + 1 < items.count {
+                        let coming = position..<min(items.count, position + ReadPrefetch.readsMax)
+                        shards?.prefetch(coming.lazy.map { items[$0].request(in: buffer) })
+                    }
+                    if !body(items[position].request(in: buffer), items[position].origin) { return position + 1 }
                 }
                 return items.count
             }
         }
 
         /// Calls `body` with one read after the other while it says to go on, and keeps those that it had; returns the others.
-        mutating func serve(_ body: (RoutedRequest, Origin) -> Bool) -> Batch? {
-            let served = visitWhile(body)
+        mutating func serve(
+            prefetchingIn shards: ShardGroupMachine? = nil,
+            _ body: (RoutedRequest, Origin) -> Bool
+        ) -> Batch? {
+            let served = visitWhile(prefetchingIn: shards, body)
             guard served < items.count else { return nil }
             var rest = self
             rest.items.removeFirst(served)
@@ -85,10 +97,16 @@ struct PendingReads {
     private var rounds: [UInt64: Batch] = [:]
     private var confirmed: Deque<(index: LogIndex, batch: Batch)> = []
     private var lastContext: UInt64 = 0
+    /// The size of the last round; the next one starts with that much room, instead of growing step by step.
+    private var lastRound = (count: 0, bytes: 0)
     /// How many reads wait anywhere.
     private(set) var count = 0
 
     mutating func add(_ request: RoutedRequest, origin: Origin, isLeased: Bool) {
+        if !isLeased, !isFilling {
+            filling.items.reserveCapacity(lastRound.count)
+            filling.bytes.reserveCapacity(lastRound.bytes)
+        }
         if isLeased { leased.add(request, origin: origin) } else { filling.add(request, origin: origin) }
         count += 1
     }
@@ -126,6 +144,7 @@ struct PendingReads {
     mutating func beginRound(now: UInt64) -> UInt64 {
         let context = makeContext()
         filling.began = now
+        lastRound = (filling.items.count, filling.bytes.count)
         rounds[context] = filling
         filling = Batch()
         return context

@@ -15,6 +15,9 @@ struct Proposals {
         var transactions = 0
 
         @inline(__always)
+        func isFull(at bytesMax: Int) -> Bool { entry.size >= bytesMax || transactions >= transactionsMax }
+
+        @inline(__always)
         mutating func add(_ request: RoutedRequest, origin: Origin) {
             entry.append(request.bytes, shard: request.shard, epoch: request.epoch)
             items.append(request.item)
@@ -53,6 +56,8 @@ struct Proposals {
     /// The bytes of all that is filling or waiting.
     private(set) var bytes = 0
     private let entryBytesMax: Int
+    /// The size of the last entry; the next one starts with that much room, instead of growing step by step.
+    private var lastEntry = (count: 0, bytes: 0)
     /// How many transactions an entry takes.
     private static let transactionsMax = 16
 
@@ -65,17 +70,27 @@ struct Proposals {
     /// A write that joins the one before goes into the same entry whatever its size.
     mutating func add(_ request: RoutedRequest, origin: Origin) {
         // All replies to an entry are in memory at once.
-        let isFull =
-            filling.last.map { $0.entry.size >= entryBytesMax || $0.transactions >= Self.transactionsMax } ?? true
-        if filling.isEmpty || (isFull && !request.item.joinsPrevious) { filling.append(Filling()) }
+        if filling.isEmpty || (filling[filling.count - 1].isFull(at: entryBytesMax) && !request.item.joinsPrevious) {
+            beginEntry()
+        }
         // In one access: each looks whether the entry is shared.
         filling[filling.count - 1].add(request, origin: origin)
         bytes += request.bytes.count
     }
 
+    private mutating func beginEntry() {
+        var next = Filling()
+        next.entry.reserveCapacity(min(lastEntry.bytes, entryBytesMax))
+        next.items.reserveCapacity(lastEntry.count)
+        next.origins.reserveCapacity(lastEntry.count)
+        filling.append(next)
+    }
+
     /// Takes the oldest entry that was filled.
     mutating func takeFilled() -> Filling? {
-        filling.popFirst()
+        guard let filled = filling.popFirst() else { return nil }
+        lastEntry = (filled.items.count, filled.entry.size)
+        return filled
     }
 
     /// An entry is in the log and its callers wait for (index, term).
