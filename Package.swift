@@ -343,6 +343,7 @@ let modules: [Module] = [
         .test,
         ["KVBase", "KVPeer", "KVRaft", "KVReplication", "Logging", "NIOCore", "NIOEmbedded", "NIOPosix"]
     ),
+    Module("KVListeningTests", .test, ["KVListening", "NIOCore", "NIOEmbedded", "NIOPosix"]),
     Module("KVPlacementTests", .test, ["KVBase", "KVController", "KVPlacement", "KVService"]),
     Module(
         "KVRESPTests",

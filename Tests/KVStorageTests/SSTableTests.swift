@@ -58,7 +58,7 @@ struct SSTableTests {
         }
     }
 
-    @Test(arguments: [BlockCodec.none, .zstd(level: -1), .zstd(level: 3)], [1, 64, 1 << 20])
+    @Test(arguments: [BlockCodec.none, .zstd(level: -1), .zstd(level: 3), .zstdByTrial], [1, 64, 1 << 20])
     func `every key of a table is found and every other key is not`(_ codec: BlockCodec, _ blockBytes: Int) throws {
         let keys = (0..<500).map { Array("k\($0 * 37 % 500 + 1000)/".utf8) }.sorted { compareKeys($0, $1) < 0 }
         let (reader, metadata) = try build(
@@ -332,7 +332,7 @@ struct BlockPipelineTests {
         return bytes
     }
 
-    @Test(arguments: [BlockCodec.none, .zstd(level: 1)])
+    @Test(arguments: [BlockCodec.none, .zstd(level: 1), .zstdByTrial])
     func `a table is the same to the byte whoever compresses its blocks`(_ codec: BlockCodec) throws {
         let alone = try Self.table(codec, helpers: nil)
         #expect(try Self.table(codec, helpers: Idlers()) == alone)
