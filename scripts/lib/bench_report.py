@@ -5,8 +5,8 @@ import pathlib
 from html import escape
 
 from bench_plots import Axis, Line, linear_axis, logarithmic_axis, plot
-from bench_results import (PERCENTILES, RATIO, YCSB_TITLES, caveats, count_text, goal_rows, latencies, result_text, side_name,
-                           stored_text, ycsb_rows)
+from bench_results import (PERCENTILES, RATIO, YCSB_TITLES, as_loaded_text, caveats, count_text, goal_rows, latencies, result_text,
+                           side_name, stored_text, ycsb_rows)
 
 STYLES = ["first", "second"]
 HEADLINES = {"redis/set-256": "durable SETs, relative to one Redis server", "etcd/put": "puts, relative to three etcd nodes",
@@ -26,7 +26,7 @@ METHOD = [
     ("spread", "Spread", "kvbench opens 64 connections, either evenly to all nodes or all to the leader. The cluster holds 100,000 keys."),
     ("large", "Large data", "One cluster holds {keys} keys and another 100,000, with 32-byte keys and 256-byte values. Keys are loaded in "
      "order, and compactions get up to {settleSecondsMax:g} s to finish. Then 64 connections choose keys uniformly, and every GET must find its key. "
-     "The kernel's page cache is not emptied."),
+     "For the goal, the leader's tables are held in the kernel's page cache. {asLoaded}"),
     ("large", "Compression", "kvbench cuts its values from a pool of 4 KiB of random printable characters, so values in one block overlap. {stored}"),
     ("ycsb", "YCSB", "kvbench runs the core workloads in the order A, B, C, F, D, E, on {records:,} records and 64 connections. A record is a hash "
      "of ten 100-byte fields, and a sorted set is the index for scans. kv's leader and Redis get the same commands, and both sync every write."),
@@ -168,7 +168,7 @@ def ycsb_parts(figures):
 
 def method_part(figures):
     values = {**figures["plan"], "keys": count_text(figures["plan"]["keys"]),
-              "stored": stored_text(figures) if "large" in figures["sections"] else ""}
+              **({"stored": stored_text(figures), "asLoaded": as_loaded_text(figures)} if "large" in figures["sections"] else {})}
     return part("Method", "", definitions((topic, text.format(**values)) for section, topic, text in METHOD
                                           if section is None or section in figures["sections"]))
 

@@ -6,7 +6,7 @@ import typing
 
 from bench_explanations import PAGE, explanation
 
-FORMAT = 1
+FORMAT = 2
 GOAL_KEYS = 10_000_000
 # The share of the processors that other processes may use. Kernel threads that work for the benchmark count as others.
 OTHER_PROCESSES_MAX = 0.15
@@ -42,7 +42,7 @@ GOALS = {
         Goal("etcd/put", "puts, 256 clients", 4),
         Goal("etcd/get", "linearizable gets, 64 clients", 5)],
     "{keys} keys relative to 100,000, connections spread over all nodes": [
-        Goal("large/get", "GET", 0.85),
+        Goal("large/get", "GET, tables in the page cache", 0.85),
         Goal("large/set", "SET", 0.9)],
     "Connections spread over three nodes, relative to all at the leader": [
         Goal("spread/set", "SET", 0.85),
@@ -153,9 +153,16 @@ def caveats(figures):
         found.append(f"The goals for large data and memory are set for 10 million keys. This run loaded {count_text(figures['plan']['keys'])}.")
     if large and not large["stored"]["isSettled"]:
         found.append(f"The large cluster was still busy {large['stored']['settleSeconds']:.0f} s after loading, when the reads began.")
+    if large and not large["stored"]["isLocked"]:
+        found.append("The leader's tables were read into the page cache, but could not be locked there. Locking needs root.")
     if figures["changedSettings"]:
         found.append(f"The nodes did not use the default settings, because of {', '.join(figures['changedSettings'])}.")
     return found
+
+
+def as_loaded_text(figures):
+    result = result_text(ratio(figures["sections"]["large"]["comparisons"]["get-as-loaded"]), RATIO)
+    return f"With the page cache as loading left it, so that blocks may come from the disk, GET reached {result} of its rate with 100,000 keys."
 
 
 def stored_text(figures):

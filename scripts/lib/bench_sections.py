@@ -12,6 +12,7 @@ from alternation import alternate
 from bench_meter import etcd_target, kv_target, redis_target, run_kvbench, run_kvbench_grpc, run_redis_benchmark
 from etcd_cluster import etcd_cluster
 from local_cluster import ClusterError, say
+from page_cache import tables_in_page_cache
 from process_usage import resident_bytes
 from redis_benchmark import CONNECTIONS, SYNC_ALWAYS, settle, three_nodes
 from redis_server import Client, redis_server
@@ -151,13 +152,15 @@ def measure_large(folder, plan):
                   "writtenBytes": plan.keys * (KEY_BYTES + VALUE_BYTES), "tableBytes": leader.metric("kv_table_bytes"),
                   "memtableBytes": leader.metric("kv_memtable_bytes")}
 
-        def compare_sizes(command):
-            return compare(command.upper(), plan, {"large": string_side(large, command, plan.keys, spread=True),
-                                                   "small": string_side(small, command, SMALL_KEYS, spread=True)})
+        def compare_sizes(command, title):
+            return compare(title, plan, {"large": string_side(large, command, plan.keys, spread=True),
+                                         "small": string_side(small, command, SMALL_KEYS, spread=True)})
 
-        comparisons = {"get": compare_sizes("get")}
+        comparisons = {"get-as-loaded": compare_sizes("get", "GET, with the page cache as loading left it")}
+        with tables_in_page_cache(leader) as stored["isLocked"]:
+            comparisons["get"] = compare_sizes("get", "GET, with the leader's tables in the page cache")
         memory["afterReads"] = resident_bytes(leader.pid)
-        comparisons["set"] = compare_sizes("set")
+        comparisons["set"] = compare_sizes("set", "SET")
         memory["peak"] = peak_resident_bytes(leader.pid)
     return {"comparisons": comparisons, "load": load, "leaderBytes": memory, "stored": stored}
 

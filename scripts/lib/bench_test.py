@@ -28,13 +28,13 @@ def comparison(ours, theirs, milliseconds=0.1):
 
 def figures(changed=None, only=None):
     """A run that meets every goal, except for the `changed` comparisons."""
-    comparisons = {name: comparison([9_000], [1_000]) for name in GOAL_NAMES + [f"ycsb/{letter}" for letter in "abcdef"]}
+    comparisons = {name: comparison([9_000], [1_000]) for name in GOAL_NAMES + ["large/get-as-loaded"] + [f"ycsb/{letter}" for letter in "abcdef"]}
     sections = {}
     for name, sides in {**comparisons, **(changed or {})}.items():
         section, _, key = name.partition("/")
         sections.setdefault(section, {"comparisons": {}})["comparisons"][key] = sides
     sections["large"] |= {"load": run(100_000), "leaderBytes": {"afterLoading": 400e6, "afterReads": 450e6, "peak": 500e6},
-                          "stored": {"isSettled": True, "writtenBytes": 2_000e6, "tableBytes": 1_000e6, "memtableBytes": 50e6}}
+                          "stored": {"isSettled": True, "isLocked": True, "writtenBytes": 2_000e6, "tableBytes": 1_000e6, "memtableBytes": 50e6}}
     return {"started": "today", "seconds": 600, "machine": {"Processors": "2 × <chip>"}, "versions": {"kv": "1"},
             "plan": {"rounds": 1, "seconds": 2, "keys": 10_000_000, "records": 100_000, "settleSecondsMax": 60},
             "changedSettings": [], "failures": {}, "sections": {only: sections[only]} if only else sections}
@@ -91,6 +91,14 @@ class TableTest(unittest.TestCase):
         for report in (text_report(given), html_report(given)):
             self.assertIn("This run loaded 1 million.", report)
             self.assertIn("The section etcd failed: no leader", report)
+
+    def test_reads_from_the_disk_are_reported_next_to_those_from_the_page_cache(self):
+        given = figures({"large/get-as-loaded": comparison([300], [1_000])})
+        for report in (text_report(given), html_report(given)):
+            self.assertRegex(report, r"reached\s+0\.30\s+of")
+            self.assertNotIn("could not be locked", report)
+        given["sections"]["large"]["stored"]["isLocked"] = False
+        self.assertIn("could not be locked", text_report(given))
 
     def test_a_disturbed_run_says_so(self):
         given = figures(only="etcd")

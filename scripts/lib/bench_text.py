@@ -3,7 +3,7 @@
 import itertools
 import textwrap
 
-from bench_results import RATIO, caveats, goal_rows, result_text, stored_text, summary, ycsb_rows
+from bench_results import RATIO, as_loaded_text, caveats, goal_rows, result_text, stored_text, summary, ycsb_rows
 
 WIDTH = 120
 INDENT = " " * 6
@@ -45,6 +45,6 @@ def ycsb_lines(rows):
 
 def text_report(figures):
     goals, workloads = goal_rows(figures), ycsb_rows(figures)
-    notes = ([stored_text(figures)] if "large" in figures["sections"] else []) + caveats(figures)
+    notes = ([stored_text(figures), as_loaded_text(figures)] if "large" in figures["sections"] else []) + caveats(figures)
     parts = [goals and goal_lines(goals), workloads and ycsb_lines(workloads), [line for note in notes for line in wrapped(note)]]
     return "\n\n".join("\n".join(part) for part in parts if part)
