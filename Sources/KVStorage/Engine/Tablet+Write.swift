@@ -107,7 +107,7 @@ extension Tablet {
         // Closed or read-only: the log may be closing on a worker.
         guard !refusesWrites.load(ordering: .acquiring) else { return }
         let isFull = active.used >= (active.isInOrder ? sealInOrderAt : sealAt) || active.rangeCount >= Self.rangesMax
-        guard isFull || options.shared.shouldSeal(active.used) else { return }
+        guard isFull || options.shared.shouldSeal(active.used + active.hints.byteCount) else { return }
         // Where no more memtables may be sealed, the active one goes on while it has room.
         do throws(StorageError) { try seal(room: 0) } catch {}
     }

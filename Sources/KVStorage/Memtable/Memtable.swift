@@ -253,7 +253,8 @@ final class Memtable: @unchecked Sendable {
 
     @inline(__always)
     private func noteAnchor(_ anchor: UInt32, of key: ByteView) {
-        if isWorthPrefetching { hints.note(anchor, hash: hashKey(key)) }
+        // Before that, the hints would be more than half as large as the entries.
+        if isWorthPrefetching, used > capacity / 16 { hints.note(anchor, hash: hashKey(key)) }
     }
 
     /// Notes the sequence from which those of all entries count.

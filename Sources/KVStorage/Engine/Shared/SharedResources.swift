@@ -84,10 +84,13 @@ package final class SharedResources: Sendable {
 
     /// Whether a tablet whose active memtable holds `bytes` should seal it for the budget's sake: three quarters are
     /// used and it holds at least an average share.
+    ///
+    /// If all is used, a quarter of a share is enough. Readers may keep flushed memtables, so that no active one has a whole share.
     func shouldSeal(_ bytes: Int) -> Bool {
         let used = memtableBytes
         guard used > memtableBytesMax / 4 * 3 else { return false }
-        return bytes >= used / max(1, tabletCount.load(ordering: .relaxed))
+        let share = used / max(1, tabletCount.load(ordering: .relaxed))
+        return bytes >= (used >= memtableBytesMax ? share / 4 : share)
     }
 
     /// 0 up to half the budget, 1 where it is all used.
