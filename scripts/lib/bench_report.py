@@ -9,8 +9,8 @@ from bench_results import (PERCENTILES, RATIO, YCSB_TITLES, as_loaded_text, cave
                            side_name, stored_text, ycsb_rows)
 
 STYLES = ["first", "second"]
-HEADLINES = {"redis/set-256": "durable SETs, relative to one Redis server", "etcd/put": "puts, relative to three etcd nodes",
-             "large/get": "GETs with {keys} keys, relative to 100,000"}
+HEADLINES = {"redis/set-256": "durable SETs on 256 connections, relative to one Redis server", "etcd/put": "puts, relative to three etcd nodes",
+             "large/get": "GETs with {keys} keys in the page cache, relative to 100,000"}
 LATENCY_PLOTS = {"etcd/put": "Puts, 256 clients", "large/set": "SET by size of the data", "spread/set": "SET by placement of connections",
                  "etcd/get": "Linearizable gets, 64 clients", "large/get": "GET by size of the data", "spread/get": "GET by placement of connections"}
 # The section that a paragraph belongs to · its topic · its text.

@@ -13,6 +13,10 @@ def wrapped(text, indent=""):
     return textwrap.wrap(text, WIDTH, initial_indent=indent, subsequent_indent=indent)
 
 
+def paragraphs(texts):
+    return [line for text in texts for line in wrapped(text)]
+
+
 def cost_line(side):
     times = ", ".join(f"{role} {time:.1f}" for role, time in side["cpuMicroseconds"].items())
     stolen = f", {side['stolen'] * 100:.0f} % stolen" if side["stolen"] >= 0.01 else ""
@@ -45,6 +49,6 @@ def ycsb_lines(rows):
 
 def text_report(figures):
     goals, workloads = goal_rows(figures), ycsb_rows(figures)
-    notes = ([stored_text(figures), as_loaded_text(figures)] if "large" in figures["sections"] else []) + caveats(figures)
-    parts = [goals and goal_lines(goals), workloads and ycsb_lines(workloads), [line for note in notes for line in wrapped(note)]]
+    notes = [stored_text(figures), as_loaded_text(figures)] if "large" in figures["sections"] else []
+    parts = [paragraphs(caveats(figures)), goals and goal_lines(goals), workloads and ycsb_lines(workloads), paragraphs(notes)]
     return "\n\n".join("\n".join(part) for part in parts if part)
