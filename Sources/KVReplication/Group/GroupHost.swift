@@ -15,6 +15,8 @@ package final class GroupHost: @unchecked Sendable {
     package let readers: any WorkerPool
     /// Runs jobs that read many rows, for which nothing else may have to wait.
     package let scanners: any WorkerPool
+    /// Bounds the answers that readers and scanners hand to the home scheduler.
+    let answerGate = AnswerGate()
     /// Time; the wall time is what the node takes for real.
     package let clock: SteadyClock
     /// The nodes whose wall clocks are wrong, as far as a majority can tell; this one may be among them.

@@ -95,24 +95,23 @@ extension GroupReplica {
         let held = HeldRequest(request, origin)
         // A view of many rows must not occupy the workers that applying depends on.
         let workers = held.mayReadManyRows ? host.scanners : host.readers
-        workers.submit { [weak self, home = host.home] in
-            let answer = Result { try DiskAnswer(held, reader, loggedTime: loggedTime, wallTime: now ?? loggedTime) }
-            home.execute { [weak self] in
-                if let self, let shards = self.machine as? ShardGroupMachine, !shards.serves(held.shard, held.epoch) {
-                    // The shard was frozen, and perhaps released, during the read, so the result is invalid.
-                    return held.withRequest { self.observer?.shardMoves($0.bytes, item: $0.item, origin: origin) }
-                }
-                switch answer {
-                case .failure(let error): origin.fail(ServiceError(.corruption, "the key cannot be read: \(error)"))
-                case .success(var answer):
-                    if let self { self.keepRest(of: &answer, reader, loggedTime: loggedTime) }
-                    let shift = self?.momentShift ?? MomentShift(milliseconds: 0)
-                    if !answer.deliver(to: origin, shift, isOfTransaction: held.item.operation == .transaction) {
-                        self?.expiryReads.append(held)
-                    }
-                }
-                self?.host.turnEnd.ask()
+        host.answerGate.submit(to: workers, home: host.home) {
+            DiskAnswer.sized { try DiskAnswer(held, reader, loggedTime: loggedTime, wallTime: now ?? loggedTime) }
+        } deliver: { [weak self] answer in
+            if let self, let shards = self.machine as? ShardGroupMachine, !shards.serves(held.shard, held.epoch) {
+                // The shard was frozen, and perhaps released, during the read, so the result is invalid.
+                return held.withRequest { self.observer?.shardMoves($0.bytes, item: $0.item, origin: origin) }
             }
+            switch answer {
+            case .failure(let error): origin.fail(ServiceError(.corruption, "the key cannot be read: \(error)"))
+            case .success(var answer):
+                if let self { self.keepRest(of: &answer, reader, loggedTime: loggedTime) }
+                let shift = self?.momentShift ?? MomentShift(milliseconds: 0)
+                if !answer.deliver(to: origin, shift, isOfTransaction: held.item.operation == .transaction) {
+                    self?.expiryReads.append(held)
+                }
+            }
+            self?.host.turnEnd.ask()
         }
     }
 
@@ -130,18 +129,17 @@ extension GroupReplica {
         guard case .readOn(let number) = try? Request(request.bytes).body, let rest = longReplies.take(number) else {
             return origin.fail(LongReplies.lost)
         }
-        host.scanners.submit { [weak self, home = host.home] in
-            let answer = Result { try DiskAnswer(rest) }
-            home.execute { [weak self] in
-                guard let self else { return origin.fail(LongReplies.lost) }
-                switch answer {
-                case .failure(let error): origin.fail(ServiceError(.corruption, "the key cannot be read: \(error)"))
-                case .success(var answer):
-                    keepRest(of: &answer, rest.reader, loggedTime: rest.loggedTime)
-                    _ = answer.deliver(to: origin, momentShift, isOfTransaction: false)
-                }
-                host.turnEnd.ask()
+        host.answerGate.submit(to: host.scanners, home: host.home) {
+            DiskAnswer.sized { try DiskAnswer(rest) }
+        } deliver: { [weak self] answer in
+            guard let self else { return origin.fail(LongReplies.lost) }
+            switch answer {
+            case .failure(let error): origin.fail(ServiceError(.corruption, "the key cannot be read: \(error)"))
+            case .success(var answer):
+                keepRest(of: &answer, rest.reader, loggedTime: rest.loggedTime)
+                _ = answer.deliver(to: origin, momentShift, isOfTransaction: false)
             }
+            host.turnEnd.ask()
         }
     }
 

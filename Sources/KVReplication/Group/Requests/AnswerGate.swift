@@ -1,0 +1,56 @@
+import KVEnvironment
+import Synchronization
+
+/// Pauses reads on workers while too many bytes of their answers wait for the home scheduler.
+///
+/// The size of an answer is known only after the read. Without a pause, a thousand reads of large values would all be in
+/// memory before the first reply is written.
+final class AnswerGate: Sendable {
+    private typealias Job = @Sendable () -> Void
+
+    private struct State {
+        var waitingBytes = 0
+        var paused: [Job] = []
+    }
+
+    private let bytesMax: Int
+    private let state = Mutex(State())
+
+    /// Each worker can exceed `bytesMax` by one answer.
+    init(bytesMax: Int = 4 << 20) { self.bytesMax = bytesMax }
+
+    /// Runs `read` on a worker, and then `deliver` on the home scheduler.
+    func submit<Answer: Sendable>(
+        to workers: any WorkerPool,
+        home: any Scheduler,
+        read: @escaping @Sendable () -> (answer: Answer, bytes: Int),
+        deliver: @escaping @Sendable (Answer) -> Void
+    ) {
+        workers.submit { [self] in
+            if pausesUntilRoom({ self.submit(to: workers, home: home, read: read, deliver: deliver) }) { return }
+            let (answer, bytes) = read()
+            state.withLock { $0.waitingBytes += bytes }
+            home.execute { [self] in
+                deliver(answer)
+                for resume in release(bytes) { resume() }
+            }
+        }
+    }
+
+    /// Whether the gate is closed; it then keeps `resume` until it opens.
+    private func pausesUntilRoom(_ resume: @escaping Job) -> Bool {
+        state.withLock { state in
+            guard state.waitingBytes > bytesMax else { return false }
+            state.paused.append(resume)
+            return true
+        }
+    }
+
+    /// Returns the paused reads, oldest first, if the gate is open now.
+    private func release(_ bytes: Int) -> [Job] {
+        state.withLock { state in
+            state.waitingBytes -= bytes
+            return state.waitingBytes > bytesMax ? [] : exchange(&state.paused, with: [])
+        }
+    }
+}
