@@ -12,6 +12,8 @@ enum RESPEnding {
     case afterError
     /// The error was sent; what still comes is read and dropped.
     case lingering
+    /// All is answered, but the channel still has replies to write.
+    case flushing
 }
 
 extension RESPConnection {
@@ -22,6 +24,14 @@ extension RESPConnection {
         ending = .afterError
         replyError("ERR \(text)")
         closeWhenAnswered()
+    }
+
+    /// Closes once the socket has taken all replies; closing at once would drop those that the channel has queued.
+    func closeWhenWritten(_ context: ChannelHandlerContext) {
+        let queued = (try? context.channel.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0
+        guard queued > 0 else { return context.close(promise: nil) }
+        ending = .flushing
+        context.writeAndFlush(Self.wrapOutboundOut(ByteBuffer())).assumeIsolated().whenComplete { _ in self.closeNow() }
     }
 
     /// Ends what it sends, and drops what comes until the client has ended too, took too long or sent too much.

@@ -44,7 +44,7 @@ extension RESPConnection {
     /// On the loop. A client that waits for an answer is never too slow: the node is.
     func impatience(_ limits: PatienceLimits, now: UInt64) -> String? {
         guard let channel = channel, channel.isActive else { return nil }
-        guard channel.isWritable else {
+        guard channel.isWritable, ending != .flushing else {
             let waiting = (try? channel.syncOptions?.getOption(.bufferedWritableBytes)) ?? Int.max
             // Who reads slowly does read.
             let since = waiting < activity.bytesWaiting ? now : activity.stalledSince ?? now

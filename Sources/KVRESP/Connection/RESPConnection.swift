@@ -315,7 +315,7 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
     /// Flushes the output, and resumes paused commands.
     func turnEnded() {
         isDirty = false
-        guard let context, !isClosed, ending != .cut else { return }
+        guard let context, !isClosed, ending != .cut, ending != .flushing else { return }
         if listening != nil { continuePushes() }
         writeOutput(context)
         if !longReplies.isEmpty { continueLongReply() }
@@ -326,7 +326,7 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
         if isClosed { return }
         let isEmpty = pending.isEmpty && output.readableBytes == 0 && batch.items.isEmpty
         if isEmpty, isClosing || (inputHasEnded && !isPaused) {
-            if ending == .afterError, !inputHasEnded { linger(context) } else { context.close(promise: nil) }
+            if ending == .afterError, !inputHasEnded { linger(context) } else { closeWhenWritten(context) }
         }
     }
 
@@ -340,7 +340,8 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
             context.writeAndFlush(Self.wrapOutboundOut(output), promise: nil)
         }
         if output.capacity > Self.keptBytesMax { output = ByteBuffer() } else { output.clear() }
-        if !isWritable { leaveUnread(count) }
+        // A failed write has closed the connection, and nothing would give these bytes back.
+        if !isWritable, !isClosed { leaveUnread(count) }
     }
 
     /// Writes before the turn ends, unless a command is running: a failed write would free the input under it.
