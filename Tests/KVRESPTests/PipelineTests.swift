@@ -152,6 +152,27 @@ import Testing
         #expect(try harness.received() == "+PONG\r\n")
     }
 
+    /// Fails a write as a socket does whose peer is gone: the channel closes before the write returns.
+    private final class BrokenSocket: ChannelOutboundHandler {
+        typealias OutboundIn = ByteBuffer
+
+        func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
+            context.close(promise: nil)
+        }
+    }
+
+    @Test func `replies that a broken connection lost do not count as unread`() throws {
+        let buffers = ByteBudget(bytesMax: 1 << 20)
+        let harness = try RESPHarness { $0.buffers = buffers }
+        harness.setWritable(false)
+        #expect(try harness.call("PING") == "+PONG\r\n")
+        #expect(buffers.bytes == 7)
+        try harness.channel.pipeline.syncOperations.addHandler(BrokenSocket(), position: .first)
+        #expect(try harness.call("PING") == "")
+        #expect(!harness.channel.isActive)
+        #expect(buffers.bytes == 0)
+    }
+
     @Test func `a client whose unread replies outgrow the bound is disconnected`() throws {
         let harness = try RESPHarness { $0.outputBytesMax = 1_000 }
         _ = try harness.call("SET", "k", String(repeating: "x", count: 400))

@@ -49,6 +49,20 @@ import Testing
         }
     }
 
+    @Test(arguments: [false, true])
+    func `a client that ends at once still gets replies larger than its socket`(quits: Bool) async throws {
+        try await withClient { _, _, client in
+            let value = String(repeating: "v", count: 4_000_000)
+            client.send(encode(["SET", "k", value]))
+            _ = try await client.receive("+OK\r\n".utf8.count)
+            client.send(encode(["MGET", "k", "k", "k", "k"]) + (quits ? encode(["QUIT"]) : []))
+            if !quits { try await client.channel.close(mode: .output) }
+            #expect(try await client.failure() == nil)
+            let count = "*4\r\n".utf8.count + 4 * "$4000000\r\n\(value)\r\n".utf8.count + (quits ? 5 : 0)
+            #expect(try await client.unreadCount() == count)
+        }
+    }
+
     @Test func `stop answers what was taken, then closes`() async throws {
         try await withClient { service, server, client in
             service.hold()
@@ -152,6 +166,10 @@ private final class Client: ChannelInboundHandler, @unchecked Sendable {
     func failure() async throws -> String? {
         try await channel.closeFuture.get()
         return try await channel.eventLoop.submit { [self] in error.map { "\($0)" } }.get()
+    }
+
+    func unreadCount() async throws -> Int {
+        try await channel.eventLoop.submit { [self] in bytes.readableBytes }.get()
     }
 
     private func check() {

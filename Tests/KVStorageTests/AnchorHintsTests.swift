@@ -66,7 +66,9 @@ struct AnchorHintsTests {
     @Test(.timeLimit(.minutes(30))) func `another thread finds each key as soon as it was written`() {
         let count: UInt64 = 30_000
         let memtable = Memtable(capacity: 8 << 20)
-        let (written, misses, done) = (Atomic<UInt64>(0), Atomic<Int>(0), DispatchSemaphore(value: 0))
+        let written = Atomic<UInt64>(0)
+        let misses = Atomic<Int>(0)
+        let done = DispatchSemaphore(value: 0)
         Thread {
             var last: UInt64 = 0
             while last < count {
