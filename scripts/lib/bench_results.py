@@ -10,6 +10,7 @@ FORMAT = 2
 GOAL_KEYS = 10_000_000
 # The share of the processors that other processes may use. Kernel threads that work for the benchmark count as others.
 OTHER_PROCESSES_MAX = 0.15
+STOLEN_MAX = 0.15
 RATIO, MILLISECONDS, MEGABYTES = "", "ms", "MB"
 DIGITS = {RATIO: 2, MILLISECONDS: 3, MEGABYTES: 0}
 PERCENTILES = {"p50": "50", "p90": "90", "p99": "99", "p999": "99.9", "p9999": "99.99"}
@@ -144,10 +145,14 @@ def summary(rows):
 def caveats(figures):
     """Sentences about anything that makes this run differ from a complete one with default settings."""
     found = [f"The section {name} failed: {error}" for name, error in figures["failures"].items()]
-    others = statistics.mean(run["otherProcesses"] for section in figures["sections"].values()
-                             for sides in section["comparisons"].values() for side in sides for run in side["runs"])
+    runs = {name: [run for sides in section["comparisons"].values() for side in sides for run in side["runs"]]
+            for name, section in figures["sections"].items()}
+    others = statistics.mean(run["otherProcesses"] for section in runs.values() for run in section)
     if others > OTHER_PROCESSES_MAX:
         found.append(f"Other processes used {others * 100:.0f} % of the processors, which distorts the results. Repeat the run on an idle machine.")
+    if slowed := [name for name, section in runs.items() if statistics.mean(run["stolen"] for run in section) > STOLEN_MAX]:
+        found.append(f"The hypervisor withheld over {STOLEN_MAX * 100:.0f} % of the processors' time, which distorts the results. "
+                     f"Repeat those sections later, with --only {','.join(slowed)}.")
     large = figures["sections"].get("large")
     if large and figures["plan"]["keys"] != GOAL_KEYS:
         found.append(f"The goals for large data and memory are set for 10 million keys. This run loaded {count_text(figures['plan']['keys'])}.")

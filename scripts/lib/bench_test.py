@@ -106,6 +106,12 @@ class TableTest(unittest.TestCase):
         given["sections"]["etcd"]["comparisons"]["put"][0]["runs"][0]["otherProcesses"] = 0.74
         self.assertIn("Other processes used 20 %", text_report(given))
 
+    def test_a_section_that_the_hypervisor_slowed_is_named(self):
+        given = figures()
+        self.assertNotIn("hypervisor", text_report(given))
+        given["sections"]["etcd"]["comparisons"]["put"][0]["runs"][0]["stolen"] = 0.7
+        self.assertRegex(text_report(given), r"--only\s+etcd\.")
+
 
 class PageTest(unittest.TestCase):
     def body(self, given):
