@@ -184,5 +184,7 @@ struct AdminTests {
                 "shard 1: only 1 of 2 nodes hold it"
             ]
         )
+        #expect(DigestComparison([first, try answer(2, [("0", 5, 10, "ab"), ("1", 5, 1, "bb")])]).hasMismatch)
+        #expect(!DigestComparison([first, try answer(2, [("0", 6, 10, "ab")])]).hasMismatch)
     }
 }

@@ -7,6 +7,10 @@ public struct DigestComparison: Sendable, Equatable {
 
     /// Whether nothing differs.
     public var areEqual: Bool { differences.isEmpty }
+    /// Whether two replicas hold different data at the same applied index.
+    ///
+    /// Other differences, such as a node that does not answer, only leave the comparison incomplete.
+    public let hasMismatch: Bool
     /// How many keys the cluster holds, counting one replica of each shard.
     public let keys: UInt64
 
@@ -39,6 +43,7 @@ public struct DigestComparison: Sendable, Equatable {
         if answered > 0, byShard.isEmpty { differences.append("no node holds a shard") }
         let order = byShard.keys.sorted { (UInt64($0.shard) ?? .max, $0.group) < (UInt64($1.shard) ?? .max, $1.group) }
         var keysByShard: [String: UInt64] = [:]
+        var hasMismatch = false
         for key in order {
             let digests = byShard[key] ?? []
             guard let (first, expected) = digests.first else { continue }
@@ -53,6 +58,7 @@ public struct DigestComparison: Sendable, Equatable {
                         "shard \(key.shard): \(first) is at index \(expected.appliedIndex), \(endpoint) at \(digest.appliedIndex)"
                     )
                 } else if digest.keys != expected.keys || digest.hash != expected.hash {
+                    hasMismatch = true
                     differences.append(
                         "shard \(key.shard): \(first) has \(expected.keys) keys \(expected.hash), "
                             + "\(endpoint) \(digest.keys) keys \(digest.hash)"
@@ -65,6 +71,7 @@ public struct DigestComparison: Sendable, Equatable {
         }
         keys = keysByShard.values.reduce(0, &+)
         self.differences = differences
+        self.hasMismatch = hasMismatch
         self.keysByNode = keysByNode
     }
 }

@@ -9,8 +9,8 @@ struct DigestCommand: AsyncParsableCommand {
             "Compare each shard's key count and content hash across nodes. Exit with 7 if they differ.",
         discussion: """
             Every node reads all its data. A shard can be compared only if all its nodes read it at the same applied \
-            index. While clients are writing, the indexes may differ; the command then reports them and also exits \
-            with 7.
+            index. If the indexes differ because clients are writing, or if a node does not answer, the command \
+            prints INCOMPLETE instead of DIFFERENT, and also exits with 7.
             """
     )
 
@@ -63,10 +63,8 @@ struct DigestCommand: AsyncParsableCommand {
                 for (answer, keys) in zip(answers, comparison.keysByNode) {
                     write("\(answer.endpoint): \(keys.map { "\($0) keys" } ?? "no answer")\n")
                 }
-                write(
-                    comparison.areEqual
-                        ? "equal\n" : "DIFFERENT: " + comparison.differences.joined(separator: "\n  ") + "\n"
-                )
+                let verdict = comparison.hasMismatch ? "DIFFERENT: " : comparison.areEqual ? "equal" : "INCOMPLETE: "
+                write(verdict + comparison.differences.joined(separator: "\n  ") + "\n")
             }
             return comparison.areEqual ? .ok : .partial
         }
