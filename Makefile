@@ -42,7 +42,7 @@ endif
 
 # By name: `swift build --build-tests` also compiles the tools of other packages, protobuf's compiler in C++ among them.
 build-debug-programs: setup
-	@for product in $(TEST_PROGRAMS); do swift build $(BUILD_FLAGS) --product $$product || exit 1; done
+	@KV_PROGRAMS=$$(echo $(TEST_PROGRAMS) | tr ' ' ,) swift build $(BUILD_FLAGS) --target Programs
 
 build-debug: build-debug-programs
 	@swift build $(BUILD_FLAGS) --product kvPackageTests
