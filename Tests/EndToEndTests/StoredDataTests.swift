@@ -28,7 +28,7 @@ extension EndToEnd {
         }
 
         /// What `kvctl export` prints once every node is well.
-        private static func export(_ resp: [Int], _ http: [Int]) throws -> Command {
+        private static func export(_ resp: [Int], _ http: [Int]) throws -> Data {
             let environment = [
                 "KVCTL_ENDPOINTS": resp.map { "127.0.0.1:\($0)" }.joined(separator: ","),
                 "KVCTL_HTTP_ENDPOINTS": http.map { "127.0.0.1:\($0)" }.joined(separator: ","),
@@ -39,7 +39,9 @@ extension EndToEnd {
                 return last?.code == 0
             }
             try #require(isWell, "\(last?.everything ?? "")")
-            return try Command.run(Programs.kvctl, ["export"], environment: environment)
+            let export = try Command.run(Programs.kvctl, ["export"], environment: environment)
+            try #require(export.code == 0, "\(export.errors)")
+            return Data(export.output)
         }
 
         /// Unpacks an archive, and returns the export that its data must produce.
@@ -112,7 +114,7 @@ extension EndToEnd {
             let nodes = try (1...3).map { try Self.start(try configuration($0)) }
             let exported = Result { try Self.export(Array(ports[0..<3]), Array(ports[3..<6])) }
             Self.end(nodes)
-            #expect(Data(try exported.get().output) == expected)
+            #expect(try exported.get() == expected)
 
             let backups = folder.file("backup")
             let name = try #require(try FileManager.default.contentsOfDirectory(atPath: backups.path).first)
@@ -134,7 +136,7 @@ extension EndToEnd {
             )
             let second = Result { try Self.export([ports[0]], [ports[3]]) }
             Self.end([alone])
-            #expect(Data(try second.get().output) == expected)
+            #expect(try second.get() == expected)
         }
     }
 }
