@@ -155,7 +155,7 @@ def delivery_rate(servers, messages):
 def published_messages(chosen):
     batch = PUBLISHERS * PIPELINE
     messages = batch * max(10, int(200_000 * chosen.seconds / batch))
-    return [relative_to_redis("messages to ten subscribers", 0.7, lambda servers: delivery_rate(servers, messages), chosen)]
+    return [relative_to_redis("messages to ten subscribers", 0.85, lambda servers: delivery_rate(servers, messages), chosen)]
 
 
 def blocking_cost(servers, count, seconds):
