@@ -1,0 +1,161 @@
+import Foundation
+import KVHistoryClient
+import Testing
+
+extension EndToEnd {
+    /// Every later release opens the collections, groups, history, functions and users that a release stored.
+    struct `the data types of earlier releases` {
+        @Test(StoredArchive.needed(in: "stored-types"), arguments: StoredArchive.all(in: "stored-types"))
+        func `give the stored answers, and so does their backup`(_ file: URL) throws {
+            try StoredArchive.unpack(file, nodeCount: 4) { archive in
+                let answers = try String(contentsOf: archive.folder.file("answers.jsonl"), encoding: .utf8)
+                    .split(separator: "\n").map(StoredAnswer.init)
+                try #require(!answers.isEmpty)
+
+                try archive.serveData { endpoints in
+                    try Self.expect(answers, from: endpoints)
+                    let users = try endpoints.kvctl("user", "list").successfulText()
+                    #expect(users.split(whereSeparator: \.isWhitespace).contains("app"), "\(users)")
+                }
+                try archive.serveBackup(nodeCount: 3) { endpoints in
+                    // A backup does not hold the history of changes.
+                    try Self.expect(answers.filter { $0.name != "KV.CHANGES" }, from: endpoints)
+                }
+            }
+        }
+
+        private static func expect(
+            _ answers: [StoredAnswer],
+            from endpoints: StoredArchive.Endpoints,
+            sourceLocation: SourceLocation = #_sourceLocation
+        ) throws {
+            // The answers were recorded at node 1, so another node is asked.
+            let connection = try RESPConnection(port: endpoints.resp[1], within: StoredArchive.waitSecondsMax)
+            let differences = try answers.compactMap { try $0.difference(at: connection) }
+            let (count, first) = (differences.count, differences.prefix(3).joined(separator: "\n"))
+            #expect(count == 0, "of \(answers.count) answers; the first:\n\(first)", sourceLocation: sourceLocation)
+        }
+    }
+}
+
+/// A line of answers.jsonl: `[database, command, reply]`.
+private struct StoredAnswer {
+    /// The error codes of a cluster that is electing a leader or is short of time; every stored command can be repeated.
+    private static let transientCodes = ["CLUSTERDOWN", "TRYAGAIN", "OVERLOADED", "LOADING", "UNKNOWN"]
+
+    private let database: StoredValue
+    private let command: [StoredValue]
+    private let reply: StoredValue
+
+    init(_ line: Substring) throws {
+        let parts = try JSONDecoder().decode([StoredValue].self, from: Data(line.utf8))
+        try #require(parts.count == 3 && !parts[1].elements.isEmpty, "\(line.prefix(200))")
+        (database, command, reply) = (parts[0], parts[1].elements, parts[2])
+    }
+
+    var name: String { String(decoding: command[0].word, as: UTF8.self) }
+
+    /// Sends the command, and describes the reply if it is not the stored one.
+    func difference(at connection: RESPConnection) throws -> String? {
+        let selected = try Self.ask(connection, [Array("SELECT".utf8), database.word])
+        try #require(selected == .ok)
+        let found = normalized(StoredValue(try Self.ask(connection, command.map(\.word))))
+        if found == reply { return nil }
+        return "\(command) in database \(database): \(found.description.prefix(300)), "
+            + "but stored is \(reply.description.prefix(300))"
+    }
+
+    private static func ask(_ connection: RESPConnection, _ words: [[UInt8]]) throws -> RESPConnection.Answer {
+        var answer = RESPConnection.Answer.none
+        _ = try Poll.until(StoredArchive.waitSecondsMax) {
+            answer = try connection.ask(words)
+            guard case .error(let text) = answer else { return true }
+            return !transientCodes.contains { text.hasPrefix($0) }
+        }
+        return answer
+    }
+
+    /// The reply in the stored form, which has no unspecified order and no part that changes with time.
+    private func normalized(_ found: StoredValue) -> StoredValue {
+        guard case .list(let elements) = found else { return found }
+        switch name {
+        case "SMEMBERS", "KEYS":
+            return .sorted(elements)
+        case "HGETALL":
+            let starts = stride(from: 0, to: elements.count, by: 2)
+            return .sorted(starts.map { .list(Array(elements[$0...].prefix(2))) })
+        case "XPENDING":
+            // The third field is the idle time.
+            return .list(elements.map { .list(Array($0.elements.prefix(2)) + $0.elements.dropFirst(3)) })
+        case "KV.CHANGES" where elements.count > 1:
+            // Only the kind and the key of each event are stored.
+            return .sorted(elements[1].elements.map { .list(Array($0.elements.prefix(2))) })
+        default:
+            return found
+        }
+    }
+}
+
+/// A reply or a word of a command; in JSON, bytes are written as Latin-1 text.
+private enum StoredValue: Equatable, Decodable, CustomStringConvertible {
+    case null
+    case number(Int64)
+    case bytes([UInt8])
+    case list([StoredValue])
+    /// No stored reply is an error, so an error is always a difference.
+    case error(String)
+
+    init(_ answer: RESPConnection.Answer) {
+        switch answer {
+        case .none: self = .null
+        case .number(let number): self = .number(number)
+        case .simple(let text): self = .bytes(Array(text.utf8))
+        case .bulk(let bytes): self = .bytes(bytes)
+        case .list(let answers): self = .list(answers.map { StoredValue($0) })
+        case .error(let text): self = .error(text)
+        }
+    }
+
+    init(from decoder: any Decoder) throws {
+        let container = try decoder.singleValueContainer()
+        // Each failed attempt only means that the value has another type.
+        if container.decodeNil() {
+            self = .null
+        } else if let text = try? container.decode(String.self) {
+            self = .bytes(try text.unicodeScalars.map { try #require(UInt8(exactly: $0.value)) })
+        } else if let number = try? container.decode(Int64.self) {
+            self = .number(number)
+        } else {
+            self = .list(try container.decode([StoredValue].self))
+        }
+    }
+
+    /// A list of texts, or of lists of texts, in the order of their bytes.
+    static func sorted(_ values: [StoredValue]) -> StoredValue {
+        let keyed = values.map { (key: [$0.word] + $0.elements.map(\.word), value: $0) }
+        let ordered = keyed.sorted { $0.key.lexicographicallyPrecedes($1.key) { $0.lexicographicallyPrecedes($1) } }
+        return .list(ordered.map(\.value))
+    }
+
+    /// The elements of a list; empty for other values.
+    var elements: [StoredValue] { if case .list(let elements) = self { elements } else { [] } }
+
+    /// The bytes of a text or a number in a command; empty for other values.
+    var word: [UInt8] {
+        switch self {
+        case .bytes(let bytes): bytes
+        case .number(let number): Array("\(number)".utf8)
+        case .null, .list, .error: []
+        }
+    }
+
+    var description: String {
+        switch self {
+        case .null: "null"
+        case .number(let number): "\(number)"
+        case .bytes(let bytes): String(decoding: bytes, as: UTF8.self).debugDescription
+        case .list(let elements): "\(elements)"
+        case .error(let text): "-\(text)"
+        }
+    }
+}

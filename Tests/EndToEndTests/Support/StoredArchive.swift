@@ -1,0 +1,136 @@
+import Foundation
+import Testing
+
+/// The data folders, configuration files and backup that a release wrote, unpacked and moved to free ports.
+struct StoredArchive {
+    /// The limit of each wait, which only a failing test reaches, even on a busy machine.
+    static let waitSecondsMax = 180.0
+
+    /// The archives' files give node N the port `base + N`.
+    private enum PortBase: Int, CaseIterable {
+        case resp = 7600
+        case http = 7700
+        case peer = 7800
+        case grpc = 7900
+    }
+
+    let folder: TemporaryFolder
+    private let nodeCount: Int
+    /// The free port that replaces each port of the files.
+    private let ports: [Int: Int]
+
+    /// The archives in a folder of ../shared/fixtures, named by their commit; they are too large for the repository.
+    static func all(in name: String) -> [URL] {
+        let folder = Programs.root.appending(path: "../shared/fixtures/\(name)").standardizedFileURL
+        // A clone without ../shared has no archives, and `needed(in:)` reports the skip.
+        let names = (try? FileManager.default.contentsOfDirectory(atPath: folder.path)) ?? []
+        return names.filter { $0.hasSuffix(".tar.zst") }.sorted().map { folder.appending(path: $0) }
+    }
+
+    /// Skips a test, with the reason, if the archives of this folder cannot be unpacked.
+    static func needed(in name: String) -> ConditionTrait {
+        .enabled(
+            if: !all(in: name).isEmpty && Programs.installed("zstd") != nil,
+            "no archive in ../shared/fixtures/\(name), or no zstd to unpack it"
+        )
+    }
+
+    /// Runs `body` with the unpacked archive of a cluster of `nodeCount` nodes, and removes the files afterwards.
+    static func unpack(_ archive: URL, nodeCount: Int, _ body: (StoredArchive) throws -> Void) throws {
+        let folder = try TemporaryFolder()
+        defer { folder.remove() }
+        try Command.run("/bin/tar", ["--zstd", "-xf", archive.path, "-C", folder.url.path], within: waitSecondsMax)
+            .successfulText()
+        let stored = PortBase.allCases.flatMap { base in (1...nodeCount).map { base.rawValue + $0 } }
+        let ports = Dictionary(uniqueKeysWithValues: zip(stored, try TakenPort.free(stored.count)))
+        try body(StoredArchive(folder: folder, nodeCount: nodeCount, ports: ports))
+    }
+
+    /// Runs `body` while nodes serve the stored data folders.
+    func serveData(_ body: (Endpoints) throws -> Void) throws {
+        try serve(nodeCount: nodeCount, dataPrefix: "n", body)
+    }
+
+    /// Restores the backup into a new cluster of `count` nodes, and runs `body` while they serve.
+    func serveBackup(nodeCount count: Int, _ body: (Endpoints) throws -> Void) throws {
+        let backups = folder.file("backup")
+        let name = try #require(try FileManager.default.contentsOfDirectory(atPath: backups.path).first)
+        let targets = try (1...count).map { "\($0)=127.0.0.1:\(try port(.peer, $0))=\(folder.file("r\($0)").path)" }
+        let plan = try Command.run(Programs.kvctl, ["snapshot", "plan"] + targets).successfulText()
+        try Data(plan.utf8).write(to: folder.file("plan.yaml"))
+        try Command.run(
+            Programs.kvctl,
+            ["snapshot", "restore", backups.appending(path: name).path, "--plan", folder.file("plan.yaml").path],
+            within: Self.waitSecondsMax
+        ).successfulText()
+        try serve(nodeCount: count, dataPrefix: "r", body)
+    }
+
+    private func serve(nodeCount count: Int, dataPrefix: String, _ body: (Endpoints) throws -> Void) throws {
+        var nodes: [BackgroundProgram] = []
+        defer {
+            for node in nodes { node.signal(SIGTERM) }
+            for node in nodes { node.process.waitUntilExit() }
+        }
+        for id in 1...count {
+            let file = try writeConfiguration(of: id, nodeCount: count, dataPrefix: dataPrefix)
+            nodes.append(try BackgroundProgram(Programs.kvnode, ["--config", file.path], environment: [:], in: folder))
+        }
+        let endpoints = Endpoints(
+            resp: try (1...count).map { try port(.resp, $0) },
+            http: try (1...count).map { try port(.http, $0) }
+        )
+        var allRun: Bool { nodes.allSatisfy(\.process.isRunning) }
+        let hasEnded = try Poll.until(Self.waitSecondsMax) { try !allRun || endpoints.isHealthy() }
+        try #require(hasEnded && allRun, "\(nodes.map { $0.text.suffix(2_000) }.joined(separator: "\n---\n"))")
+        try body(endpoints)
+    }
+
+    /// Writes a node's stored configuration with the free ports, its data folder, and the first `count` founders.
+    private func writeConfiguration(of id: Int, nodeCount count: Int, dataPrefix: String) throws -> URL {
+        var text = try String(contentsOf: folder.file("n\(id).yaml"), encoding: .utf8)
+            .replacing("data_dir: n\(id)", with: "data_dir: \(folder.file("\(dataPrefix)\(id)").path)")
+            .replacing(try Regex(#", \{id: \#(count + 1),.*\]"#), with: "]")
+        for (stored, free) in ports { text = text.replacing("127.0.0.1:\(stored)", with: "127.0.0.1:\(free)") }
+        let file = folder.file("changed-\(dataPrefix)\(id).yaml")
+        try Data(text.utf8).write(to: file)
+        return file
+    }
+
+    private func port(_ base: PortBase, _ id: Int) throws -> Int { try #require(ports[base.rawValue + id]) }
+}
+
+extension StoredArchive {
+    /// The client ports of running nodes, in the order of the nodes' ids.
+    struct Endpoints {
+        let resp: [Int]
+        let http: [Int]
+
+        /// Runs kvctl with a request timeout that a busy machine can meet; the default is five seconds.
+        func kvctl(_ arguments: String...) throws -> Command {
+            let environment = ["KVCTL_ENDPOINTS": resp, "KVCTL_HTTP_ENDPOINTS": http].mapValues { ports in
+                ports.map { "127.0.0.1:\($0)" }.joined(separator: ",")
+            }
+            return try Command.run(
+                Programs.kvctl,
+                arguments + ["--timeout", "60s"],
+                environment: environment,
+                within: waitSecondsMax
+            )
+        }
+
+        /// Whether every node is ready and `kvctl status` finds no problem.
+        func isHealthy() throws -> Bool {
+            // A node that does not listen yet is not ready.
+            try http.allSatisfy { (try? HTTPExchange.send("GET", "/readyz", port: $0))?.status == 200 }
+                && kvctl("status").code == 0
+        }
+
+        /// The output of `kvctl export`, which must succeed.
+        func export() throws -> Data {
+            let export = try kvctl("export")
+            try #require(export.code == 0, "\(export.errors)")
+            return Data(export.output)
+        }
+    }
+}
