@@ -2,10 +2,11 @@
 # An image with only kvnode and its tools: no shell, no package manager, no root. Build it from the repository root:
 #   docker build -f deploy/docker/Dockerfile -t kv .
 # scripts/check-dist runs the same steps without Docker and lists the image's files.
+# scripts/check-image builds the final stage with Podman and runs the nodes of compose.yaml.
 
 FROM swift:6.3-bookworm AS build
 RUN apt-get update \
-    && apt-get install -y --no-install-recommends libzstd-dev libyaml-dev libcrypt-dev liblua5.1-0-dev lua-bitop-dev binutils \
+    && apt-get install -y --no-install-recommends libzstd-dev libyaml-dev libcrypt-dev libssl-dev liblua5.1-0-dev lua-bitop-dev binutils \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .
