@@ -62,7 +62,6 @@ let fuzzes = Context.environment["KV_FUZZ"] != nil
 let libraries = [
     Library("apple/swift-argument-parser", "1.8.2", ["ArgumentParser"]),
     Library("apple/swift-collections", "1.6.0", ["DequeModule"]),
-    Library("apple/swift-crypto", "4.5.2", ["Crypto"]),
     Library("apple/swift-http-types", "1.8.0", ["HTTPTypes"]),
     Library("apple/swift-log", "1.16.2", ["Logging"]),
     Library("apple/swift-metrics", "2.13.0", ["CoreMetrics", "Metrics"]),
@@ -78,13 +77,9 @@ let libraries = [
     Library("apple/swift-protobuf", "1.39.0", ["SwiftProtobuf"], traits: []),
     Library("apple/swift-system", "1.8.1", ["SystemPackage"]),
     Library("grpc/grpc-swift-2", "2.4.3", ["GRPCCore"]),
-    // The server needs only the core of this package. On Linux the product …TransportServices is just that core, while
-    // …Posix, the client of our tests, also compiles X.509 and RSA.
-    Library(
-        "grpc/grpc-swift-nio-transport",
-        "2.9.2",
-        ["GRPCNIOTransportHTTP2Posix", "GRPCNIOTransportHTTP2TransportServices"]
-    ),
+    // We need only the core of this package. On Linux the product …TransportServices is just that core, while …Posix
+    // also compiles X.509, RSA and a second BoringSSL.
+    Library("grpc/grpc-swift-nio-transport", "2.9.2", ["GRPCNIOTransportHTTP2TransportServices"]),
     Library("grpc/grpc-swift-protobuf", "2.4.1", ["GRPCProtobuf"]),
     Library("HdrHistogram/hdrhistogram-swift", "0.2.0", ["Histogram"]),
     Library(
@@ -104,6 +99,7 @@ let modules: [Module] = [
     Module("CLibYAML", .system(pkgConfig: "yaml-0.1", apt: "libyaml-dev")),
     Module("CLibCrypt", .system(pkgConfig: "libxcrypt", apt: "libcrypt-dev")),
     Module("CCRC32C", .c),
+    Module("CDigest", .c),
     Module("CMemory", .c),
     Module("CEpoll", .c),
     Module("CMalloc", .c),
@@ -147,16 +143,16 @@ let modules: [Module] = [
         .library,
         ["KVBase", "KVListening", "KVRaft", "KVReplication", "Logging", "NIOCore", "NIOPosix", "SwiftProtobuf"]
     ),
-    Module("KVAccess", .library, ["CLibCrypt", "KVBase", "KVService", "Crypto"]),
+    Module("KVDigest", .library, ["CDigest"]),
+    Module("KVAccess", .library, ["CLibCrypt", "KVBase", "KVDigest", "KVService"]),
     Module("KVScript", .library, ["CLua"]),
     Module("KVRedisFormat", .library, ["KVBase"]),
     Module(
         "KVRESP",
         .library,
         [
-            "KVAccess", "KVBase", "KVListening", "KVRedisFormat", "KVScript", "KVService", "KVTelemetry", "Crypto",
-            "Logging", "NIOCore",
-            "NIOPosix",
+            "KVAccess", "KVBase", "KVDigest", "KVListening", "KVRedisFormat", "KVScript", "KVService", "KVTelemetry",
+            "Logging", "NIOCore", "NIOPosix",
         ]
     ),
     Module(
@@ -309,14 +305,15 @@ let modules: [Module] = [
     Module("KVConfigurationTests", .test, ["KVBase", "KVConfiguration"]),
     Module("KVControllerTests", .test, ["KVBase", "KVController"]),
     Module("KVCtlTests", .test, ["KVBase", "KVClient", "kvctl", "ArgumentParser"]),
+    Module("KVDigestTests", .test, ["KVDigest"]),
     Module("KVEnvironmentTests", .test, ["KVEnvironment", "KVPosix", "KVSimulation"]),
     Module(
         "KVGRPCTests",
         .test,
         [
             "KVAccess", "KVBase", "KVFakeService", "KVGRPC", "KVListening", "KVService", "KVTelemetry", "GRPCCore",
-            "GRPCNIOTransportHTTP2Posix", "GRPCProtobuf", "Logging", "NIOCore", "NIOEmbedded", "NIOHPACK", "NIOHTTP2",
-            "NIOPosix", "SwiftProtobuf",
+            "GRPCNIOTransportHTTP2TransportServices", "GRPCProtobuf", "Logging", "NIOCore", "NIOEmbedded", "NIOHPACK",
+            "NIOHTTP2", "NIOPosix", "SwiftProtobuf",
         ]
     ),
     Module(

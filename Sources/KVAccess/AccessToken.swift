@@ -1,4 +1,4 @@
-import Crypto
+import KVDigest
 
 /// A token as its owner holds it: `kv1.<id>.<secret>`, both in hexadecimal, 16 and 64 digits.
 package struct AccessToken: Sendable, Equatable {
@@ -10,7 +10,7 @@ package struct AccessToken: Sendable, Equatable {
     package let secret: [UInt8]
 
     /// The SHA-256 of the secret, which the cluster stores instead of the secret.
-    package var digest: [UInt8] { Array(SHA256.hash(data: secret)) }
+    package var digest: [UInt8] { Digest.sha256(secret) }
 
     /// A token with these parts.
     package init(id: UInt64, secret: [UInt8]) {

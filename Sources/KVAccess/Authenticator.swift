@@ -1,5 +1,5 @@
-import Crypto
 import KVBase
+import KVDigest
 package import KVService
 import Synchronization
 
@@ -97,7 +97,7 @@ package final class Authenticator: Sendable {
     private let hasher: any PasswordHashing
     private let pool: @Sendable (@escaping @Sendable () -> Void) -> Void
     private let now: @Sendable () -> UInt64
-    private let key: SymmetricKey
+    private let key: [UInt8]
     private let settings: Settings
     private let state: Mutex<State>
     /// What is compared where there is nobody of that name; made when it is first needed, on the pool.
@@ -117,7 +117,7 @@ package final class Authenticator: Sendable {
         self.control = control
         self.hasher = hasher
         self.settings = settings
-        self.key = SymmetricKey(data: key)
+        self.key = key
         self.now = now
         self.pool = pool
         let limits = AttemptLimiter.Settings(burst: settings.failuresMax, interval: settings.failureInterval)
@@ -288,7 +288,7 @@ package final class Authenticator: Sendable {
 
     private func check(_ password: [UInt8], _ user: AccessUser?) -> Bool {
         if let user, !user.passwordHash.isEmpty { return hasher.verify(password, against: user.passwordHash) }
-        let stand = decoy.withLock { $0 } ?? hasher.hash(key.withUnsafeBytes { $0.map { $0 | 1 } }) ?? ""
+        let stand = decoy.withLock { $0 } ?? hasher.hash(key.map { $0 | 1 }) ?? ""
         decoy.withLock { $0 = stand }
         _ = hasher.verify(password, against: stand)
         return false
@@ -300,7 +300,7 @@ package final class Authenticator: Sendable {
         bytes.append(lengthPrefixed: Array(hash.utf8))
         bytes.append(lengthPrefixed: Array(name.utf8))
         bytes += password
-        return Array(HMAC<SHA256>.authenticationCode(for: bytes, using: key))
+        return Digest.hmac(bytes, key: key)
     }
 }
 

@@ -1,5 +1,5 @@
-import Crypto
 import KVBase
+import KVDigest
 import KVService
 
 /// Keeps each user's idempotency keys and session numbers apart from those of other users.
@@ -22,7 +22,7 @@ package enum Ownership {
     }
 
     private static func digest(of user: String, _ name: [UInt8]) -> [UInt8] {
-        Array(SHA256.hash(data: Array(user.utf8) + [0] + name))
+        Digest.sha256(Array(user.utf8) + [0] + name)
     }
 }
 

@@ -1,5 +1,5 @@
 import GRPCCore
-import GRPCNIOTransportHTTP2Posix
+import GRPCNIOTransportHTTP2TransportServices
 import GRPCProtobuf
 import KVAccess
 import KVFakeService
@@ -17,7 +17,7 @@ struct GRPCHarness: Sendable {
     let service: FakeService
     let registry: MetricRegistry
     let listener: GRPCListener
-    let client: GRPCClient<HTTP2ClientTransport.Posix>
+    let client: GRPCClient<HTTP2ClientTransport.WrappedChannel>
     let port: Int
 
     static func run(
@@ -47,10 +47,10 @@ struct GRPCHarness: Sendable {
             }
             var iterator = ports.makeAsyncIterator()
             guard let port = await iterator.next() else { throw RPCError(code: .unavailable, message: "no listener") }
-            let transport = try HTTP2ClientTransport.Posix(
-                target: .ipv4(address: "127.0.0.1", port: port),
-                transportSecurity: .plaintext
-            )
+            let transport = try await HTTP2ClientTransport.WrappedChannel.wrapping { configure in
+                try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+                    .connect(host: "127.0.0.1", port: port, channelInitializer: configure)
+            }
             try await withGRPCClient(transport: transport) { client in
                 try await body(
                     GRPCHarness(

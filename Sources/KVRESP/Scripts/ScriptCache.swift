@@ -1,5 +1,5 @@
-import Crypto
 import KVBase
+import KVDigest
 import KVScript
 import Synchronization
 
@@ -55,11 +55,9 @@ final class ScriptCache: Sendable {
 
     /// Forty hexadecimal digits, in small letters: SHA-1, which names a script and protects nothing.
     static func digest(_ source: [UInt8]) -> String {
-        var hash = Insecure.SHA1()
-        source.withUnsafeBytes { hash.update(bufferPointer: $0) }
         let digits = Array("0123456789abcdef".utf8)
         return String(
-            decoding: hash.finalize().flatMap { [digits[Int($0 >> 4)], digits[Int($0 & 15)]] },
+            decoding: Digest.sha1(source).flatMap { [digits[Int($0 >> 4)], digits[Int($0 & 15)]] },
             as: UTF8.self
         )
     }

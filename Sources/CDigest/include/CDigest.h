@@ -1,0 +1,15 @@
+// SHA-1 and SHA-256 from the system's libcrypto.
+//
+// This header hides OpenSSL's types from Swift, because the BoringSSL in NIOSSL has types of the same names.
+#pragma once
+
+#include <stddef.h>
+#include <stdint.h>
+
+enum { KV_SHA1_BYTES = 20, KV_SHA256_BYTES = 32, KV_SHA256_BLOCK_BYTES = 64 };
+
+/// Writes KV_SHA1_BYTES bytes to `digest`.
+void kv_sha1(const uint8_t *bytes, size_t count, uint8_t *digest);
+
+/// Writes KV_SHA256_BYTES bytes to `digest`.
+void kv_sha256(const uint8_t *bytes, size_t count, uint8_t *digest);
