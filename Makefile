@@ -17,7 +17,7 @@ help:
 	@echo 'make run-sharded    Build and run six nodes in three zones, each with half of the keys.'
 	@echo 'make test           Run the tests. LONG=1 adds the longest end-to-end tests.'
 	@echo 'make test M=KVLog   Run the tests of one module. F=REGEX selects tests by name.'
-	@echo 'make check          Check the format of Swift files, and that generated code is up to date.'
+	@echo 'make check          Lint the Swift, Python and shell files, and check that generated code is up to date.'
 	@echo 'make demo           Import a real data set while the leader is killed, and verify every record.'
 	@echo 'make bench          Compare with Redis and etcd for ten minutes, and write build/bench.html. ARGS=--quick is shorter.'
 	@echo 'make build          Build all five programs, optimized, in .build/release.'
@@ -109,6 +109,7 @@ test-side-by-side: build-debug
 check:
 	@git ls-files -z '*.swift' | grep -zv '/Generated/' | xargs -0 swift format lint --strict
 	@sha256sum --check --strict --quiet Protos/generated.sha256 || { echo 'The generated code does not match Protos/. Run scripts/generate-protos.' >&2; exit 1; }
+	@scripts/lint-scripts
 
 demo: build-run
 	@exec scripts/demo

@@ -51,7 +51,7 @@ def report(lines, programs):
             elif action == "Compiling" and not file.endswith(".swift"):
                 c_files += 1
                 if c_files % C_FILES_PER_LINE == 0:
-                    say(f"compiled {c_files} C and C++ files (mostly BoringSSL, for TLS and hashes)")
+                    say(f"compiled {c_files} C and C++ files (mostly BoringSSL, for TLS)")
             elif action == "Compiling" and subject not in modules and subject != "Programs":
                 modules.add(subject)
                 # Only the first build is known to compile every module.
