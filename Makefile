@@ -1,21 +1,20 @@
 # The commands of the project. `make` alone lists them.
 
-# `make run` builds only these programs; `make build` adds the offline tools and the load generator.
-RUN_PRODUCTS = kvnode kvctl
-PRODUCTS = $(RUN_PRODUCTS) sstdump walreplay kvbench
+PRODUCTS = kvnode kvctl sstdump walreplay kvbench
 # The programs that tests start.
 TEST_PROGRAMS = $(PRODUCTS) kvcrash kvchaos kvquickstart kvwatchexamples
 
 .DEFAULT_GOAL := help
 # Builds would wait for each other's lock, and tests would disturb each other.
 .NOTPARALLEL:
-.PHONY: bench dist check-deploy help run run-single run-sharded test test-units test-computing test-programs test-side-by-side check build build-run build-debug-programs build-debug demo clean setup
+.PHONY: bench dist check-deploy help run run-single run-sharded test check build build-tests demo clean setup setup-run
 
 help:
 	@echo 'make run            Build and run three nodes on this machine. Ctrl-C stops them; the data stays.'
 	@echo 'make run-single     Build and run one node.'
 	@echo 'make run-sharded    Build and run six nodes in three zones, each with half of the keys.'
-	@echo 'make test           Run the tests. LONG=1 adds the longest end-to-end tests.'
+	@echo 'make test           Run the unit tests, short simulations, and an end-to-end test of each feature.'
+	@echo 'make test ALL=1     Run the thorough tests too, as CI does. LONG=1 also adds the longest.'
 	@echo 'make test M=KVLog   Run the tests of one module. F=REGEX selects tests by name.'
 	@echo 'make check          Lint the Swift, Python and shell files, and check that generated code is up to date.'
 	@echo 'make demo           Import a real data set while the leader is killed, and verify every record.'
@@ -30,88 +29,48 @@ setup:
 	@scripts/setup
 
 # KV_BUILT=1 uses the existing build.
-ifdef KV_BUILT
-build build-run:
-else
 build: setup
-	@$(if $(M),swift build --target $(M),scripts/build-release $(PRODUCTS))
+	@$(if $(KV_BUILT),,$(if $(M),scripts/lib/swift-build debug --target $(M),scripts/build-release $(PRODUCTS)))
 
-build-run: setup
-	@scripts/build-release $(RUN_PRODUCTS)
-endif
+# The README's first commands use curl.
+setup-run:
+	@$(if $(KV_BUILT),,scripts/setup curl)
 
-# By name: `swift build --build-tests` also compiles the tools of other packages, protobuf's compiler in C++ among them.
-build-debug-programs: setup
-	@KV_PROGRAMS=$$(echo $(TEST_PROGRAMS) | tr ' ' ,) swift build $(BUILD_FLAGS) --target Programs
+run: setup-run
+	@exec scripts/run
 
-build-debug: build-debug-programs
-	@swift build $(BUILD_FLAGS) --product kvPackageTests
+run-single: setup-run
+	@exec scripts/run --nodes 1
 
-# The scripts handle Ctrl-C: `exec` hands the terminal's signals to them alone.
-run: build-run
-	@exec scripts/cluster start --changes --foreground
-
-run-single: build-run
-	@exec scripts/cluster start --nodes 1 --changes --foreground
-
-run-sharded: build-run
-	@exec scripts/cluster start --sharded --changes --foreground
-
-ifdef LONG
-export KV_LONG_RUNS = 1
-endif
+run-sharded: setup-run
+	@exec scripts/run --sharded
 
 ifdef M
 # M names a module or its test target, in any letter case.
 SUITE = $(shell ls Tests | grep -ix '$(M:Tests=)Tests')
 PROGRAMS_OF_CrashTests = kvcrash
-PROGRAMS_OF_EndToEndTests = $(PRODUCTS) kvchaos kvquickstart kvwatchexamples
-
-test: export KV_TESTS = $(SUITE)
-test: setup
-	@[ -n '$(SUITE)' ] || { echo '$(M) has no test target. M is one of:' $$(ls Tests | sed -n 's/Tests$$//p') >&2; exit 2; }
-	@for product in kvPackageTests $(PROGRAMS_OF_$(SUITE)); do swift build --product $$product || exit 1; done
-	$(REPEATABLE) $(NARROW) swift test --skip-build $(if $(F),--filter '$(F)')
-else ifdef F
-test: build-debug
-	$(REPEATABLE) $(NARROW) swift test --skip-build --filter '$(F)'
-else
-# End-to-end tests start real clusters, so they run alone unless SIDE_BY_SIDE is set. If one part fails, the others still run.
-test:
-	@$(MAKE) --no-print-directory --keep-going test-units $(if $(SIDE_BY_SIDE),test-side-by-side,test-computing test-programs)
+PROGRAMS_OF_EndToEndTests := $(filter-out kvcrash,$(TEST_PROGRAMS))
+TEST_PROGRAMS = $(PROGRAMS_OF_$(SUITE))
+build-tests: export KV_TESTS = $(SUITE)
 endif
 
-# A seed repeats a run only if dictionaries always have the same order.
-REPEATABLE = SWIFT_DETERMINISTIC_HASHING=1
-NARROW = SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH=16
+build-tests: setup
+	@[ -z '$(M)' ] || [ -n '$(SUITE)' ] || { echo '$(M) has no test target. M is one of:' $$(ls Tests | sed -n 's/Tests$$//p') >&2; exit 2; }
+	@$(if $(TEST_PROGRAMS),scripts/build-debug $(TEST_PROGRAMS))
+	@scripts/build-debug --tests
 
-# Tests that compute for minutes run apart: they would take all threads from the tests that wait for sockets.
-COMPUTING = SimulationTests|CrashTests|FuzzTests|KVStorageTests|KVStandaloneTests|KVRaftTests|KVReplicationTests|KVScriptTests|KVBenchTests|KVPlacementTests|KVCollectionsTests
-
-test-units: build-debug
-	$(NARROW) swift test --skip-build --skip 'EndToEndTests|$(COMPUTING)'
-
-test-computing: build-debug
-	$(REPEATABLE) swift test --skip-build --filter '$(COMPUTING)'
-
-test-programs: build-debug
-	swift test --skip-build --filter EndToEndTests
-
-# End-to-end tests wait half of the time, which the computing tests can use. `swift test` would hold the build folder's lock.
-test-side-by-side: build-debug
-	@$(REPEATABLE) scripts/lib/at-low-priority .build/debug/kvPackageTests.xctest --testing-library swift-testing \
-	    --filter '$(COMPUTING)' > .build/computing.log 2>&1 & computing=$$!; \
-	  trap 'kill $$computing; exit 130' INT TERM; \
-	  swift test --skip-build --filter EndToEndTests; programs=$$?; \
-	  wait $$computing; computed=$$?; cat .build/computing.log; \
-	  [ $$programs -eq 0 ] && [ $$computed -eq 0 ]
+# The filter goes through the environment, because test names contain quotes.
+test: export KV_TEST_FILTER = $(value F)
+test: build-tests
+	@exec scripts/test --filter "$$KV_TEST_FILTER" $(if $(ALL),--all) $(if $(LONG),--long)
 
 check:
 	@git ls-files -z '*.swift' | grep -zv '/Generated/' | xargs -0 swift format lint --strict
 	@sha256sum --check --strict --quiet Protos/generated.sha256 || { echo 'The generated code does not match Protos/. Run scripts/generate-protos.' >&2; exit 1; }
 	@scripts/lint-scripts
 
-demo: build-run
+demo: setup
+	@$(if $(KV_BUILT),,scripts/build-release kvnode kvctl)
 	@exec scripts/demo
 
 bench:

@@ -9,6 +9,7 @@ import PackageDescription
 //   KV_TESTS=KVLogTests   only this test target (`make test M=KVLog`)
 //   KV_TARGETS=A,B        only these targets and what they need; other packages are not even fetched
 //   KV_PROGRAMS=a,b       adds the target Programs, which depends on these programs (scripts/build-release)
+//   KV_INDEX_STORE=path   indexes the test targets, and only those (scripts/lib/swift-build)
 //   KV_SANITIZE=thread    tells ThreadSanitizer about Swift's Mutex (scripts/sanitize)
 //   KV_FUZZ=1             builds the fuzzer, and extras our modules for it (scripts/fuzz)
 
@@ -228,6 +229,8 @@ let modules: [Module] = [
         ["KVBase", "KVEnvironment", "KVSimulation", "KVStorage"],
         in: "Tests/KVTabletHarness"
     ),
+    // The traits that leave a test to `make test ALL=1` or `LONG=1`.
+    Module("KVTestSets", .library, in: "Tests/KVTestSets"),
     Module("KVLinearizability", .library, in: "Tests/KVLinearizability"),
     // A dictionary behind the service's interface, for the tests of the protocols.
     Module("KVFakeService", .library, ["KVBase", "KVCollections", "KVService"], in: "Tests/KVFakeService"),
@@ -287,7 +290,11 @@ let modules: [Module] = [
     // MARK: Tests
 
     Module("CrashTests", .test),
-    Module("EndToEndTests", .test, ["KVClient", "KVHistoryClient", "KVLinearizability", "KVPeer", "NIOCore"]),
+    Module(
+        "EndToEndTests",
+        .test,
+        ["KVClient", "KVHistoryClient", "KVLinearizability", "KVPeer", "KVTestSets", "NIOCore"]
+    ),
     Module("FuzzTests", .test, ["KVFuzzing"]),
     Module("KVAccessTests", .test, ["KVAccess", "KVBase", "KVFakeService", "KVService"]),
     Module(
@@ -378,7 +385,7 @@ let modules: [Module] = [
         .test,
         [
             "KVBase", "KVClusterSimulation", "KVController", "KVEnvironment", "KVInspection", "KVNode", "KVReplication",
-            "KVService", "KVSimulation",
+            "KVService", "KVSimulation", "KVTestSets",
         ]
     ),
 ]
@@ -437,6 +444,9 @@ let computing: Set<String> = [
     "KVRedisFormat",
 ]
 
+/// File by file, the optimizer would specialize the same generic code again in each file, and inline less.
+let wholeModule = ["-whole-module-optimization", "-disable-batch-mode", "-num-threads", "2"]
+
 /// These modules are on no hot path, so they are optimized for size.
 let small: Set<String> = ["kvctl", "KVBackup", "KVConfiguration"]
 
@@ -452,13 +462,16 @@ func swiftSettings(of module: Module) -> [SwiftSetting] {
     ]
     if isDependency { return settings }
     settings.insert(.treatAllWarnings(as: .error), at: 0)
-    // scripts/build-release gives the reason.
+    // scripts/lib/swift-build gives the reason.
     settings.append(.unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release)))
     let inlining = inlined.contains(module.name) ? "-enable-cmo-everything" : "-cross-module-optimization"
     settings.append(.unsafeFlags([inlining], .when(configuration: .release)))
     if fuzzes { settings.append(.unsafeFlags(["-sanitize=fuzzer,address"])) }
     if computing.contains(module.name) {
-        settings.append(.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug)))
+        settings.append(.unsafeFlags(["-O", "-assert-config", "Debug"] + wholeModule, .when(configuration: .debug)))
+    }
+    if module.kind == .test, let path = Context.environment["KV_INDEX_STORE"] {
+        settings.append(.unsafeFlags(["-index-store-path", path, "-index-ignore-system-modules"]))
     }
     if small.contains(module.name) { settings.append(.unsafeFlags(["-Osize"], .when(configuration: .release))) }
     return settings

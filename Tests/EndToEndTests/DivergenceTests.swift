@@ -1,9 +1,10 @@
 import Foundation
+import KVTestSets
 import Testing
 
 extension EndToEnd {
     @Suite struct `hosts with another history` {
-        @Test(arguments: LongRuns.cases([2, 3], [3]))
+        @Test(arguments: TestSet.long.cases([2, 3], [3]))
         func `members that are restored again with the same plan are refused`(again: [Int]) throws {
             try TestCluster.run { cluster in
                 let (repository, plan) = (cluster.folder.file("backups").path, cluster.folder.file("plan.yaml"))

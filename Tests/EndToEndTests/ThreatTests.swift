@@ -1,4 +1,5 @@
 import Foundation
+import KVTestSets
 import Testing
 
 @testable import KVPeer

@@ -6,7 +6,7 @@ import Testing
 @Suite struct MetricsPageTests {
     @Test func `the page has every metric as the code defines it`() throws {
         var page = try String(contentsOf: path, encoding: .utf8)
-        let start = try #require(page.range(of: "swift test --filter MetricsPageTests -->\n"))
+        let start = try #require(page.range(of: "make test F=MetricsPageTests -->\n"))
         let end = try #require(page.range(of: "<!-- end -->"))
         if ProcessInfo.processInfo.environment["WRITE_REFERENCE"] == "1" {
             page.replaceSubrange(start.upperBound..<end.lowerBound, with: table)

@@ -29,7 +29,7 @@ struct Manifest: Decodable {
     static let shared = Result { try evaluate() }
 
     private static func evaluate() throws -> Manifest {
-        // The running `swift test` holds the lock of the usual build folder.
+        // A build or `swift test` may hold the lock of the usual build folder.
         let scratch = FileManager.default.temporaryDirectory.appending(path: "kv-manifest-\(UUID())")
         defer { try? FileManager.default.removeItem(at: scratch) }
         let (process, output) = (Process(), Pipe())

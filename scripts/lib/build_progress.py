@@ -1,4 +1,4 @@
-"""Turn the output of `swift build` into a progress report for scripts/build-release.
+"""Turn the output of `swift build` into a progress report for scripts/build-release and scripts/build-debug.
 
 The package manager counts each small C file as a step and each large Swift module as one too, so its numbers say little.
 This filter counts the two apart. Lines that it does not know, such as errors, pass unchanged."""
@@ -13,29 +13,29 @@ FETCHING = re.compile(r"Fetch(ing|ed) |Comput(ing|ed) |Updat(ing|ed) |Creating w
 STEP = re.compile(r"\[\d+/\d+\] (\w+) ?(\S*) ?(.*)")
 # Warnings about other people's code that every build prints; they stay in the log.
 HARMLESS = re.compile(r"warning: 'swift-[\w-]+': found \d+ file\(s\) which are unhandled|\s+/.*/checkouts/.*/CMakeLists.txt$"
-                      r"|.*libFoundationEssentials\.a.*the use of `mktemp'")
+                      r"|remark: Incremental compilation has been disabled|.*libFoundationEssentials\.a.*the use of `mktemp'")
 C_FILES_PER_LINE = 100
 
 
-def count_modules():
+def count_modules(configuration):
     """The number of Swift modules that the programs need, or None if the build plan cannot be read."""
     try:
-        plan = json.loads(next(BUILD.glob("*/release/description.json")).read_text())
+        plan = json.loads(next(BUILD.glob(f"*/{configuration}/description.json")).read_text())
         swift = {command["moduleName"] for command in plan["swiftCommands"].values()}
         return len(swift.intersection(plan["targetDependencyMap"]["Programs"]))
     except (StopIteration, OSError, ValueError, KeyError):
         return None
 
 
-def report(lines, programs):
+def report(lines, configuration, programs):
     started = time.monotonic()
 
     def say(text):
         minutes, seconds = divmod(int(time.monotonic() - started), 60)
         print(f"{minutes:3}:{seconds:02}  {text}", flush=True)
 
-    is_first = not any(BUILD.glob("*/release/Modules/*.swiftmodule"))
-    print(f"Building {', '.join(programs)}. The full output is in {BUILD}/release.log.", flush=True)
+    is_first = not any(BUILD.glob(f"*/{configuration}/Modules/*.swiftmodule"))
+    print(f"Building {', '.join(programs)}. The full output is in {BUILD}/{configuration}.log.", flush=True)
     if is_first:
         print("The first build also compiles all libraries, which takes several minutes. Later builds reuse them.", flush=True)
     is_fetching, c_files, modules, total = False, 0, set(), None
@@ -55,9 +55,11 @@ def report(lines, programs):
             elif action == "Compiling" and subject not in modules and subject != "Programs":
                 modules.add(subject)
                 # Only the first build is known to compile every module.
-                total = total or (is_first and count_modules())
-                say(f"compiled module {len(modules)} of {total}: {subject}" if total else f"compiled {subject}")
-        elif line.startswith("Build of target"):
+                total = total or (is_first and count_modules(configuration))
+                # A debug build names a module when it starts on it, and a release build when it is done.
+                verb = "compiled" if configuration == "release" else "compiling"
+                say(f"{verb} module {len(modules)} of {total}: {subject}" if total else f"{verb} {subject}")
+        elif line.startswith(("Build of target", "Build of product")):
             say("done")
         elif not line.startswith("Building for ") and not HARMLESS.match(line):
             print(line, end="", flush=True)
@@ -66,6 +68,6 @@ def report(lines, programs):
 if __name__ == "__main__":
     sys.stdin.reconfigure(errors="replace")
     try:
-        report(sys.stdin, sys.argv[1:])
+        report(sys.stdin, sys.argv[1], sys.argv[2:])
     except KeyboardInterrupt:
         sys.exit(130)

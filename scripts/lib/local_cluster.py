@@ -64,11 +64,13 @@ def free_ports(count):
     """Ports that nobody uses now; held open together so that they differ.
 
     They are below those that Linux gives to outgoing connections: one of these could take a stopped node's port for good.
+    KV_PORTS=FROM-TO narrows the choice, so that tests can run side by side.
     """
+    lowest, end = map(int, os.environ.get("KV_PORTS", "20000-32000").split("-"))
     with contextlib.ExitStack() as held:
         ports = []
         while len(ports) < count:
-            port = random.randrange(20000, 32000)
+            port = random.randrange(lowest, end)
             one = held.enter_context(socket.socket())
             try:
                 one.bind(("127.0.0.1", port))

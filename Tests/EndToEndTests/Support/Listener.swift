@@ -53,13 +53,19 @@ final class TakenPort {
 
     deinit { close(descriptor) }
 
-    /// Ports that were free a moment ago and differ from each other.
+    /// The ports of this process, which scripts/test sets as KV_PORTS=FROM-TO.
     ///
     /// They are below those that Linux gives to outgoing connections: one of these could take a stopped node's port for good.
+    private static let choice: Range<Int> = {
+        let ends = ProcessInfo.processInfo.environment["KV_PORTS"]?.split(separator: "-").compactMap { Int($0) } ?? []
+        return ends.count == 2 ? ends[0]..<ends[1] : 20_000..<32_000
+    }()
+
+    /// Ports that were free a moment ago and differ from each other.
     static func free(_ count: Int) throws -> [Int] {
         var taken: [TakenPort] = []
         for _ in 0..<(100 + count) where taken.count < count {
-            if let port = try? TakenPort(Int.random(in: 20_000..<32_000)) { taken.append(port) }
+            if let port = try? TakenPort(Int.random(in: choice)) { taken.append(port) }
         }
         try #require(taken.count == count, "too few free ports")
         return withExtendedLifetime(taken) { taken.map(\.port) }

@@ -1,10 +1,11 @@
 import Foundation
 import KVClient
+import KVTestSets
 import Testing
 
 extension TestCluster {
     /// The settings of the layouts: placement on, and in long runs also every group on every node.
-    static let layouts = LongRuns.cases("placement.replicas=auto", "placement.replicas=all")
+    static let layouts = TestSet.long.cases("placement.replicas=auto", "placement.replicas=all")
 
     /// Waits until the placement driver is at rest and `condition` holds, and returns that placement.
     @discardableResult

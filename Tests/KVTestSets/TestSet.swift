@@ -1,0 +1,34 @@
+import Foundation
+package import Testing
+
+/// The sets of tests, each of which contains the sets before it.
+package enum TestSet: Comparable, Sendable {
+    /// `make test`: the unit tests, a short simulation of each kind, and an end-to-end test of each feature.
+    case quick
+    /// `make test ALL=1` and CI.
+    case thorough
+    /// `make test LONG=1`, which adds the tests that take about a minute or more.
+    case long
+
+    package static let chosen: TestSet =
+        switch ProcessInfo.processInfo.environment["KV_TEST_SET"] {
+        case "quick": .quick
+        case "long": .long
+        default: .thorough
+        }
+
+    /// All of these cases if this set runs, and otherwise the first.
+    package func cases<Case>(_ cases: Case...) -> [Case] { Self.chosen >= self ? cases : Array(cases.prefix(1)) }
+}
+
+extension Trait where Self == ConditionTrait {
+    /// Leaves a test to `make test ALL=1`.
+    package static var thorough: Self {
+        .enabled(if: TestSet.chosen >= .thorough, "thorough tests, which `make test ALL=1` runs")
+    }
+
+    /// Leaves a test to `make test LONG=1`.
+    package static var long: Self {
+        .enabled(if: TestSet.chosen >= .long, "the longest tests, which `make test LONG=1` runs")
+    }
+}

@@ -1,0 +1,63 @@
+"""Divide the tests into parts, each run by one process, and decide which parts may run at the same time."""
+
+import collections
+import dataclasses
+import os
+
+END_TO_END = "EndToEndTests"
+# These tests compute for minutes. They would take all threads from tests that wait for sockets in the same process.
+COMPUTING = {
+    "CrashTests", "FuzzTests", "KVBenchTests", "KVCollectionsTests", "KVPlacementTests", "KVRaftTests",
+    "KVReplicationTests", "KVScriptTests", "KVStandaloneTests", "KVStorageTests", "SimulationTests",
+}
+# A seed repeats a run only if dictionaries always have the same order.
+REPEATABLE = {"SWIFT_DETERMINISTIC_HASHING": "1"}
+# More tests at a time would run out of threads.
+NARROW = {"SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH": "16"}
+
+
+@dataclasses.dataclass(frozen=True)
+class Part:
+    """Tests that one process runs."""
+
+    kind: str
+    name: str
+    tests: list[str]
+    environment: dict[str, str] = dataclasses.field(default_factory=dict)
+    # Whether it gets only the processor time that the other parts leave free.
+    is_background: bool = False
+
+
+@dataclasses.dataclass(frozen=True)
+class Lane:
+    """Parts of which `width` run at a time."""
+
+    parts: list[Part]
+    width: int = 1
+
+
+def default_clusters() -> int:
+    """End-to-end tests mostly wait, so a processor can serve two of them."""
+    return min(8, 2 * len(os.sched_getaffinity(0)))
+
+
+def module_of(test: str) -> str:
+    return test.partition(".")[0]
+
+
+def stages(tests: list[str], clusters: int) -> list[list[Lane]]:
+    """The lanes of each stage run side by side, and the stages run one after another."""
+    units: list[str] = []
+    computing: list[str] = []
+    suites: dict[str, list[str]] = collections.defaultdict(list)
+    for test in tests:
+        if module_of(test) == END_TO_END:
+            suites[test.split("/")[1].strip("`")].append(test)
+        else:
+            (computing if module_of(test) in COMPUTING else units).append(test)
+    # The largest suites start first, so that none runs alone at the end.
+    end_to_end = [Part("end to end", name, suites[name]) for name in sorted(suites, key=lambda one: -len(suites[one]))]
+    unit_parts = [Part("unit", "protocols, nodes and tools", units, NARROW)] if units else []
+    computing_parts = [Part("simulation", "storage, Raft and whole clusters", computing, REPEATABLE, True)]
+    # Unit tests take any free port, and so would take those of a node that an end-to-end test has stopped.
+    return [[Lane(unit_parts)], [Lane(end_to_end, clusters), Lane(computing_parts if computing else [])]]
