@@ -444,11 +444,8 @@ let computing: Set<String> = [
     "KVRedisFormat",
 ]
 
-/// File by file, the optimizer would specialize the same generic code again in each file, and inline less.
-let wholeModule = ["-whole-module-optimization", "-disable-batch-mode", "-num-threads", "2"]
-
 /// These modules are on no hot path, so they are optimized for size.
-let small: Set<String> = ["kvctl", "KVBackup", "KVConfiguration"]
+let small: Set<String> = ["kvctl", "KVBackup"]
 
 /// Release builds may inline and specialize all code of these modules in the modules that import them.
 ///
@@ -468,7 +465,7 @@ func swiftSettings(of module: Module) -> [SwiftSetting] {
     settings.append(.unsafeFlags([inlining], .when(configuration: .release)))
     if fuzzes { settings.append(.unsafeFlags(["-sanitize=fuzzer,address"])) }
     if computing.contains(module.name) {
-        settings.append(.unsafeFlags(["-O", "-assert-config", "Debug"] + wholeModule, .when(configuration: .debug)))
+        settings.append(.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug)))
     }
     if module.kind == .test, let path = Context.environment["KV_INDEX_STORE"] {
         settings.append(.unsafeFlags(["-index-store-path", path, "-index-ignore-system-modules"]))

@@ -16,12 +16,9 @@ package enum Digest {
     }
 
     /// HMAC-SHA-256, as in RFC 2104.
-    ///
-    /// libcrypto offers it only through the functions that CDigest avoids.
     package static func hmac(_ message: [UInt8], key: [UInt8]) -> [UInt8] {
-        let blockBytes = Int(KV_SHA256_BLOCK_BYTES)
-        let short = key.count > blockBytes ? sha256(key) : key
-        let block = short + [UInt8](repeating: 0, count: blockBytes - short.count)
-        return sha256(block.map { $0 ^ 0x5c } + sha256(block.map { $0 ^ 0x36 } + message))
+        var digest = [UInt8](repeating: 0, count: Int(KV_SHA256_BYTES))
+        kv_hmac_sha256(key, key.count, message, message.count, &digest)
+        return digest
     }
 }

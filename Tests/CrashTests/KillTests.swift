@@ -14,7 +14,10 @@ struct KillTests {
             ? beside : root.appending(path: ".build/debug/kvcrash").path
     }()
 
-    static let canRun = FileManager.default.isExecutableFile(atPath: program)
+    static let needsProgram = ConditionTrait.enabled(
+        if: FileManager.default.isExecutableFile(atPath: program),
+        "kvcrash is not built; `make test` builds it"
+    )
 
     private func kill(_ mode: String, rounds: Int) throws -> (code: Int32, output: String) {
         let process = Process()
@@ -29,14 +32,14 @@ struct KillTests {
         return (process.terminationStatus, output)
     }
 
-    @Test(.enabled(if: canRun), arguments: ["synced", "written", "queued", "external"])
+    @Test(needsProgram, arguments: ["synced", "written", "queued", "external"])
     func `a killed process loses nothing that it acknowledged`(_ mode: String) throws {
         let result = try kill(mode, rounds: 12)
         #expect(result.code == 0, "\(result.output)")
         #expect(result.output.contains("nothing lost"))
     }
 
-    @Test(.enabled(if: canRun)) func `acknowledgements that come too early are noticed`() throws {
+    @Test(needsProgram) func `acknowledgements that come too early are noticed`() throws {
         let result = try kill("lying", rounds: 60)
         #expect(result.code == 1, "\(result.output)")
         #expect(result.output.contains("was acknowledged"))

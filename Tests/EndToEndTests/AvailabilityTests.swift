@@ -1,10 +1,11 @@
 import Foundation
+import KVTestSets
 import Testing
 
 extension EndToEnd {
     @Suite struct `availability` {
-        @Test func `of five nodes that die one by one a majority serves everything, and fewer only stale reads`() throws
-        {
+        @Test(.thorough)
+        func `of five nodes that die one by one a majority serves everything, and fewer only stale reads`() throws {
             try TestCluster.run(nodes: 5) { cluster in
                 #expect(try cluster.askUntilServed(1, ["SET", "key", "0"]) == .ok)
                 try cluster.waitCaughtUp()

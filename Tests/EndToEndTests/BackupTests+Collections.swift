@@ -1,9 +1,10 @@
 import Foundation
 import KVHistoryClient
+import KVTestSets
 import Testing
 
 extension EndToEnd.`backups of a cluster` {
-    @Test(.enabled(if: Programs.toolsExist, "sstdump and walreplay are not built; `make test` builds them"))
+    @Test(.thorough, .enabled(if: Programs.toolsExist, "sstdump and walreplay are not built; `make test` builds them"))
     func `collections survive a restore to the end of the log, and a replay that is exported and imported`() throws {
         let folder = try TemporaryFolder()
         defer { folder.remove() }

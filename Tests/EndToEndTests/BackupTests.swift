@@ -1,9 +1,11 @@
 import Foundation
+import KVTestSets
 import Testing
 
 extension EndToEnd {
     @Suite struct `backups of a cluster` {
-        @Test func `a cluster is saved and restored under a new identity, as it was saved and to a later point`()
+        @Test(.thorough)
+        func `a cluster is saved and restored under a new identity, as it was saved and to a later point`()
             throws
         {
             let repository = try TemporaryFolder()
@@ -70,7 +72,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a damaged or unfinished backup and a directory in use are refused`() throws {
+        @Test(.thorough) func `a damaged or unfinished backup and a directory in use are refused`() throws {
             let repository = try TemporaryFolder()
             defer { repository.remove() }
             try TestCluster.run(nodes: 1) { cluster in

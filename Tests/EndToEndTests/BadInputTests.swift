@@ -1,4 +1,5 @@
 import Foundation
+import KVTestSets
 import Testing
 
 extension EndToEnd {
@@ -30,7 +31,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `half a request and a close does nothing`() throws {
+        @Test(.thorough) func `half a request and a close does nothing`() throws {
             try TestCluster.run(nodes: 1) { cluster in
                 let port = cluster.nodes[0].resp
                 let request = Array("*3\r\n$3\r\nSET\r\n$4\r\nhalf\r\n$5\r\nvalue\r\n".utf8)
@@ -41,7 +42,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `commands of other types and unknown ones have a clear error`() throws {
+        @Test(.thorough) func `commands of other types and unknown ones have a clear error`() throws {
             try TestCluster.run(nodes: 1) { cluster in
                 let connection = try RESPConnection(port: cluster.nodes[0].resp)
                 let commands = [
@@ -92,7 +93,9 @@ extension EndToEnd {
             }
         }
 
-        @Test func `what is too long together is refused at once on every node, and all others go on`() throws {
+        @Test(.thorough) func `what is too long together is refused at once on every node, and all others go on`()
+            throws
+        {
             try TestCluster.run(nodes: 3) { cluster in
                 func words(_ command: String, _ count: Int, _ value: [UInt8]?) -> [[UInt8]] {
                     [Array(command.utf8)]
@@ -123,7 +126,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a key over the limit is refused on every edge`() throws {
+        @Test(.thorough) func `a key over the limit is refused on every edge`() throws {
             try TestCluster.run(nodes: 1) { cluster in
                 let key = String(repeating: "k", count: 4 * 1024 + 1)
                 guard case .error = try RESPConnection(port: cluster.nodes[0].resp).ask("SET", key, "v") else {
@@ -165,7 +168,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a length that does not fit the body changes nothing but its own request`() throws {
+        @Test(.thorough) func `a length that does not fit the body changes nothing but its own request`() throws {
             try TestCluster.run(nodes: 1) { cluster in
                 let port = cluster.nodes[0].http
                 func answer(to text: String) throws -> String {
@@ -197,7 +200,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a peer that sends garbage is dropped and the cluster serves on`() throws {
+        @Test(.thorough) func `a peer that sends garbage is dropped and the cluster serves on`() throws {
             try TestCluster.run(nodes: 3) { cluster in
                 let garbage: [[UInt8]] = [
                     [], [UInt8](repeating: 0, count: 64), [UInt8](repeating: 255, count: 4_096),

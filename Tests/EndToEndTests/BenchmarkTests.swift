@@ -1,4 +1,5 @@
 import Foundation
+import KVTestSets
 import Testing
 
 extension EndToEnd {
@@ -20,7 +21,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `measures a killed leader and finds nothing lost`() throws {
+        @Test(.thorough) func `measures a killed leader and finds nothing lost`() throws {
             try TestCluster.run { cluster in
                 let endpoints = cluster.nodes.map { "127.0.0.1:\($0.resp)" }.joined(separator: ",")
                 let script = "KVNODE='\(Programs.kvnode)' '\(Programs.cluster)'"

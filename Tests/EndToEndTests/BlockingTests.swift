@@ -1,5 +1,6 @@
 import Foundation
 import KVHistoryClient
+import KVTestSets
 import Testing
 
 extension EndToEnd {
@@ -65,7 +66,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `keys of one group work together, and a refusal names those that are apart`() throws {
+        @Test(.thorough) func `keys of one group work together, and a refusal names those that are apart`() throws {
             try TestCluster.run(nodes: 1, settings: ["cluster.shards=4", "placement.replicas=all"]) { cluster in
                 // The keys b, c, d and a are in the shards 0 to 3.
                 let client = try RESPConnection(port: cluster.node(1).resp, within: 30)

@@ -1,10 +1,11 @@
 import Foundation
+import KVTestSets
 import Testing
 
 extension EndToEnd {
     /// The programs that read the change stream: kvctl and the examples.
     @Suite struct `consumers of changes` {
-        @Test func `a follower keeps two clusters alike through a flush, its own death and a gap`() throws {
+        @Test(.thorough) func `a follower keeps two clusters alike through a flush, its own death and a gap`() throws {
             try withTwoClusters { from, to, source, target in
                 let words = ["import", "--from", "kv://127.0.0.1:\(try from.node(1).http)", "--follow", "--resume"]
                 func follow(_ body: (BackgroundProgram) throws -> Void) throws {
@@ -64,7 +65,7 @@ extension EndToEnd {
             }
         }
 
-        @Test(.enabled(if: Programs.installed("openssl") != nil && Programs.installed("curl") != nil))
+        @Test(.thorough, .needs("openssl", "curl"))
         func `a secured source has its own login and certificates`() throws {
             try SecureCluster.run { from in
                 try from.kvctl(["put", "secret", "v"]).successfulText()
@@ -80,7 +81,7 @@ extension EndToEnd {
             }
         }
 
-        @Test(.enabled(if: ForeignClients.systemPython != nil))
+        @Test(.thorough, .needs("python3"))
         func `the examples work together while programs freeze and die, and a node is killed`() throws {
             try TestCluster.run { cluster in
                 try cluster.kvctl("changes", "keep", "--timeout", "30s").successfulText()

@@ -1,5 +1,6 @@
 import Foundation
 import KVHistoryClient
+import KVTestSets
 import Testing
 
 extension EndToEnd {
@@ -86,7 +87,8 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a consumer that never reads holds up neither writes, nor other consumers, nor a shutdown`() throws {
+        @Test(.thorough)
+        func `a consumer that never reads holds up neither writes, nor other consumers, nor a shutdown`() throws {
             try TestCluster.run(nodes: 1) { cluster in
                 let node = try cluster.node(1)
                 try retain("PUT", at: node)
@@ -112,7 +114,7 @@ extension EndToEnd {
             }
         }
 
-        @Test(.enabled(if: ["openssl", "curl", "redis-cli"].allSatisfy { Programs.installed($0) != nil }))
+        @Test(.thorough, .needs("openssl", "curl", "redis-cli"))
         func `a user hears only of the keys that it may read`() throws {
             try SecureCluster.run { cluster in
                 let (name, password) = try cluster.administrator

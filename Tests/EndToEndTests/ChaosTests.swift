@@ -19,7 +19,7 @@ extension EndToEnd {
             )
         }
 
-        @Test func `chaos on real processes leaves a linearizable history and equal replicas`() throws {
+        @Test(.thorough) func `chaos on real processes leaves a linearizable history and equal replicas`() throws {
             let run = try script(
                 "chaos",
                 ["--minutes", "0.35", "--seed", "11", "--only", "kill,halt,cut,cut-one-way,restart,join-and-leave"],
@@ -29,7 +29,7 @@ extension EndToEnd {
             #expect(run.text.contains("verdict: linearizable"), "\(run.everything)")
         }
 
-        @Test func `chaos while groups move between six nodes loses no key and no event`() throws {
+        @Test(.thorough) func `chaos while groups move between six nodes loses no key and no event`() throws {
             let faults = ["--watch", "--seed", "11", "--only", "move,drain,kill,cut,join-and-leave"]
             let run = try script("chaos", ["--nodes", "6", "--placement", "--minutes", "0.35"] + faults, within: 300)
             #expect(try run.successfulText().contains("verdict: linearizable"), "\(run.everything)")

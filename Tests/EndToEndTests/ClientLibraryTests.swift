@@ -1,4 +1,5 @@
 import Foundation
+import KVTestSets
 import Testing
 
 extension EndToEnd {
@@ -22,7 +23,7 @@ extension EndToEnd {
             }
         }
 
-        @Test(.enabled(if: Programs.installed("openssl") != nil && Programs.installed("curl") != nil))
+        @Test(.thorough, .needs("openssl", "curl"))
         func `has an example that says the same to a closed cluster`() throws {
             try SecureCluster.run { cluster in
                 let (resp, http) = (cluster.nodes.map(\.resp), cluster.nodes.map(\.http))
@@ -33,7 +34,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `has a reference without a dead link`() throws {
+        @Test(.thorough) func `has a reference without a dead link`() throws {
             let folder = try TemporaryFolder()
             defer { folder.remove() }
             let made = try Command.run(

@@ -1,4 +1,5 @@
 import Foundation
+import KVTestSets
 import Testing
 
 extension EndToEnd {
@@ -59,7 +60,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a key with slashes, spaces and bytes that are no text is one key`() throws {
+        @Test(.thorough) func `a key with slashes, spaces and bytes that are no text is one key`() throws {
             try TestCluster.run { cluster in
                 let body = Array("slash".utf8)
                 let put = try HTTPExchange.send("PUT", "/v1/kv/a%2Fb%20%FF%00c", port: cluster.node(1).http, body: body)
@@ -82,7 +83,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a graceful stop ends every node and a start goes on with the data`() throws {
+        @Test(.thorough) func `a graceful stop ends every node and a start goes on with the data`() throws {
             try TestCluster.run { cluster in
                 try Self.write(cluster, "kept")
                 // Stops with 0 only where every node ended by itself in time.
@@ -114,7 +115,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `without a majority nothing is answered wrongly, and service returns with it`() throws {
+        @Test(.thorough) func `without a majority nothing is answered wrongly, and service returns with it`() throws {
             try TestCluster.run { cluster in
                 try Self.write(cluster, "first")
                 try cluster.script("kill", "1")

@@ -1,5 +1,6 @@
 import Foundation
 import KVClient
+import KVTestSets
 import Testing
 
 private func bytes(_ texts: String...) -> [[UInt8]] { texts.map { Array($0.utf8) } }
@@ -108,7 +109,7 @@ extension EndToEnd {
             #expect(try await set.count() == 1)
         }
 
-        @Test func `kvctl shows collections, and an import restores their export`() throws {
+        @Test(.thorough) func `kvctl shows collections, and an import restores their export`() throws {
             try TestCluster.run(nodes: 1) { cluster in
                 let later: UInt64 = 4_000_000_000_000
                 try withClient(cluster) { client in

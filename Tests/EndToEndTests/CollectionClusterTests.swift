@@ -1,10 +1,11 @@
 import Foundation
 import KVHistoryClient
+import KVTestSets
 import Testing
 
 extension EndToEnd {
     @Suite struct `collections in a cluster` {
-        @Test func `a long reply arrives whole at every node, and the list survives its leader`() throws {
+        @Test(.thorough) func `a long reply arrives whole at every node, and the list survives its leader`() throws {
             try TestCluster.run { cluster in
                 // The reply has six parts.
                 let elements = (0..<600).map { Array("\($0)".utf8) + [UInt8](repeating: 0x78, count: 10_000) }

@@ -1,4 +1,5 @@
 import Foundation
+import KVTestSets
 import Testing
 
 @testable import KVPeer
@@ -30,11 +31,11 @@ extension EndToEnd {
             }
         }
 
-        @Test func `with a bit turned over is refused, and nothing is lost`() throws {
+        @Test(.thorough) func `with a bit turned over is refused, and nothing is lost`() throws {
             try Self.survive(.flippedBit(every: 6))
         }
 
-        @Test func `with damaged entries under a right frame is not logged, and nothing is lost`() throws {
+        @Test(.thorough) func `with damaged entries under a right frame is not logged, and nothing is lost`() throws {
             try Self.survive(.damagedEntry(every: 4))
         }
 

@@ -1,4 +1,5 @@
 import Foundation
+import KVTestSets
 import Synchronization
 import Testing
 
@@ -81,7 +82,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `is survived when the data alone fills it, and by a kill meanwhile`() throws {
+        @Test(.thorough) func `is survived when the data alone fills it, and by a kill meanwhile`() throws {
             try TestCluster.run(nodes: 1, settings: Self.settings, diskBytes: Self.diskBytes) { cluster in
                 let node = cluster.nodes[0]
                 var acknowledged = Acknowledged()
@@ -97,7 +98,8 @@ extension EndToEnd {
             }
         }
 
-        @Test func `that many writers fill takes writes again when it grows, without a restart, and lost nothing`()
+        @Test(.thorough)
+        func `that many writers fill takes writes again when it grows, without a restart, and lost nothing`()
             throws
         {
             try TestCluster.run(nodes: 1, settings: Self.settings, diskBytes: Self.diskBytes) { cluster in
@@ -133,7 +135,9 @@ extension EndToEnd {
             }
         }
 
-        @Test func `of one follower leaves the cluster writing, and it catches up once there is room`() throws {
+        @Test(.thorough) func `of one follower leaves the cluster writing, and it catches up once there is room`()
+            throws
+        {
             try TestCluster.run(settings: Self.settings, diskBytes: Self.diskBytes) { cluster in
                 let leader = try #require(try cluster.leader())
                 let follower = try #require(cluster.nodes.first { $0.id != leader })
@@ -153,7 +157,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `of the leader has another take over, which goes on writing`() throws {
+        @Test(.thorough) func `of the leader has another take over, which goes on writing`() throws {
             try TestCluster.run(settings: Self.settings, diskBytes: Self.diskBytes) { cluster in
                 let leader = try #require(try cluster.leader())
                 let other = try #require(cluster.nodes.first { $0.id != leader })
@@ -180,7 +184,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `of most nodes refuses writes by name through every node, and loses nothing`() throws {
+        @Test(.thorough) func `of most nodes refuses writes by name through every node, and loses nothing`() throws {
             try TestCluster.run(settings: Self.settings, diskBytes: Self.diskBytes) { cluster in
                 var acknowledged = Acknowledged()
                 let ballasts = try cluster.nodes.prefix(2).map { try SmallDisk.fill($0.data) }
@@ -196,7 +200,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `takes deletes, which make the room for writes`() throws {
+        @Test(.thorough) func `takes deletes, which make the room for writes`() throws {
             try TestCluster.run(settings: Self.settings, diskBytes: Self.diskBytes) { cluster in
                 var acknowledged = Acknowledged()
                 let node = cluster.nodes[0]

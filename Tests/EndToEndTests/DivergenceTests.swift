@@ -4,7 +4,7 @@ import Testing
 
 extension EndToEnd {
     @Suite struct `hosts with another history` {
-        @Test(arguments: TestSet.long.cases([2, 3], [3]))
+        @Test(.thorough, arguments: TestSet.long.cases([2, 3], [3]))
         func `members that are restored again with the same plan are refused`(again: [Int]) throws {
             try TestCluster.run { cluster in
                 let (repository, plan) = (cluster.folder.file("backups").path, cluster.folder.file("plan.yaml"))
@@ -53,7 +53,8 @@ extension EndToEnd {
             }
         }
 
-        @Test func `old hosts take no writes after meeting the recovered cluster, until the operator chooses them`()
+        @Test(.thorough)
+        func `old hosts take no writes after meeting the recovered cluster, until the operator chooses them`()
             throws
         {
             try TestCluster.run { cluster in
@@ -80,7 +81,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a copy that is recovered for practice does not stop the cluster`() throws {
+        @Test(.thorough) func `a copy that is recovered for practice does not stop the cluster`() throws {
             try TestCluster.run { cluster in
                 let (node, copy) = (try cluster.node(1), cluster.folder.file("copy").path)
                 try cluster.script("kill", "1")

@@ -1,9 +1,11 @@
 import Foundation
+import KVTestSets
 import Testing
 
 extension EndToEnd {
     @Suite struct `frameworks written for Redis` {
         @Test(
+            .thorough,
             .enabled(
                 if: ForeignClients.hasJobQueues,
                 "no .build/python with Celery and RQ; scripts/python-environment makes it"

@@ -1,9 +1,10 @@
 import Foundation
+import KVTestSets
 import Testing
 
 extension EndToEnd {
     /// Imports from a real redis-server, compared key by key.
-    @Suite(.enabled(if: ForeignClients.redisServer != nil, "redis-server is not installed"))
+    @Suite(.needs("redis-server"))
     struct `moving in from redis` {
         @Test func `a saved file is imported, and payloads pass in both directions`() throws {
             try Source.run { redis, cluster, target in
@@ -40,7 +41,7 @@ extension EndToEnd {
             }
         }
 
-        @Test(arguments: ["yes", "no"])
+        @Test(.thorough, arguments: ["yes", "no"])
         func `a server is followed under load until the operator stops`(isDiskless: String) throws {
             try Source.run { redis, cluster, target in
                 try redis.client.fill()
@@ -63,7 +64,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `changes that cannot be carried over are reported`() throws {
+        @Test(.thorough) func `changes that cannot be carried over are reported`() throws {
             try Source.run { redis, cluster, target in
                 try redis.client.run("SET a 1", "SET \(String(repeating: "k", count: 5_000)) 1")
                 let once = try cluster.kvctl("import", "--from", redis.address)

@@ -9,7 +9,10 @@ extension EndToEnd {
             Programs.root.appending(path: "scripts/lib/\(name)").path
         }
 
-        @Test(.enabled(if: ForeignClients.hasGRPC, "no .build/python with grpcio; scripts/python-environment makes it"))
+        @Test(
+            .thorough,
+            .enabled(if: ForeignClients.hasGRPC, "no .build/python with grpcio; scripts/python-environment makes it")
+        )
         func `Python's grpcio gets what its transcript says`() throws {
             let python = try #require(ForeignClients.python)
             try TestCluster.run { cluster in
@@ -40,6 +43,7 @@ extension EndToEnd {
         }
 
         @Test(
+            .thorough,
             .enabled(
                 if: ForeignClients.hasGRPC && Programs.installed("openssl") != nil && Programs.installed("curl") != nil,
                 "no .build/python with grpcio, openssl or curl"
@@ -77,7 +81,7 @@ extension EndToEnd {
             }
         }
 
-        @Test(.enabled(if: ForeignClients.systemPython != nil, "python3 is not installed"))
+        @Test(.thorough, .needs("python3"))
         func `a node withstands what nobody should send`() throws {
             let python = try #require(ForeignClients.systemPython)
             let settings = [

@@ -1,6 +1,7 @@
 import Foundation
 import KVHistoryClient
 import KVLinearizability
+import KVTestSets
 import Testing
 
 extension EndToEnd {
@@ -50,7 +51,7 @@ extension EndToEnd {
             return shared.recorder
         }
 
-        @Test func `a history recorded while nodes are killed is linearizable`() throws {
+        @Test(.thorough) func `a history recorded while nodes are killed is linearizable`() throws {
             try TestCluster.run { cluster in
                 let recorder = try Self.withClients(cluster) { recorder in
                     for round in 0..<3 {
@@ -80,7 +81,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a history recorded while the leader is halted and wakes up is linearizable`() throws {
+        @Test(.thorough) func `a history recorded while the leader is halted and wakes up is linearizable`() throws {
             try TestCluster.run { cluster in
                 let recorder = try Self.withClients(cluster) { recorder in
                     for _ in 0..<2 {

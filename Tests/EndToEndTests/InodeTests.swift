@@ -1,4 +1,5 @@
 import Foundation
+import KVTestSets
 import Testing
 
 extension EndToEnd {
@@ -6,7 +7,7 @@ extension EndToEnd {
     struct `a disk without inodes` {
         private typealias FullDisk = `a full disk`
 
-        @Test(arguments: [false, true])
+        @Test(.thorough, arguments: [false, true])
         func `says so, and takes writes again each time that 50 files are freed`(_ restarts: Bool) throws {
             try TestCluster.run(nodes: 1, settings: FullDisk.settings, diskBytes: 256 << 20) { cluster in
                 let node = cluster.nodes[0]
@@ -27,7 +28,7 @@ extension EndToEnd {
             }
         }
 
-        @Test(arguments: [false, true])
+        @Test(.thorough, arguments: [false, true])
         func `takes writes again each time that the keys are deleted`(_ clears: Bool) throws {
             try TestCluster.run(nodes: 1, settings: FullDisk.settings, diskBytes: 256 << 20) { cluster in
                 let node = cluster.nodes[0]

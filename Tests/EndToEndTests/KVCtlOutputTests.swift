@@ -1,4 +1,5 @@
 import Foundation
+import KVTestSets
 import Testing
 
 extension EndToEnd {
@@ -8,7 +9,7 @@ extension EndToEnd {
     @Suite struct `what kvctl prints` {
         private static let file = Programs.root.appending(path: "Tests/Fixtures/kvctl.txt")
 
-        @Test func `is as the fixture has it, with its exit code`() throws {
+        @Test(.thorough) func `is as the fixture has it, with its exit code`() throws {
             let folder = try TemporaryFolder()
             defer { folder.remove() }
             let nodes = try [1, 2].map { node in
@@ -83,7 +84,7 @@ extension EndToEnd {
             try body(node, ["KVCTL_CONFIG": contexts.path, "HOME": folder.url.path])
         }
 
-        @Test func `names the cluster of a context before it changes it, and only then`() throws {
+        @Test(.thorough) func `names the cluster of a context before it changes it, and only then`() throws {
             try inProduction { node, environment in
                 for (words, port) in [
                     ("put a b", node.resp), ("delete a -o json", node.resp), ("member add 3 kv3:7400", node.http),
@@ -105,7 +106,7 @@ extension EndToEnd {
             }
         }
 
-        @Test(.enabled(if: Programs.installed("script") != nil))
+        @Test(.thorough, .needs("script"))
         func `asks on a terminal before it adds a group, which cannot be undone`() throws {
             let script = try #require(Programs.installed("script"))
             try inProduction { _, environment in
@@ -125,7 +126,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `has every command in docs/kvctl.md, and its output in the fixture`() throws {
+        @Test(.thorough) func `has every command in docs/kvctl.md, and its output in the fixture`() throws {
             let page = try String(contentsOf: Programs.root.appending(path: "docs/kvctl.md"), encoding: .utf8)
             let fixture = try String(contentsOf: Self.file, encoding: .utf8)
             let dump = try Command.run(Programs.kvctl, ["--experimental-dump-help"])
@@ -143,7 +144,7 @@ extension EndToEnd {
             walk(try #require(tool?["command"] as? [String: Any]), "kvctl")
         }
 
-        @Test func `completes in bash, zsh and fish`() throws {
+        @Test(.thorough) func `completes in bash, zsh and fish`() throws {
             for shell in ["bash", "zsh", "fish"] {
                 let script = try Command.run(Programs.kvctl, ["completion", shell])
                 #expect(script.code == 0 && script.text.contains("snapshot"), "\(shell)")

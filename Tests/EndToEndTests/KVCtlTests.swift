@@ -124,7 +124,7 @@ extension EndToEnd {
             }
         }
 
-        @Test(.enabled(if: ForeignClients.systemPython != nil, "python3 is not installed"))
+        @Test(.needs("python3"))
         func `the shell keeps history, completes and edits what is typed on a terminal`() throws {
             let python = try #require(ForeignClients.systemPython)
             try TestCluster.run(nodes: 1) { cluster in

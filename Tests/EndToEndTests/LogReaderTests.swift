@@ -1,9 +1,10 @@
 import Foundation
+import KVTestSets
 import Testing
 
 extension EndToEnd {
     @Suite struct `who reads a node's log` {
-        @Test func `keeps no client waiting by stopping to, and is told how many lines it missed`() throws {
+        @Test(.thorough) func `keeps no client waiting by stopping to, and is told how many lines it missed`() throws {
             try TestCluster.run(nodes: 1) { cluster in
                 let node = cluster.nodes[0]
                 try cluster.script("stop", "1")

@@ -1,4 +1,5 @@
 import Foundation
+import KVTestSets
 import Testing
 
 extension EndToEnd {
@@ -35,7 +36,7 @@ extension EndToEnd {
             return members.filter { $0.role == "voter" && $0.state == "steady" }.map(\.id)
         }
 
-        @Test func `a snapshot at the lowest rate is sent once`() throws {
+        @Test(.thorough) func `a snapshot at the lowest rate is sent once`() throws {
             try TestCluster.run(nodes: 1, settings: ["peer.bulk_bytes_per_second=64KiB"]) { cluster in
                 // Random bytes, which no compression makes smaller.
                 let value = (0..<600_000).map { _ in UInt8.random(in: 0...255) }
@@ -113,7 +114,9 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a host that lost its data and began anew by itself joins once it is told whom to ask`() throws {
+        @Test(.thorough) func `a host that lost its data and began anew by itself joins once it is told whom to ask`()
+            throws
+        {
             try TestCluster.run { cluster in
                 let node = try cluster.node(3)
                 #expect(try cluster.askUntilServed(1, ["SET", "before", "all"]) == .ok)
@@ -154,7 +157,7 @@ extension EndToEnd {
             }
         }
 
-        @Test(arguments: TestCluster.layouts)
+        @Test(.thorough, arguments: TestCluster.layouts)
         func `a killed node is replaced by another host, and one that lost its data by itself`(_ layout: String) throws
         {
             try TestCluster.run(settings: [layout]) { cluster in
@@ -199,8 +202,8 @@ extension EndToEnd {
             }
         }
 
-        @Test func `the leader is stopped gracefully again and again, and no request through the others fails`() throws
-        {
+        @Test(.thorough)
+        func `the leader is stopped gracefully again and again, and no request through the others fails`() throws {
             try TestCluster.run { cluster in
                 let all = [1, 2, 3]
                 let load = Load(ports: try all.map { try cluster.node($0).resp })
@@ -223,7 +226,7 @@ extension EndToEnd {
             }
         }
 
-        @Test(arguments: TestCluster.layouts)
+        @Test(.thorough, arguments: TestCluster.layouts)
         func `a node whose majority is lost for good goes on alone, and the cluster grows again from it`(
             _ layout: String
         ) throws {
@@ -271,7 +274,7 @@ extension EndToEnd {
             }
         }
 
-        @Test(arguments: TestCluster.layouts)
+        @Test(.thorough, arguments: TestCluster.layouts)
         func `what is unknown, comes second or would lose a majority is refused with the numbers`(
             _ layout: String
         ) throws {

@@ -1,4 +1,5 @@
 import Foundation
+import KVTestSets
 import Testing
 
 extension EndToEnd.`the offline tools` {
@@ -68,7 +69,8 @@ extension EndToEnd.`the offline tools` {
         Question(tool: "walreplay", words: "verify S", code: 2, has: "sstdump verify"),
     ]
 
-    @Test func `answer every question about a stopped node with the right code, and change nothing`() throws {
+    @Test(.thorough) func `answer every question about a stopped node with the right code, and change nothing`() throws
+    {
         try TestCluster.run(nodes: 1, settings: Self.settings) { cluster in
             try Self.fill(cluster, keys: 1_500)
             #expect(try RESPConnection(port: cluster.nodes[0].resp).ask("SET", "key-11", "eleven") == .ok)
@@ -99,7 +101,9 @@ extension EndToEnd.`the offline tools` {
         ("longer", { $0 += Data("what does not belong here".utf8) }),
     ]
 
-    @Test func `name a file that is empty, cut, overwritten, exchanged or grown, and end by themselves`() throws {
+    @Test(.thorough) func `name a file that is empty, cut, overwritten, exchanged or grown, and end by themselves`()
+        throws
+    {
         try TestCluster.run(nodes: 1, settings: Self.settings) { cluster in
             try Self.fill(cluster, keys: 1_500)
             try cluster.script("stop")
@@ -138,7 +142,7 @@ extension EndToEnd.`the offline tools` {
         }
     }
 
-    @Test func `name a tablet that is gone, and believe no key of a log that does not read`() throws {
+    @Test(.thorough) func `name a tablet that is gone, and believe no key of a log that does not read`() throws {
         try TestCluster.run(nodes: 1, settings: Self.settings) { cluster in
             try Self.fill(cluster, keys: 3_000)
             try cluster.script("stop")

@@ -1,8 +1,11 @@
 import Foundation
+import KVTestSets
 import Testing
 
 extension EndToEnd.`the offline tools` {
-    @Test func `save all of a tablet whose MANIFEST is damaged midway, and a log under its old numbers`() throws {
+    @Test(.thorough) func `save all of a tablet whose MANIFEST is damaged midway, and a log under its old numbers`()
+        throws
+    {
         let settings = ["storage.memtable_bytes=64KiB", "cluster.shards=2"]
         try TestCluster.run(nodes: 1, settings: settings) { cluster in
             // The first edit names the tables that are there when the node starts; later ones replace them.
@@ -47,7 +50,7 @@ extension EndToEnd.`the offline tools` {
         try FileManager.default.contentsOfDirectory(atPath: log).filter { $0.hasSuffix(".log") }.sorted()
     }
 
-    @Test func `take an expired key that is not swept yet for absent`() throws {
+    @Test(.thorough) func `take an expired key that is not swept yet for absent`() throws {
         // The sweeper takes a shard a second, and this slot's is one of the last.
         try TestCluster.run(nodes: 1, settings: ["cluster.shards=32"]) { cluster in
             let connection = try RESPConnection(port: cluster.nodes[0].resp, within: 30)

@@ -165,7 +165,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `refuse a node whose log lost its end`() throws {
+        @Test(.thorough) func `refuse a node whose log lost its end`() throws {
             let settings = [
                 "log.segment_bytes=1MiB", "log.retain.bytes=16MiB", "storage.memtable_bytes=64KiB", "cluster.shards=2",
             ]

@@ -1,4 +1,5 @@
 import Foundation
+import KVTestSets
 import Synchronization
 import Testing
 
@@ -30,7 +31,8 @@ extension EndToEnd {
             }
         }
 
-        @Test func `with leases on a leader serves reads that ask for it by lease, and its successor sees every write`()
+        @Test(.thorough)
+        func `with leases on a leader serves reads that ask for it by lease, and its successor sees every write`()
             throws
         {
             try TestCluster.run(settings: ["raft.leases=true"]) { cluster in
@@ -113,7 +115,8 @@ extension EndToEnd {
             }
         }
 
-        @Test func `what is more than a leader takes on is refused at once by name, and taken when there is room`()
+        @Test(.thorough)
+        func `what is more than a leader takes on is refused at once by name, and taken when there is room`()
             throws
         {
             // The followers stand still for less time than their leader believes that it has a majority.
@@ -148,7 +151,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a storm of scrapes is answered, and keeps nobody from writing`() throws {
+        @Test(.thorough) func `a storm of scrapes is answered, and keeps nobody from writing`() throws {
             try TestCluster.run(nodes: 1, settings: ["cluster.shards=64"]) { cluster in
                 let node = try cluster.node(1)
                 // What a node says of itself is up to a second old.
@@ -162,7 +165,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `file descriptors that run short raise an alarm, which clears itself`() throws {
+        @Test(.thorough) func `file descriptors that run short raise an alarm, which clears itself`() throws {
             // With half of them open there is room for those who ask.
             try TestCluster.run(nodes: 1, settings: ["alarms.descriptors_percent=50"]) { cluster in
                 let node = try cluster.node(1)
@@ -181,7 +184,7 @@ extension EndToEnd {
             }
         }
 
-        @Test(.enabled(if: SmallDisk.canBeMade, "only the superuser can mount a small disk"))
+        @Test(.thorough, .enabled(if: SmallDisk.canBeMade, "only the superuser can mount a small disk"))
         func `a disk that runs full raises an alarm, which clears itself`() throws {
             try TestCluster.run(
                 nodes: 1,

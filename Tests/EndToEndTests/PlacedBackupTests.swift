@@ -1,11 +1,12 @@
 import Foundation
+import KVTestSets
 import Testing
 
 extension EndToEnd {
     @Suite struct `backups and recovery with groups on some of the nodes` {
         private let settings = ["placement.replicas=3", "cluster.shards=8"]
 
-        @Test func `six nodes are saved, restored onto four, and survive the loss of two`() throws {
+        @Test(.thorough) func `six nodes are saved, restored onto four, and survive the loss of two`() throws {
             let folder = try TemporaryFolder()
             defer { folder.remove() }
             let (repository, backup) = (folder.file("r").path, folder.file("r/two").path)

@@ -1,5 +1,6 @@
 import Foundation
 import KVClient
+import KVTestSets
 import Testing
 
 extension EndToEnd {
@@ -10,7 +11,10 @@ extension EndToEnd {
 
         private func script(_ name: String) -> String { Programs.root.appending(path: "scripts/lib/\(name)").path }
 
-        @Test(.enabled(if: ForeignClients.hasGRPC && Programs.installed("curl") != nil, "no .build/python, or no curl"))
+        @Test(
+            .thorough,
+            .enabled(if: ForeignClients.hasGRPC && Programs.installed("curl") != nil, "no .build/python, or no curl")
+        )
         func `curl, grpcio and redis-py get their usual transcripts from nodes without data`() throws {
             let python = try #require(ForeignClients.python)
             let settings = ["placement.replicas=3", "placement.divide=never"]
@@ -120,6 +124,7 @@ extension EndToEnd {
         }
 
         @Test(
+            .thorough,
             .enabled(
                 if: ![ForeignClients.python, ForeignClients.redisCLI, ForeignClients.redisBenchmark].contains(nil),
                 "no .build/python, redis-cli or redis-benchmark"

@@ -1,4 +1,5 @@
 import Foundation
+import KVTestSets
 import Testing
 
 extension EndToEnd {
@@ -17,7 +18,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `kvctl status tells a missing node by its exit code, and does not hang`() throws {
+        @Test(.thorough) func `kvctl status tells a missing node by its exit code, and does not hang`() throws {
             try TestCluster.run { cluster in
                 try cluster.script("kill", "3")
                 let status = try cluster.kvctl("status")
@@ -54,7 +55,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `what is exported comes back with the times at which it expires`() throws {
+        @Test(.thorough) func `what is exported comes back with the times at which it expires`() throws {
             try TestCluster.run(nodes: 1) { cluster in
                 let folder = try TemporaryFolder()
                 defer { folder.remove() }
@@ -80,7 +81,7 @@ extension EndToEnd {
             }
         }
 
-        @Test(.enabled(if: Programs.installed("redis-cli") != nil, "redis-cli is not installed"))
+        @Test(.needs("redis-cli"))
         func `redis-cli works on any node`() throws {
             let client = try #require(Programs.installed("redis-cli"))
             try TestCluster.run { cluster in
@@ -93,7 +94,7 @@ extension EndToEnd {
             }
         }
 
-        @Test(.enabled(if: Programs.installed("redis-benchmark") != nil, "redis-benchmark is not installed"))
+        @Test(.thorough, .needs("redis-benchmark"))
         func `redis-benchmark runs without an error`() throws {
             let benchmark = try #require(Programs.installed("redis-benchmark"))
             try TestCluster.run { cluster in
@@ -109,7 +110,7 @@ extension EndToEnd {
             }
         }
 
-        @Test(.enabled(if: Programs.installed("curl") != nil, "curl is not installed"))
+        @Test(.needs("curl"))
         func `curl stores a file under a key with a slash and fetches it`() throws {
             let curl = try #require(Programs.installed("curl"))
             try TestCluster.run { cluster in

@@ -1,4 +1,5 @@
 import Foundation
+import KVTestSets
 import Testing
 
 extension EndToEnd {
@@ -20,7 +21,7 @@ extension EndToEnd {
             }
         }
 
-        @Test(.enabled(if: ForeignClients.systemPython != nil, "python3 is not installed"))
+        @Test(.needs("python3"))
         func `a node answers the examples as Redis did`() throws {
             try TestCluster.run { cluster in
                 let python = try #require(ForeignClients.systemPython)
@@ -55,6 +56,7 @@ extension EndToEnd {
         }
 
         @Test(
+            .thorough,
             .enabled(
                 if: ForeignClients.redisServer != nil && ForeignClients.systemPython != nil,
                 "redis-server or python3 is not installed"
@@ -101,7 +103,7 @@ extension EndToEnd {
             for name in names { #expect(page.contains("\n| \(name) | "), "\(name)") }
         }
 
-        @Test(.enabled(if: ForeignClients.redisCLI != nil, "redis-cli is not installed"))
+        @Test(.thorough, .needs("redis-cli"))
         func `redis-cli works, also as a cluster client`() throws {
             let program = try #require(ForeignClients.redisCLI)
             try TestCluster.run(options: ["--cluster-listeners"]) { cluster in
@@ -133,7 +135,7 @@ extension EndToEnd {
             }
         }
 
-        @Test(.enabled(if: ForeignClients.redisBenchmark != nil, "redis-benchmark is not installed"))
+        @Test(.thorough, .needs("redis-benchmark"))
         func `redis-benchmark runs its tests on strings`() throws {
             let program = try #require(ForeignClients.redisBenchmark)
             try TestCluster.run { cluster in
@@ -151,6 +153,7 @@ extension EndToEnd {
         }
 
         @Test(
+            .thorough,
             .enabled(if: ForeignClients.python != nil, "no .build/python; scripts/python-environment makes it")
         )
         func `openapi.json passes a public validator`() throws {
@@ -165,7 +168,7 @@ extension EndToEnd {
             }
         }
 
-        @Test(.enabled(if: Programs.installed("curl") != nil, "curl is not installed"))
+        @Test(.needs("curl"))
         func `curl gets what its transcript says`() throws {
             try TestCluster.run { cluster in
                 let script = Programs.root.appending(path: "scripts/lib/curl_transcript.sh").path
@@ -176,7 +179,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `kvctl gets what its transcript says`() throws {
+        @Test(.thorough) func `kvctl gets what its transcript says`() throws {
             try TestCluster.run { cluster in
                 let command = try Command.run(
                     Programs.root.appending(path: "scripts/lib/kvctl_transcript.sh").path,
@@ -188,7 +191,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a SCAN goes on at another node, unless the one that began it is gone`() throws {
+        @Test(.thorough) func `a SCAN goes on at another node, unless the one that began it is gone`() throws {
             try TestCluster.run { cluster in
                 let clients = try (1...3).map { try RESPConnection(port: cluster.node($0).resp) }
                 let keys = Set((0..<50).map { "key-\($0)" })

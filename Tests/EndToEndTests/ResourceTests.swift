@@ -1,5 +1,6 @@
 import Foundation
 import KVHistoryClient
+import KVTestSets
 import Testing
 
 extension EndToEnd {
@@ -10,7 +11,9 @@ extension EndToEnd {
             return try commands.map { _ in try connection.answer() }
         }
 
-        @Test func `a node keeps to its memory limit with more data than that, and with clients that hoard`() throws {
+        @Test(.thorough) func `a node keeps to its memory limit with more data than that, and with clients that hoard`()
+            throws
+        {
             let limit = 256 << 20
             try TestCluster.run(nodes: 1, settings: ["memory.limit=256MiB"]) { cluster in
                 let node = cluster.nodes[0]

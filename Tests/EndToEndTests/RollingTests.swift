@@ -1,4 +1,5 @@
 import Foundation
+import KVTestSets
 import Testing
 
 extension EndToEnd {
@@ -28,7 +29,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `stops where a node does not come back, and touches nothing where one is down`() throws {
+        @Test(.thorough) func `stops where a node does not come back, and touches nothing where one is down`() throws {
             try TestCluster.run { cluster in
                 let failed = try cluster.roll("test $KV_NODE = 0", ["--only", "2"])
                 #expect(

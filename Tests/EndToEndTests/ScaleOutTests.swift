@@ -1,10 +1,12 @@
 import Foundation
 import KVClient
+import KVTestSets
 import Testing
 
 extension EndToEnd {
     @Suite struct `a cluster that scales out` {
-        @Test func `grows, restarts, repairs a dead host and retires another, and no request fails`() throws {
+        @Test(.thorough) func `grows, restarts, repairs a dead host and retires another, and no request fails`() throws
+        {
             try TestCluster.run(settings: ["cluster.shards=10", "placement.repair_after=5s"]) { cluster in
                 let records = (1_000..<2_000).map { "record-\($0)\tvalue \($0)\n" }.joined()
                 try cluster.kvctl("import", "-", input: Array(records.utf8)).successfulText()

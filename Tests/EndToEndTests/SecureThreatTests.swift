@@ -1,11 +1,14 @@
 import Foundation
+import KVTestSets
 import Testing
 
 extension EndToEnd {
     /// The rows of docs/threat-model.md that need a closed cluster: config/secure, with certificates of scripts/certificates.
-    @Suite(.enabled(if: ["openssl", "curl", "redis-cli"].allSatisfy { Programs.installed($0) != nil }))
+    @Suite(.needs("openssl", "curl", "redis-cli"))
     struct `a closed cluster against its own users and strangers` {
-        @Test func `no way around a user's rights: transactions, listings, batches, sessions, other nodes`() throws {
+        @Test(.thorough) func `no way around a user's rights: transactions, listings, batches, sessions, other nodes`()
+            throws
+        {
             try SecureCluster.run { cluster in
                 let (name, password) = try cluster.administrator
                 for user in ["app", "spy"] {
@@ -104,7 +107,9 @@ extension EndToEnd {
             }
         }
 
-        @Test func `no renegotiation, no old version of TLS, and no certificate of one node for another`() throws {
+        @Test(.thorough) func `no renegotiation, no old version of TLS, and no certificate of one node for another`()
+            throws
+        {
             try SecureCluster.run { cluster in
                 let (name, password) = try cluster.administrator
                 for port in [cluster.nodes[0].resp, cluster.nodes[0].http] {
@@ -137,7 +142,8 @@ extension EndToEnd {
             }
         }
 
-        @Test func `ten thousand TLS handshakes that are never finished hold little and are let go`() throws {
+        @Test(.thorough) func `ten thousand TLS handshakes that are never finished hold little and are let go`() throws
+        {
             try SecureCluster.run { cluster in
                 let (name, password) = try cluster.administrator
                 let node = cluster.nodes[0]
@@ -157,7 +163,10 @@ extension EndToEnd {
             }
         }
 
-        @Test(.enabled(if: ForeignClients.python != nil, "no .build/python; scripts/python-environment makes it"))
+        @Test(
+            .thorough,
+            .enabled(if: ForeignClients.python != nil, "no .build/python; scripts/python-environment makes it")
+        )
         func `redis-py gets over TLS, as a user, what its transcript says`() throws {
             try SecureCluster.run { cluster in
                 let script = Programs.root.appending(path: "scripts/lib/redis_py_transcript.py").path
@@ -172,7 +181,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `curl gets over TLS, as an administrator, what its transcript says`() throws {
+        @Test(.thorough) func `curl gets over TLS, as an administrator, what its transcript says`() throws {
             try SecureCluster.run { cluster in
                 let (name, password) = try cluster.administrator
                 let curlrc = "cacert = \"\(cluster.authority)\"\nuser = \"\(name):\(password)\"\n"
@@ -187,7 +196,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `kvctl gets over TLS, as an administrator, what its transcript says`() throws {
+        @Test(.thorough) func `kvctl gets over TLS, as an administrator, what its transcript says`() throws {
             try SecureCluster.run { cluster in
                 let kvctl = try Command.run(
                     Programs.root.appending(path: "scripts/lib/kvctl_transcript.sh").path,
@@ -199,7 +208,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a probe hands leadership over with the credentials that it is given`() throws {
+        @Test(.thorough) func `a probe hands leadership over with the credentials that it is given`() throws {
             try SecureCluster.run { cluster in
                 let config = ["--config", cluster.folder.file("n1.yaml").path, "--probe", "hand-over"]
                 let wrong = cluster.folder.file("wrong")

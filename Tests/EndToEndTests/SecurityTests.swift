@@ -1,8 +1,9 @@
 import Foundation
+import KVTestSets
 import Testing
 
 extension EndToEnd {
-    @Suite(.enabled(if: ["openssl", "curl", "redis-cli"].allSatisfy { Programs.installed($0) != nil }))
+    @Suite(.needs("openssl", "curl", "redis-cli"))
     struct `a cluster that is closed to others` {
         @Test func `serves its users over TLS, each its own keys, on every node and through every way in`() throws {
             try SecureCluster.run { cluster in
@@ -100,7 +101,9 @@ extension EndToEnd {
             }
         }
 
-        @Test func `lets nobody in through the port for nodes who has no certificate of the authority`() throws {
+        @Test(.thorough) func `lets nobody in through the port for nodes who has no certificate of the authority`()
+            throws
+        {
             try SecureCluster.run { cluster in
                 let peer = "127.0.0.1:\(cluster.nodes[0].peer)"
                 // In the clear: the handshake of nodes is no TLS, and is answered by nothing but the end.
@@ -117,7 +120,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `takes renewed certificates over without a restart, and has a way back in`() throws {
+        @Test(.thorough) func `takes renewed certificates over without a restart, and has a way back in`() throws {
             try SecureCluster.run { cluster in
                 let (name, password) = try cluster.administrator
                 #expect(try cluster.kvctl(["put", "k", "v"]).code == 0)

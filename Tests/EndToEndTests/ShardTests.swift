@@ -1,4 +1,5 @@
 import Foundation
+import KVTestSets
 import Testing
 
 extension EndToEnd {
@@ -18,7 +19,7 @@ extension EndToEnd {
             return Dictionary(grouping: shards, by: \.group).mapValues(\.count)
         }
 
-        @Test(arguments: TestCluster.layouts)
+        @Test(.thorough, arguments: TestCluster.layouts)
         func `groups get their share and give it back under load, and no request fails`(_ layout: String) throws {
             try TestCluster.run(nodes: 3, settings: [layout]) { cluster in
                 let load = Load(ports: try [1, 2, 3].map { try cluster.node($0).resp })

@@ -1,4 +1,5 @@
 import Foundation
+import KVTestSets
 import Testing
 
 extension EndToEnd {
@@ -147,7 +148,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a data directory that a node uses is refused to a second process`() throws {
+        @Test(.thorough) func `a data directory that a node uses is refused to a second process`() throws {
             try TestCluster.run(nodes: 1) { cluster in
                 let node = cluster.nodes[0]
                 let folder = try TemporaryFolder()
@@ -174,7 +175,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a data directory of another node is refused`() throws {
+        @Test(.thorough) func `a data directory of another node is refused`() throws {
             try TestCluster.run(nodes: 3) { cluster in
                 #expect(try RESPConnection(port: cluster.node(1).resp).ask("SET", "k", "v") == .ok)
                 try cluster.script("stop", "1")
@@ -191,7 +192,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a data directory of another cluster is refused`() throws {
+        @Test(.thorough) func `a data directory of another cluster is refused`() throws {
             try TestCluster.run(nodes: 1) { cluster in
                 let node = cluster.nodes[0]
                 #expect(try RESPConnection(port: node.resp).ask("SET", "k", "v") == .ok)
@@ -208,7 +209,9 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a node of another cluster at a member's address is refused by the others, who serve on`() throws {
+        @Test(.thorough) func `a node of another cluster at a member's address is refused by the others, who serve on`()
+            throws
+        {
             try TestCluster.run(nodes: 3) { cluster in
                 #expect(try RESPConnection(port: cluster.node(1).resp).ask("SET", "k", "v") == .ok)
                 try cluster.script("stop", "3")
@@ -232,7 +235,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a wiped node is refused by its cluster, which loses nothing`() throws {
+        @Test(.thorough) func `a wiped node is refused by its cluster, which loses nothing`() throws {
             try TestCluster.run(nodes: 3) { cluster in
                 let connection = try RESPConnection(port: cluster.node(1).resp)
                 for index in 0..<50 {

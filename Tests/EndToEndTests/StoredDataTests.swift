@@ -1,5 +1,6 @@
 import Foundation
 import KVClient
+import KVTestSets
 import Testing
 
 extension EndToEnd {
@@ -11,7 +12,7 @@ extension EndToEnd {
         /// The archive of the last release without placement.
         static let unplaced = archives.filter { $0.lastPathComponent.hasPrefix("9ff628d") }
 
-        @Test(needsArchives, arguments: unplaced, [3, 4])
+        @Test(.thorough, needsArchives, arguments: unplaced, [3, 4])
         func `is converted to placement without sending data`(_ file: URL, nodes count: Int) throws {
             try StoredArchive.unpack(file, nodeCount: 3) { archive in
                 let expected = try Data(contentsOf: archive.folder.file("expected.jsonl"))
@@ -52,7 +53,7 @@ extension EndToEnd {
             }
         }
 
-        @Test(needsArchives, arguments: archives)
+        @Test(.thorough, needsArchives, arguments: archives)
         func `opens with every key, and so does its backup`(_ file: URL) throws {
             try StoredArchive.unpack(file, nodeCount: 3) { archive in
                 let expected = try Data(contentsOf: archive.folder.file("expected.jsonl"))

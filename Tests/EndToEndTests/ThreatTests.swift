@@ -57,7 +57,9 @@ extension EndToEnd {
             }
         }
 
-        @Test func `clients that take all descriptors leave some to the log, and cost no processor time`() throws {
+        @Test(.thorough) func `clients that take all descriptors leave some to the log, and cost no processor time`()
+            throws
+        {
             try TestCluster.run(nodes: 1, settings: ["log.segment_bytes=1MiB"]) { cluster in
                 let node = cluster.nodes[0]
                 let friend = try RESPConnection(port: node.resp, within: 20)
@@ -80,7 +82,8 @@ extension EndToEnd {
             }
         }
 
-        @Test func `one connection more than there may be is told so, and the port for nodes takes few strangers`()
+        @Test(.thorough)
+        func `one connection more than there may be is told so, and the port for nodes takes few strangers`()
             throws
         {
             try TestCluster.run(nodes: 1, settings: Self.quick + ["limits.connections=50"]) { cluster in
@@ -104,7 +107,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a byte now and then does not keep a connection, on any listener`() throws {
+        @Test(.thorough) func `a byte now and then does not keep a connection, on any listener`() throws {
             try TestCluster.run(nodes: 1, settings: Self.quick + ["http.idle_timeout=2s"]) { cluster in
                 let node = cluster.nodes[0]
                 let value = String(repeating: "v", count: 4_000)
@@ -149,7 +152,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `what follows a wish for another protocol is not kept`() throws {
+        @Test(.thorough) func `what follows a wish for another protocol is not kept`() throws {
             try TestCluster.run(nodes: 1, settings: Self.quick) { cluster in
                 let node = cluster.nodes[0]
                 let before = try cluster.reading(1)
@@ -221,7 +224,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `answers that nobody reads fill a bound and no more, and end the connection`() throws {
+        @Test(.thorough) func `answers that nobody reads fill a bound and no more, and end the connection`() throws {
             try TestCluster.run(nodes: 1, settings: Self.quick) { cluster in
                 let node = cluster.nodes[0]
                 let friend = try RESPConnection(port: node.resp, within: 20)

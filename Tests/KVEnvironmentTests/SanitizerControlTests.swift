@@ -35,7 +35,12 @@ struct SanitizerControlTests {
         #expect(counter.value == 40_000)
     }
 
-    @Test(.enabled(if: ProcessInfo.processInfo.environment["KV_SANITIZE_CONTROL"] != nil))
+    @Test(
+        .enabled(
+            if: ProcessInfo.processInfo.environment["KV_SANITIZE_CONTROL"] != nil,
+            "a planted fault, which scripts/sanitize runs"
+        )
+    )
     func `a planted race, which ThreadSanitizer must tell`() {
         let counter = Counter()
         onTwoThreads {

@@ -126,7 +126,12 @@ struct FrozenFormatTests {
     }
 
     /// Makes the fixture; run once, by hand, with `KV_MAKE_FIXTURE=1`, for a new format version in a folder of its own.
-    @Test(.enabled(if: ProcessInfo.processInfo.environment["KV_MAKE_FIXTURE"] != nil))
+    @Test(
+        .enabled(
+            if: ProcessInfo.processInfo.environment["KV_MAKE_FIXTURE"] != nil,
+            "writes a fixture if KV_MAKE_FIXTURE is set"
+        )
+    )
     func `make the fixture`() throws {
         let adjust: (inout TabletOptions) -> Void = {
             $0.journal = JournalOptions(synchronizes: true, segmentBytes: 8 << 10, preparesSegments: false)

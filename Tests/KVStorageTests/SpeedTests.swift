@@ -6,7 +6,13 @@ import Testing
 @testable import KVStorage
 
 /// Figures, not checks: run in release with `KV_MEASURE=1`.
-@Suite(.enabled(if: ProcessInfo.processInfo.environment["KV_MEASURE"] != nil), .serialized)
+@Suite(
+    .enabled(
+        if: ProcessInfo.processInfo.environment["KV_MEASURE"] != nil,
+        "measurements, which run if KV_MEASURE is set"
+    ),
+    .serialized
+)
 struct SpeedTests {
     static func key(_ number: UInt64) -> [UInt8] {
         [1] + withUnsafeBytes(of: number.bigEndian) { Array($0) } + [UInt8](repeating: 48, count: 24)

@@ -1,7 +1,8 @@
 import Foundation
 
-/// How much of a sweep runs: 1 in `make test`; `KV_EFFORT=10 swift test --filter KVStorageTests` runs ten times as much, where there
-/// is so much.
+/// How much of a sweep runs.
+///
+/// `KV_EFFORT=10 make test M=KVStorage` runs up to ten times the usual share.
 package enum Effort {
     package static let factor = max(1, ProcessInfo.processInfo.environment["KV_EFFORT"].flatMap { Int($0) } ?? 1)
 

@@ -1,5 +1,6 @@
 import KVBase
 import KVClusterSimulation
+import KVTestSets
 import Testing
 
 @Suite("Transactions over several slots and blocking commands in simulation")
@@ -12,17 +13,11 @@ struct ApplicationSimulationTests {
         return options
     }
 
-    /// Runs seeds until each kind of event has happened; any change of timing alters the runs, so one seed may not be enough.
-    @Test(arguments: [SimulationOptions.Faults.standard, [.standard, .moves]])
+    @Test(.thorough, arguments: [SimulationOptions.Faults.standard, [.standard, .moves]])
     func `transactions and blocked clients survive faults and shard moves`(faults: SimulationOptions.Faults) throws {
-        var (options, totals) = (Self.options, SimulationTotals())
+        var options = Self.options
         options.faults = faults
-        for seed in 4...30 as ClosedRange<UInt64>
-        where totals.snapshots == 0 || !totals.missingOfApplications(with: faults).isEmpty {
-            totals.add(try SimulationTests.run([seed], options))
-        }
-        #expect(totals.missingOfApplications(with: faults) == [])
-        #expect(totals.snapshots > 0)
+        try Seeds.run(4..<5, options) { $0.snapshots > 0 && $0.missingOfApplications(with: faults).isEmpty }
     }
 
     @Test func `transactions stay whole and no element is lost while the driver divides the only group`() throws {
@@ -41,7 +36,7 @@ struct ApplicationSimulationTests {
         try placed.checkReplicas()
     }
 
-    @Test func `each planted bug breaks its invariant in a seed that passes without the bug`() throws {
+    @Test(.thorough) func `each planted bug breaks its invariant in a seed that passes without the bug`() throws {
         try RecordedBug.checkAll(in: "application-bugs.txt", Self.options)
     }
 }

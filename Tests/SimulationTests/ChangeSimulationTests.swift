@@ -1,4 +1,5 @@
 import KVClusterSimulation
+import KVTestSets
 import Testing
 
 @Suite("The change stream in simulation")
@@ -10,18 +11,16 @@ struct ChangeSimulationTests {
         return options
     }
 
-    @Test(arguments: [SimulationOptions.Faults.standard, [.standard, .moves], [.standard, .placement]])
+    @Test(.thorough, arguments: [SimulationOptions.Faults.standard, [.standard, .moves], [.standard, .placement]])
     func `consumers hear every write and end with the tablets' content`(faults: SimulationOptions.Faults) throws {
-        var (options, totals) = (Self.options, SimulationTotals())
+        var options = Self.options
         options.faults = faults
-        for seed in 1...20 as ClosedRange<UInt64>
-        where totals.runs == 0 || totals.missingOfChanges.contains("acknowledged writes that a consumer had to hear") {
-            totals.add(try SimulationTests.run([seed], options))
+        try Seeds.run(1..<2, options) {
+            !$0.missingOfChanges.contains("acknowledged writes that a consumer had to hear")
         }
-        #expect(!totals.missingOfChanges.contains("acknowledged writes that a consumer had to hear"))
     }
 
-    @Test func `the planted bug breaks its invariant in a seed that passes without the bug`() throws {
+    @Test(.thorough) func `the planted bug breaks its invariant in a seed that passes without the bug`() throws {
         try RecordedBug.checkAll(in: "change-bugs.txt", Self.options)
     }
 }

@@ -1,4 +1,5 @@
 import KVClusterSimulation
+import KVTestSets
 import Testing
 
 @Suite("Collections in simulation")
@@ -11,33 +12,33 @@ struct CollectionSimulationTests {
         return options
     }
 
-    @Test func `collections and programs survive the standard faults`() throws {
-        let totals = try SimulationTests.run(1...8, Self.options)
+    @Test(.thorough) func `collections and programs survive the standard faults`() throws {
+        let totals = try Seeds.run(1...8, Self.options)
         #expect(totals.missingOfCollections == [])
         #expect(totals.ok >= 8 * 500)
         #expect(totals.sessionRetries > 0)
         #expect(totals.snapshots > 0)
     }
 
-    @Test func `collections follow their shards and reach new members`() throws {
+    @Test(.thorough) func `collections follow their shards and reach new members`() throws {
         var options = Self.options
         options.faults.formUnion([.moves, .membership])
-        let totals = try SimulationTests.run(1...4, options)
+        let totals = try Seeds.run(1...4, options)
         #expect(totals.missingOfCollections == [])
         #expect(totals.moves > 0)
         #expect(totals.memberChangesDone > 0)
     }
 
-    @Test func `collections follow their groups between nodes`() throws {
+    @Test(.thorough) func `collections follow their groups between nodes`() throws {
         var options = Self.options
         options.faults.insert(.placement)
-        #expect(try SimulationTests.run(1...2, options).snapshots > 0)
+        #expect(try Seeds.run(1...2, options).snapshots > 0)
     }
 
     @Test func `collections are refused until the last member is upgraded, whichever member that is`() throws {
         var options = Self.options
         options.upgrades = true
-        #expect(try SimulationTests.run(1...3, options).refused > 0)
+        #expect(try Seeds.run(1...3, options).refused > 0)
     }
 
     @Test func `a long reply stays whole while its set is deleted and collected`() throws {
@@ -54,7 +55,7 @@ struct CollectionSimulationTests {
         #expect(try Simulation.run(seed: 3, Self.options).table == Simulation.run(seed: 3, Self.options).table)
     }
 
-    @Test func `each planted bug breaks its invariant in a seed that passes without the bug`() throws {
+    @Test(.thorough) func `each planted bug breaks its invariant in a seed that passes without the bug`() throws {
         try RecordedBug.checkAll(in: "collection-bugs.txt", Self.options)
     }
 }

@@ -1,4 +1,5 @@
 import KVClusterSimulation
+import KVTestSets
 import Testing
 
 @Suite("Groups on several loops in simulation")
@@ -11,14 +12,14 @@ struct LoopSimulationTests {
         return options
     }
 
-    @Test func `histories stay linearizable while shards move between groups`() throws {
-        let totals = try SimulationTests.run(1...6, options(.moves))
+    @Test(.thorough) func `histories stay linearizable while shards move between groups`() throws {
+        let totals = try Seeds.run(1...6, options(.moves))
         #expect(totals.loopJobs > 0 && totals.inlineReads > 0 && totals.moves > 0)
     }
 
-    @Test func `blocked clients and transactions work in placed groups`() throws {
+    @Test(.thorough) func `blocked clients and transactions work in placed groups`() throws {
         var options = options(.placement)
         options.useApplications()
-        #expect(try SimulationTests.run(1...3, options).loopJobs > 0)
+        #expect(try Seeds.run(1...3, options).loopJobs > 0)
     }
 }

@@ -18,7 +18,7 @@ struct RecordedBug {
             let found = ([record.seed] + Array(1...300)).first { record.isShown(by: $0, options) }
             records[index].seed = try #require(found, "\(record.bug.rawValue) went unnoticed in 300 seeds")
         }
-        _ = try SimulationTests.run(Set(records.map(\.seed)).sorted(), options)
+        _ = try Seeds.run(Set(records.map(\.seed)).sorted(), options)
         guard ProcessInfo.processInfo.environment["KV_WRITE_FIXTURES"] != nil else { return }
         try records.map(\.line).joined().write(to: fixture, atomically: true, encoding: .utf8)
     }

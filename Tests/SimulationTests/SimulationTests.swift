@@ -1,6 +1,6 @@
-import Foundation
 import KVBase
 import KVClusterSimulation
+import KVTestSets
 import Testing
 
 /// Seeds that once showed a bug, and what they showed; they are run for ever.
@@ -32,69 +32,45 @@ private let keptNewerDiskSeeds: [(seed: UInt64, what: String)] = [
 
 @Suite("Whole clusters in simulation")
 struct SimulationTests {
-    /// The first of the new seeds: another range each day, the same for everybody on that day, or what KV_SIMULATION_FROM says.
-    private static let firstNew: UInt64 =
-        ProcessInfo.processInfo.environment["KV_SIMULATION_FROM"].flatMap { UInt64($0) }
-        ?? 1_000_000 + UInt64(Date().timeIntervalSince1970 / 86_400) * 1_000
-
     private static var keptOptions: SimulationOptions {
         var options = SimulationOptions()
         options.beAsKept()
         return options
     }
 
-    static func run(_ seeds: some Sequence<UInt64>, _ options: SimulationOptions) throws -> SimulationTotals {
-        var totals = SimulationTotals()
-        for seed in seeds {
-            do {
-                totals.add(try Simulation.run(seed: seed, options))
-            } catch {
-                let again = "scripts/simulate --seeds 1 --from \(seed) \(options.arguments)"
-                Issue.record("seed \(seed): \(error)\nrepeat with: \(again)")
-                throw error
-            }
-        }
-        return totals
-    }
-
     @Test func `kept seeds run without a violation`() throws {
-        _ = try Self.run(keptSeeds.map(\.seed), Self.keptOptions)
+        _ = try Seeds.run(keptSeeds.map(\.seed), Self.keptOptions)
     }
 
-    @Test func `new seeds with every fault run without a violation, and every fault happens`() throws {
-        let totals = try Self.run(Self.firstNew..<(Self.firstNew + 100), SimulationOptions())
-        #expect(totals.missing(of: .standard) == [])
-        #expect(totals.ok >= 100 * 400)
-        #expect(totals.logCuts > 0)
-        #expect(totals.snapshots > 0)
+    @Test(.thorough) func `new seeds with every fault run without a violation, and every fault happens`() throws {
+        let totals = try Seeds.run(Seeds.new(100), SimulationOptions()) {
+            $0.missing(of: .standard).isEmpty && $0.logCuts > 0 && $0.snapshots > 0
+        }
+        #expect(totals.ok >= totals.runs * 400)
     }
 
-    @Test(arguments: [1, 2, 5])
+    @Test(.thorough, arguments: [1, 2, 5])
     func `clusters of other sizes hold the same`(nodes: Int) throws {
         var options = SimulationOptions()
         options.nodes = nodes
-        _ = try Self.run(Self.firstNew..<(Self.firstNew + 6), options)
+        _ = try Seeds.run(Seeds.new(6), options)
     }
 
-    @Test func `a node that lost its data is refused, and no acknowledged write is missing`() throws {
+    @Test(.thorough) func `a node that lost its data is refused, and no acknowledged write is missing`() throws {
         var options = SimulationOptions()
         options.faults.insert(.wipe)
-        let totals = try Self.run(Self.firstNew..<(Self.firstNew + 15), options)
-        #expect(totals.wipes > 0)
+        try Seeds.run(Seeds.new(15), options) { $0.wipes > 0 }
     }
 
-    @Test(arguments: [1, 3, 5])
+    @Test(.thorough, arguments: [1, 3, 5])
     func `members come and go, wiped ones too, and leadership is handed over`(nodes: Int) throws {
         var options = SimulationOptions()
         options.faults.insert(.membership)
         options.nodes = nodes
         options.operations = 1_000
-        let totals = try Self.run(Self.firstNew..<(Self.firstNew + 6), options)
-        #expect(totals.memberChangesDone > 0)
-        // A cluster of one leads itself until others came, which in few seeds is late; and has little log to cut by then.
-        if nodes > 1 {
-            #expect(totals.transfers > 0)
-            #expect(totals.snapshots > 0)
+        try Seeds.run(Seeds.new(6), options) {
+            // A cluster of one may grow so late that it never transfers leadership or cuts its log.
+            $0.memberChangesDone > 0 && (nodes == 1 || ($0.transfers > 0 && $0.snapshots > 0))
         }
     }
 
@@ -104,60 +80,53 @@ struct SimulationTests {
             options.faults.insert(.membership)
             options.nodes = kept.nodes
             options.operations = 1_000
-            _ = try Self.run([kept.seed], options)
+            _ = try Seeds.run([kept.seed], options)
         }
     }
 
-    @Test func `disks fail, fill up and decay, and every such fault happens`() throws {
+    @Test(.thorough) func `disks fail, fill up and decay, and every such fault happens`() throws {
         var kept = Self.keptOptions
         kept.faults.formUnion(.disk)
-        _ = try Self.run(keptDiskSeeds.map(\.seed), kept)
+        _ = try Seeds.run(keptDiskSeeds.map(\.seed), kept)
         var options = SimulationOptions()
         options.faults.formUnion(.disk)
         var newer = options
         newer.operations = 1_000
-        _ = try Self.run(keptNewerDiskSeeds.map(\.seed), newer)
-        let totals = try Self.run(Self.firstNew..<(Self.firstNew + 80), options)
-        #expect(totals.missing(of: options.faults) == [])
-        #expect(totals.ok >= 80 * 400)
+        _ = try Seeds.run(keptNewerDiskSeeds.map(\.seed), newer)
+        let totals = try Seeds.run(Seeds.new(80), options) { $0.missing(of: options.faults).isEmpty }
+        #expect(totals.ok >= totals.runs * 400)
     }
 
-    @Test func `disks fail and fill up while members come and go`() throws {
+    @Test(.thorough) func `disks fail and fill up while members come and go`() throws {
         var options = SimulationOptions()
         options.faults.formUnion([.membership, .diskError, .diskFull])
         options.operations = 800
-        let totals = try Self.run(Self.firstNew..<(Self.firstNew + 6), options)
-        #expect(totals.memberChangesDone > 0)
+        try Seeds.run(Seeds.new(6), options) { $0.memberChangesDone > 0 }
     }
 
-    @Test func `groups are added and shards move between them, and no write, key or order is lost`() throws {
+    @Test(.thorough) func `groups are added and shards move between them, and no write, key or order is lost`() throws {
         var options = SimulationOptions()
         options.faults.insert(.moves)
         // A scan took an older copy of a shard for the newest, which had just been let go.
-        _ = try Self.run([2_016 as UInt64], options)
-        let totals = try Self.run(Self.firstNew..<(Self.firstNew + 30), options)
-        #expect(totals.missing(of: options.faults) == [])
-        #expect(totals.moves > 10)
+        _ = try Seeds.run([2_016 as UInt64], options)
+        try Seeds.run(Seeds.new(30), options) { $0.missing(of: options.faults).isEmpty && $0.moves > 10 }
     }
 
-    @Test func `members come and go in several groups while shards move between them`() throws {
+    @Test(.thorough) func `members come and go in several groups while shards move between them`() throws {
         var options = SimulationOptions()
         options.faults.formUnion([.moves, .membership])
-        let totals = try Self.run(Self.firstNew..<(Self.firstNew + 15), options)
-        // They happen; how often, a day's seeds decide.
-        #expect(totals.moves > 2)
-        #expect(totals.memberChangesDone > 2)
+        try Seeds.run(Seeds.new(15), options) { $0.moves > 2 && $0.memberChangesDone > 2 }
     }
 
-    @Test func `a replica that differs from the others is found, named, rebuilt and equal again`() throws {
+    @Test(.thorough) func `a replica that differs from the others is found, named, rebuilt and equal again`() throws {
         var options = SimulationOptions()
         PlantedBug.losesAnEntry.plant(in: &options)
         options.expectsRebuild = true
         // Where a third is down, of two that differ nobody is judged; and if the wrong one leads and sends the third its snapshot, the majority is
         // wrong (docs/design.md, "Quarantine"). Without crashes nobody needs one before it is judged.
         options.faults.subtract([.crash, .powerLoss])
-        let totals = try Self.run(Self.firstNew..<(Self.firstNew + 12), options)
-        #expect(totals.rebuilds >= 5)
+        // The share of rebuilds must hold for further seeds too.
+        try Seeds.run(Seeds.new(12), options) { $0.rebuilds * 12 >= $0.runs * 5 }
     }
 
     @Test
@@ -175,9 +144,9 @@ struct SimulationTests {
     }
 
     /// Ten ticks are twice a heartbeat, the shortest time-out that a configuration may have.
-    @Test(arguments: [10, 11, 25])
+    @Test(.thorough, arguments: [10, 11, 25])
     func `nodes at rest sleep for several ticks, and nobody campaigns`(electionTicks: Int) throws {
-        for seed in Self.firstNew..<(Self.firstNew + 8) {
+        for seed in Seeds.new(8) {
             let outcome = try RestRun.run(seed: seed, electionTicks: electionTicks)
             #expect(outcome.elections == 0)
             #expect(outcome.ticks < outcome.ticksWithoutRest * 2 / 3)
@@ -286,28 +255,30 @@ struct SimulationTests {
         #expect(outcome.tookPartJoined)
     }
 
-    @Test func `two of three nodes go on after a power loss of all, with torn logs and all that was acknowledged`()
+    @Test(.thorough)
+    func `two of three nodes go on after a power loss of all, with torn logs and all that was acknowledged`()
         throws
     {
         var tornTails = 0
-        for seed in Self.firstNew..<(Self.firstNew + 10) { tornTails += try PowerLossRun.run(seed: seed).tornTails }
+        for seed in Seeds.new(10) { tornTails += try PowerLossRun.run(seed: seed).tornTails }
         #expect(tornTails > 0)
     }
 
-    @Test func `a power loss of all soon after the first start leaves the data where its parent folders were new`()
+    @Test(.thorough)
+    func `a power loss of all soon after the first start leaves the data where its parent folders were new`()
         throws
     {
-        for seed in Self.firstNew..<(Self.firstNew + 5) {
+        for seed in Seeds.new(5) {
             _ = try PowerLossRun.run(seed: seed, dataDirectory: "srv/kv/data")
         }
     }
 
-    @Test func `a follower whose power goes while it takes a snapshot in has it whole afterwards, or as it was`() throws
-    {
+    @Test(.thorough)
+    func `a follower whose power goes while it takes a snapshot in has it whole afterwards, or as it was`() throws {
         // Each day begins at another operation: in time all are struck.
-        let first = 1 + Int(Self.firstNew % 4)
+        let first = 1 + Int(Seeds.firstNew % 4)
         let outcome = try SnapshotCrashRun.run(
-            seed: Self.firstNew,
+            seed: Seeds.firstNew,
             inOperations: Array(stride(from: first, to: 160, by: 4))
         )
         #expect(outcome.crashes > 20)
@@ -406,7 +377,7 @@ struct SimulationTests {
         #expect(outcome.stops == [])
     }
 
-    @Test func `an acknowledgement before its sync is seen when the node comes back`() throws {
+    @Test(.thorough) func `an acknowledgement before its sync is seen when the node comes back`() throws {
         var options = SimulationOptions()
         PlantedBug.acknowledgeBeforeSync.plant(in: &options)
         let found = (1..<300).contains { seed in
@@ -442,20 +413,19 @@ struct SimulationTests {
         }
     }
 
-    @Test func `a leader whose disk stands still hands leadership over`() throws {
+    @Test(.thorough) func `a leader whose disk stands still hands leadership over`() throws {
         var options = SimulationOptions()
         options.faults = [.stuckDisk]
-        let totals = try Self.run(Self.firstNew..<(Self.firstNew + 15), options)
-        #expect(totals.missing(of: options.faults) == [])
+        try Seeds.run(Seeds.new(15), options) { $0.missing(of: options.faults).isEmpty }
     }
 
-    @Test func `reads by lease see every acknowledged write, whatever happens to clocks, links and nodes`() throws {
+    @Test(.thorough) func `reads by lease see every acknowledged write, whatever happens to clocks, links and nodes`()
+        throws
+    {
         var options = SimulationOptions()
         options.leases = true
         options.faults.insert(.lag)
-        let totals = try Self.run(Self.firstNew..<(Self.firstNew + 60), options)
-        #expect(totals.leaseReads > 1_000)
-        #expect(totals.missing(of: options.faults) == [])
+        try Seeds.run(Seeds.new(60), options) { $0.leaseReads > 1_000 && $0.missing(of: options.faults).isEmpty }
     }
 
     @Test func `a seed repeats exactly`() throws {
@@ -464,11 +434,14 @@ struct SimulationTests {
         #expect(one.table == two.table)
     }
 
-    @Test(arguments: [
-        PlantedBug.acknowledgeBeforeSync, .appliedAheadOfOwnLog, .wipedVoter, .skipsJoint, .readsWithoutRound,
-        .appliedIndexApart, .snapshotDropsSessions, .losesAnEntry, .leaseFromReceiveTime, .expiresByLocalClock,
-        .removedStillCounted, .writesFrozenShard, .skipsMoveCheck, .moveLosesLastWrites,
-    ])
+    @Test(
+        .thorough,
+        arguments: [
+            PlantedBug.acknowledgeBeforeSync, .appliedAheadOfOwnLog, .wipedVoter, .skipsJoint, .readsWithoutRound,
+            .appliedIndexApart, .snapshotDropsSessions, .losesAnEntry, .leaseFromReceiveTime, .expiresByLocalClock,
+            .removedStillCounted, .writesFrozenShard, .skipsMoveCheck, .moveLosesLastWrites,
+        ]
+    )
     func `a planted bug is found`(bug: PlantedBug) throws {
         var options = Self.keptOptions
         bug.plant(in: &options)

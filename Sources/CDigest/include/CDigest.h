@@ -6,10 +6,13 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum { KV_SHA1_BYTES = 20, KV_SHA256_BYTES = 32, KV_SHA256_BLOCK_BYTES = 64 };
+enum { KV_SHA1_BYTES = 20, KV_SHA256_BYTES = 32 };
 
 /// Writes KV_SHA1_BYTES bytes to `digest`.
 void kv_sha1(const uint8_t *bytes, size_t count, uint8_t *digest);
 
 /// Writes KV_SHA256_BYTES bytes to `digest`.
 void kv_sha256(const uint8_t *bytes, size_t count, uint8_t *digest);
+
+/// Writes the KV_SHA256_BYTES bytes of an HMAC, as in RFC 2104, to `digest`.
+void kv_hmac_sha256(const uint8_t *key, size_t key_count, const uint8_t *bytes, size_t count, uint8_t *digest);

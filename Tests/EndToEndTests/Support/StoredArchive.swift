@@ -108,13 +108,10 @@ extension StoredArchive {
 
         /// Runs kvctl with a request timeout that a busy machine can meet; the default is five seconds.
         func kvctl(_ arguments: String...) throws -> Command {
-            let environment = ["KVCTL_ENDPOINTS": resp, "KVCTL_HTTP_ENDPOINTS": http].mapValues { ports in
-                ports.map { "127.0.0.1:\($0)" }.joined(separator: ",")
-            }
-            return try Command.run(
+            try Command.run(
                 Programs.kvctl,
                 arguments + ["--timeout", "60s"],
-                environment: environment,
+                environment: TestCluster.environment(resp: resp, http: http),
                 within: waitSecondsMax
             )
         }

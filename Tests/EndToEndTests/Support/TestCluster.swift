@@ -265,9 +265,12 @@ final class TestCluster: Sendable {
     var environment: [String: String] { Self.environment(nodes) }
 
     private static func environment(_ nodes: [Node]) -> [String: String] {
-        [
-            "KVCTL_ENDPOINTS": nodes.map { "127.0.0.1:\($0.resp)" }.joined(separator: ","),
-            "KVCTL_HTTP_ENDPOINTS": nodes.map { "127.0.0.1:\($0.http)" }.joined(separator: ","),
-        ]
+        environment(resp: nodes.map(\.resp), http: nodes.map(\.http))
+    }
+
+    static func environment(resp: [Int], http: [Int]) -> [String: String] {
+        ["KVCTL_ENDPOINTS": resp, "KVCTL_HTTP_ENDPOINTS": http].mapValues { ports in
+            ports.map { "127.0.0.1:\($0)" }.joined(separator: ",")
+        }
     }
 }

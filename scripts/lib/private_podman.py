@@ -1,0 +1,79 @@
+"""Podman with its own state, which builds kv's image without a registry."""
+
+import contextlib
+import os
+import re
+import resource
+import time
+from pathlib import Path
+
+from check_steps import ROOT, CheckError, UnsupportedError, run
+
+DOCKER = ROOT / "deploy/docker"
+NETWORK = "kv"
+
+
+def ulimit_flags(wanted: dict[str, int]) -> list[str]:
+    """Lower the limits to this machine's, which even root may be unable to raise. Podman's defaults are too high."""
+    flags = []
+    for name, value in {"nofile": 1024, "nproc": 4096, **wanted}.items():
+        hard = resource.getrlimit(getattr(resource, f"RLIMIT_{name.upper()}"))[1]
+        limit = value if hard == resource.RLIM_INFINITY else min(value, hard)
+        flags.append(f"--ulimit={name}={limit}:{limit}")
+    return flags
+
+
+class Podman:
+    """An engine that keeps its state in one folder."""
+
+    def __init__(self, work: Path) -> None:
+        self.work = work
+        (work / "containers.conf").write_text('[engine]\nlock_type = "file"\nevents_logger = "none"\n')
+        os.environ.update(CONTAINERS_CONF=str(work / "containers.conf"), TMPDIR=str(work))
+        self.command = (
+            "podman", "--runtime=runc", "--storage-driver=vfs", "--cgroup-manager=cgroupfs",
+            f"--root={work}/root", f"--runroot={work}/run", f"--tmpdir={work}/tmp",
+            "--network-backend=netavark", f"--network-config-dir={work}/networks",
+        )
+        # Podman schedules health checks through systemd, which may not be running.
+        self.run_flags = (
+            f"--network={NETWORK}", f"--cgroup-parent=/{work.name}", "--no-healthcheck", "--log-driver=k8s-file"
+        )
+
+    def __call__(self, *words: str | Path) -> str:
+        return run(*self.command, *words)
+
+    def prepare(self) -> None:
+        """Create the network and run this machine's `true` in it, so that a broken image cannot cause a skip."""
+        program = "/bin/true"
+        for file in [program, *re.findall(r"/\S+", run("ldd", program))]:
+            run("install", "-D", file, f"{self.work}/probe{file}")
+        try:
+            run("ip", "link", "set", "lo", "up")
+            self("network", "create", NETWORK)
+            self("run", "--rm", *self.run_flags, *ulimit_flags({}), "--rootfs", self.work / "probe", program)
+        except CheckError as error:
+            raise UnsupportedError(f"Podman cannot run a trivial container here: {error}") from error
+
+    def build(self, tag: str) -> None:
+        stage, context = self.work / "stage", self.work / "context"
+        run(ROOT / "scripts/dist", "--skip-build", "--image-root", stage / "image")
+        run("tar", "-C", stage, "-cf", self.work / "stage.tar", "image")
+        self("import", self.work / "stage.tar", "localhost/build-stage")
+        final = re.split(r"(?m)^(?=FROM )", (DOCKER / "Dockerfile").read_text())[-1]
+        context.mkdir()
+        (context / "Dockerfile").write_text(f"FROM localhost/build-stage AS build\n{final}")
+        # The OCI format has no HEALTHCHECK.
+        self("build", "--format=docker", "--pull-never", "--layers=false", "--tag", tag, context)
+
+
+def remove_cgroups(name: str) -> None:
+    """Remove the containers' cgroups, which outlive the namespaces. A cgroup is busy until its processes are gone."""
+    base = Path("/sys/fs/cgroup")
+    deadline = time.monotonic() + 5
+    while (tops := [*base.glob(name), *base.glob(f"*/{name}")]) and time.monotonic() < deadline:
+        for top in tops:
+            for folder, _, _ in os.walk(top, topdown=False):
+                with contextlib.suppress(OSError):
+                    os.rmdir(folder)
+        time.sleep(0.1)
