@@ -54,7 +54,9 @@ TEST_PROGRAMS = $(PROGRAMS_OF_$(SUITE))
 build-tests: export KV_TESTS = $(SUITE)
 endif
 
+# Without these clients, the tests that need them are skipped.
 build-tests: setup
+	@scripts/setup curl openssl redis-tools || true
 	@[ -z '$(M)' ] || [ -n '$(SUITE)' ] || { echo '$(M) has no test target. M is one of:' $$(ls Tests | sed -n 's/Tests$$//p') >&2; exit 2; }
 	@$(if $(TEST_PROGRAMS),scripts/build-debug $(TEST_PROGRAMS))
 	@scripts/build-debug --tests

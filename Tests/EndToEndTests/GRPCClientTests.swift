@@ -81,7 +81,7 @@ extension EndToEnd {
             }
         }
 
-        @Test(.thorough, .needs("python3"))
+        @Test(.needs("python3"))
         func `a node withstands what nobody should send`() throws {
             let python = try #require(ForeignClients.systemPython)
             let settings = [
