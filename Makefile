@@ -34,7 +34,7 @@ build: setup
 
 # The README's first commands use curl.
 setup-run:
-	@$(if $(KV_BUILT),,scripts/setup curl)
+	@$(if $(KV_BUILT),,scripts/setup && { command -v curl > /dev/null || scripts/setup curl || true; })
 
 run: setup-run
 	@exec scripts/run

@@ -28,7 +28,7 @@ enum Seeds {
     /// Runs the seeds, and then the following ones until the events that a test is about have happened.
     ///
     /// Chance decides how often an event happens, so a fixed batch would fail on some days. The test fails if 40 more
-    /// seeds are not enough.
+    /// seeds are not enough. A condition on how often an event happens must grow with `runs`.
     @discardableResult
     static func run(
         _ seeds: Range<UInt64>,

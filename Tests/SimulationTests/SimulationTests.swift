@@ -109,13 +109,13 @@ struct SimulationTests {
         options.faults.insert(.moves)
         // A scan took an older copy of a shard for the newest, which had just been let go.
         _ = try Seeds.run([2_016 as UInt64], options)
-        try Seeds.run(Seeds.new(30), options) { $0.missing(of: options.faults).isEmpty && $0.moves > 10 }
+        try Seeds.run(Seeds.new(30), options) { $0.missing(of: options.faults).isEmpty && $0.moves * 3 > $0.runs }
     }
 
     @Test(.thorough) func `members come and go in several groups while shards move between them`() throws {
         var options = SimulationOptions()
         options.faults.formUnion([.moves, .membership])
-        try Seeds.run(Seeds.new(15), options) { $0.moves > 2 && $0.memberChangesDone > 2 }
+        try Seeds.run(Seeds.new(15), options) { min($0.moves, $0.memberChangesDone) * 15 > $0.runs * 2 }
     }
 
     @Test(.thorough) func `a replica that differs from the others is found, named, rebuilt and equal again`() throws {
@@ -125,7 +125,6 @@ struct SimulationTests {
         // Where a third is down, of two that differ nobody is judged; and if the wrong one leads and sends the third its snapshot, the majority is
         // wrong (docs/design.md, "Quarantine"). Without crashes nobody needs one before it is judged.
         options.faults.subtract([.crash, .powerLoss])
-        // The share of rebuilds must hold for further seeds too.
         try Seeds.run(Seeds.new(12), options) { $0.rebuilds * 12 >= $0.runs * 5 }
     }
 
@@ -425,7 +424,9 @@ struct SimulationTests {
         var options = SimulationOptions()
         options.leases = true
         options.faults.insert(.lag)
-        try Seeds.run(Seeds.new(60), options) { $0.leaseReads > 1_000 && $0.missing(of: options.faults).isEmpty }
+        try Seeds.run(Seeds.new(60), options) {
+            $0.leaseReads * 60 > $0.runs * 1_000 && $0.missing(of: options.faults).isEmpty
+        }
     }
 
     @Test func `a seed repeats exactly`() throws {

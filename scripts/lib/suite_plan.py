@@ -34,6 +34,8 @@ class Lane:
 
     parts: list[Part]
     width: int = 1
+    # The parts that must end before this lane starts.
+    after: tuple[Part, ...] = ()
 
 
 def default_clusters() -> int:
@@ -45,8 +47,8 @@ def module_of(test: str) -> str:
     return test.partition(".")[0]
 
 
-def stages(tests: list[str], clusters: int) -> list[list[Lane]]:
-    """The lanes of each stage run side by side, and the stages run one after another."""
+def lanes(tests: list[str], clusters: int) -> list[Lane]:
+    """The lanes run side by side."""
     units: list[str] = []
     computing: list[str] = []
     suites: dict[str, list[str]] = collections.defaultdict(list)
@@ -60,4 +62,4 @@ def stages(tests: list[str], clusters: int) -> list[list[Lane]]:
     unit_parts = [Part("unit", "protocols, nodes and tools", units, NARROW)] if units else []
     computing_parts = [Part("simulation", "storage, Raft and whole clusters", computing, REPEATABLE, True)]
     # Unit tests take any free port, and so would take those of a node that an end-to-end test has stopped.
-    return [[Lane(unit_parts)], [Lane(end_to_end, clusters), Lane(computing_parts if computing else [])]]
+    return [Lane(unit_parts), Lane(end_to_end, clusters, tuple(unit_parts)), Lane(computing_parts if computing else [])]

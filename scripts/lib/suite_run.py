@@ -1,6 +1,8 @@
 """Run parts of the test program in processes of their own."""
 
+import contextlib
 import dataclasses
+import fcntl
 import os
 import pathlib
 import re
@@ -8,6 +10,7 @@ import shutil
 import signal
 import subprocess
 import time
+import uuid
 from collections.abc import Callable
 
 import suite_events
@@ -15,11 +18,13 @@ from suite_plan import Lane, Part
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 LOGS = ROOT / ".build/test-logs"
-# `swift test` would hold the lock of the build folder, and so allow only one run at a time.
+# `swift test` would hold the lock of the build folder, and so allow only one part at a time.
 PROGRAM = [str(ROOT / ".build/debug/kvPackageTests.xctest"), "--testing-library", "swift-testing"]
 # Below the ports that Linux gives to outgoing connections.
 PORTS = range(20_000, 32_000)
 POLL_SECONDS = 0.05
+# Every process of this run inherits the mark, even a node that has a session of its own.
+MARK = {"TEST_RUN_OF_KV": str(uuid.uuid4())}
 # The scripts that tests call would otherwise prefer a release build, which may be older.
 DEBUG_PROGRAMS = {name.upper(): str(ROOT / ".build/debug" / name)
                   for name in ("kvnode", "kvctl", "kvbench", "sstdump", "walreplay")}
@@ -78,7 +83,8 @@ class Running:
                    "--event-stream-version", "0"]
         if part.is_background:
             command.insert(0, str(ROOT / "scripts/lib/at-low-priority"))
-        environment = {**os.environ, **DEBUG_PROGRAMS, **part.environment, "KV_PORTS": f"{ports.start}-{ports.stop}"}
+        environment = os.environ | DEBUG_PROGRAMS | MARK | part.environment
+        environment["KV_PORTS"] = f"{ports.start}-{ports.stop}"
         with self.log.open("wb") as output:
             self.process = subprocess.Popen(command, cwd=ROOT, env=environment, stdin=subprocess.DEVNULL, stdout=output,
                                             stderr=subprocess.STDOUT, process_group=0)
@@ -96,19 +102,28 @@ class Running:
         return Outcome(self.part, results, time.monotonic() - self.started, self.log, failures)
 
 
-def run_stage(lanes: list[Lane], everything: set[str], report: Callable[[Outcome], None]) -> list[Outcome]:
+def kill_leftovers() -> None:
+    """End the nodes of tests that were interrupted or crashed."""
+    marks = {f"{name}={value}".encode() for name, value in MARK.items()}
+    for file in pathlib.Path("/proc").glob("[0-9]*/environ"):
+        with contextlib.suppress(OSError):
+            if marks <= set(file.read_bytes().split(b"\0")):
+                os.kill(int(file.parent.name), signal.SIGKILL)
+
+
+def run_lanes(lanes: list[Lane], everything: set[str], report: Callable[[Outcome], None]) -> list[Outcome]:
     """Each slot has its own ports, so that no test takes the port of another test's stopped node."""
-    slots = [queue for lane in lanes for queue in [list(lane.parts)] * lane.width]
+    slots = [slot for lane in lanes for slot in [(list(lane.parts), lane.after)] * lane.width]
     share = len(PORTS) // len(slots)
     running: dict[int, Running] = {}
-    outcomes = []
+    outcomes: list[Outcome] = []
     try:
-        while running or any(slots):
-            for slot, queue in enumerate(slots):
+        while running or any(queue for queue, _ in slots):
+            for slot, (queue, after) in enumerate(slots):
                 if slot in running and running[slot].process.poll() is not None:
                     outcomes.append(running.pop(slot).outcome())
                     report(outcomes[-1])
-                if slot not in running and queue:
+                if slot not in running and queue and all(any(one.part is part for one in outcomes) for part in after):
                     part = queue.pop(0)
                     running[slot] = Running(part, everything - set(part.tests), PORTS[slot * share:(slot + 1) * share])
             time.sleep(POLL_SECONDS)
@@ -117,11 +132,17 @@ def run_stage(lanes: list[Lane], everything: set[str], report: Callable[[Outcome
             if one.process.poll() is None:
                 os.killpg(one.process.pid, signal.SIGTERM)
             one.process.wait()
+        kill_leftovers()
     return outcomes
 
 
-def run(stages: list[list[Lane]], report: Callable[[Outcome], None]) -> list[Outcome]:
-    shutil.rmtree(LOGS, ignore_errors=True)
-    LOGS.mkdir(parents=True)
-    everything = set(list_tests(""))
-    return [outcome for lanes in stages for outcome in run_stage(lanes, everything, report)]
+def run(lanes: list[Lane], report: Callable[[Outcome], None]) -> list[Outcome]:
+    with LOGS.with_suffix(".lock").open("w") as lock:
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            print("Waiting for another run of the tests, which uses the same ports and logs.", flush=True)
+            fcntl.flock(lock, fcntl.LOCK_EX)
+        shutil.rmtree(LOGS, ignore_errors=True)
+        LOGS.mkdir()
+        return run_lanes(lanes, set(list_tests("")), report)
