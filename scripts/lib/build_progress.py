@@ -10,7 +10,7 @@ from pathlib import Path
 
 BUILD = Path(".build")
 FETCHING = re.compile(r"Fetch(ing|ed) |Comput(ing|ed) |Updat(ing|ed) |Creating working copy|Working copy of |\[\d+/\d+\] Fetching")
-STEP = re.compile(r"\[\d+/\d+\] (\w+) ?(\S*) ?(.*)")
+STEP = re.compile(r"\[\d+/\d+\] (\S+) ?(\S*) ?(.*)")
 # Warnings about other people's code that every build prints; they stay in the log.
 HARMLESS = re.compile(r"warning: 'swift-[\w-]+': found \d+ file\(s\) which are unhandled|\s+/.*/checkouts/.*/CMakeLists.txt$"
                       r"|remark: Incremental compilation has been disabled|.*libFoundationEssentials\.a.*the use of `mktemp'")
@@ -56,9 +56,7 @@ def report(lines, configuration, programs):
                 modules.add(subject)
                 # Only the first build is known to compile every module.
                 total = total or (is_first and count_modules(configuration))
-                # A debug build names a module when it starts on it, and a release build when it is done.
-                verb = "compiled" if configuration == "release" else "compiling"
-                say(f"{verb} module {len(modules)} of {total}: {subject}" if total else f"{verb} {subject}")
+                say(f"compiled module {len(modules)} of {total}: {subject}" if total else f"compiled {subject}")
         elif line.startswith(("Build of target", "Build of product")):
             say("done")
         elif not line.startswith("Building for ") and not HARMLESS.match(line):

@@ -56,6 +56,7 @@ def read(lines: Iterable[str]) -> Results:
         elif payload["kind"] == "testEnded":
             results.seconds[name] = payload["instant"]["absolute"] - started.pop(name)
         elif payload["kind"] == "testSkipped":
-            results.skipped[name] = " ".join(texts).partition(" skipped")[2].strip(':." ') or "no reason was given"
+            reason = " ".join(texts).partition(" skipped")[2].lstrip(':" ').rstrip('." ')
+            results.skipped[name] = reason or "no reason was given"
     results.unfinished = list(started)
     return results
