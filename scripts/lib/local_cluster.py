@@ -21,6 +21,8 @@ import urllib.error
 import urllib.request
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
+# The nodes are on this machine, so no request may go to the proxy in http_proxy.
+urllib.request.install_opener(urllib.request.build_opener(urllib.request.ProxyHandler({})))
 DEFAULT_DIRECTORY = ROOT / "data"
 SINGLE_DIRECTORY = ROOT / "data" / "run-single"
 SHARDED_DIRECTORY = ROOT / "data" / "run-sharded"
