@@ -1,5 +1,6 @@
 import Glibc
 import KVNode
+import KVPosix
 import KVRESP
 
 /// The variables of the process.
@@ -44,7 +45,7 @@ enum HostProcess {
     }
 
     /// How many processors it may use.
-    static var processors: Int { max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN))) }
+    static let processors = ProcessLimits.current.processors(online: sysconf(Int32(_SC_NPROCESSORS_ONLN)))
 
     /// Processor time used so far, in nanoseconds.
     static var processorNanoseconds: UInt64 {

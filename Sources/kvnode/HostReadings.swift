@@ -1,4 +1,5 @@
 import Glibc
+import KVPosix
 
 /// What the system has left for this process, at one moment.
 struct HostReadings: Sendable, Equatable {
@@ -44,24 +45,7 @@ struct HostReadings: Sendable, Equatable {
     /// The least of what the control groups allow and what the machine has.
     static var memoryLimit: UInt64 {
         let machine = UInt64(max(0, sysconf(Int32(_SC_PHYS_PAGES)))) * UInt64(max(0, sysconf(Int32(_SC_PAGESIZE))))
-        let bounds = memoryBoundFiles(controlGroups: HostProcess.text("/proc/self/cgroup")).compactMap {
-            // "max" where there is none.
-            UInt64(HostProcess.text($0).prefix { $0.isNumber })
-        }
-        return bounds.reduce(machine, min)
-    }
-
-    /// Where the system says how much memory the process may have, by its /proc/self/cgroup: lines of number, controllers and path.
-    ///
-    /// Version 2 of control groups has one line, without controllers. A container may see its own group as the root of all.
-    private static func memoryBoundFiles(controlGroups text: String) -> [String] {
-        text.split(separator: "\n").flatMap { line -> [String] in
-            let parts = line.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false)
-            guard parts.count == 3 else { return [] }
-            if parts[1].isEmpty { return ["\(parts[2])", ""].map { "/sys/fs/cgroup\($0)/memory.max" } }
-            guard parts[1].split(separator: ",").contains("memory") else { return [] }
-            return ["\(parts[2])", ""].map { "/sys/fs/cgroup/memory\($0)/memory.limit_in_bytes" }
-        }
+        return ProcessLimits.current.memoryBytes(installed: machine)
     }
 }
 

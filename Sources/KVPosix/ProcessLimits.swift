@@ -1,0 +1,71 @@
+import Glibc
+
+/// The processors and the memory that this process may use, given its affinity and its control groups.
+package struct ProcessLimits {
+    private let read: (String) -> String
+
+    /// `read` returns the text of a file under `/proc` or `/sys`, or an empty text if the file is missing.
+    package init(read: @escaping (String) -> String) { self.read = read }
+
+    /// The limits of the running process.
+    package static var current: ProcessLimits {
+        ProcessLimits { path in
+            guard let file = fopen(path, "re") else { return "" }
+            defer { fclose(file) }
+            let bytes = [UInt8](unsafeUninitializedCapacity: 16 << 10) { buffer, count in
+                count = buffer.baseAddress.map { fread($0, 1, buffer.count, file) } ?? 0
+            }
+            return String(decoding: bytes, as: UTF8.self)
+        }
+    }
+
+    /// The least of the host's processors, the affinity and all quotas; a quota is rounded up.
+    package func processors(online: Int) -> Int {
+        let quotas = groups(of: "cpu").compactMap { folder, isVersion2 -> Int? in
+            let files = isVersion2 ? ["cpu.max"] : ["cpu.cfs_quota_us", "cpu.cfs_period_us"]
+            let numbers = files.flatMap { self.numbers(in: "\(folder)/\($0)") }
+            guard numbers.count == 2, numbers[0] > 0, numbers[1] > 0 else { return nil }
+            return Int(clamping: (numbers[0] - 1) / numbers[1] + 1)
+        }
+        return max(1, quotas.reduce(min(online, affinity ?? online), min))
+    }
+
+    /// The least of the host's memory and the limits of all enclosing groups.
+    package func memoryBytes(installed: UInt64) -> UInt64 {
+        groups(of: "memory").flatMap { folder, isVersion2 -> [UInt64] in
+            if isVersion2 { return numbers(in: "\(folder)/memory.max") + numbers(in: "\(folder)/memory.high") }
+            // This figure also covers the parents that a container cannot see.
+            let inherited = field("hierarchical_memory_limit", in: "\(folder)/memory.stat").flatMap { UInt64($0) }
+            return numbers(in: "\(folder)/memory.limit_in_bytes") + [inherited ?? .max]
+        }.filter { $0 > 0 }.reduce(installed, min)
+    }
+
+    /// The number of processors in the affinity mask, which also reflects a cpuset.
+    private var affinity: Int? {
+        field("Cpus_allowed:", in: "/proc/self/status")?.reduce(0) { $0 + ($1.hexDigitValue ?? 0).nonzeroBitCount }
+    }
+
+    /// The folders of the process's group and of all its parents; a container may see its own group as the root.
+    private func groups(of controller: Substring) -> [(folder: String, isVersion2: Bool)] {
+        read("/proc/self/cgroup").split(separator: "\n").flatMap { line -> [(folder: String, isVersion2: Bool)] in
+            // A line is number:controllers:path, and version 2 names no controllers.
+            let parts = line.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false)
+            guard parts.count == 3, parts[1].isEmpty || parts[1].split(separator: ",").contains(controller) else {
+                return []
+            }
+            let root: Substring = parts[1].isEmpty ? "/sys/fs/cgroup" : "/sys/fs/cgroup/\(controller)"
+            let names = [root] + parts[2].split(separator: "/")
+            return names.indices.map { (names[...$0].joined(separator: "/"), parts[1].isEmpty) }
+        }
+    }
+
+    /// Leaves out `max` and `-1`, which stand for no limit.
+    private func numbers(in path: String) -> [UInt64] {
+        read(path).split(whereSeparator: \.isWhitespace).compactMap { UInt64($0) }
+    }
+
+    private func field(_ name: String, in path: String) -> Substring? {
+        let line = read(path).utf8.split(separator: UInt8(ascii: "\n")).first { $0.starts(with: name.utf8) }
+        return line.flatMap { Substring($0).split(whereSeparator: \.isWhitespace).last }
+    }
+}
