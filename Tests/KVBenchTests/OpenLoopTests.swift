@@ -9,7 +9,7 @@ private final class StallingServer: Sendable {
     let port: UInt16
     private let listener: Int32
 
-    init() throws {
+    init(listens: Bool = true) throws {
         listener = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
         var address = sockaddr_in()
         address.sin_family = sa_family_t(AF_INET)
@@ -18,7 +18,8 @@ private final class StallingServer: Sendable {
         let listener = listener
         port = try withUnsafeMutablePointer(to: &address) { pointer in
             try pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { raw in
-                guard bind(listener, raw, size) == 0, listen(listener, 8) == 0, getsockname(listener, raw, &size) == 0
+                guard bind(listener, raw, size) == 0, !listens || listen(listener, 8) == 0,
+                    getsockname(listener, raw, &size) == 0
                 else { throw BenchmarkError("cannot listen: \(errno)") }
             }
             return UInt16(bigEndian: pointer.pointee.sin_port)
@@ -73,6 +74,13 @@ private final class StallingServer: Sendable {
         #expect(put.latencies.max >= 58_000_000)
         // Half of them waited for at least half of that: a closed loop would have seen one slow request.
         #expect(put.latencies.valueAtPercentile(50) >= 28_000_000)
+    }
+
+    @Test func `a number of requests does not wait for ever for a server`() throws {
+        let server = try StallingServer(listens: false)
+        let arguments = ["--endpoints", "127.0.0.1:\(server.port)", "--requests", "1", "--timeout", "0.05"]
+        let settings = try ClusterCommand.parse(arguments).settings()
+        _ = withExtendedLifetime(server) { #expect(throws: BenchmarkError.self) { _ = try LoadRun.run(settings) } }
     }
 
     private static let result = Mutex<LoadTally?>(nil)

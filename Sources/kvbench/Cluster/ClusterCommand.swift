@@ -132,7 +132,7 @@ struct ClusterCommand: ParsableCommand {
         guard tally.failures.isEmpty else { throw BenchmarkError("--fill could not write the keys: \(tally.failures)") }
     }
 
-    private func settings() throws -> LoadSettings {
+    func settings() throws -> LoadSettings {
         LoadSettings(
             endpoints: try endpoints.split(separator: ",").map { try LoadEndpoint(String($0)) },
             threads: threads,

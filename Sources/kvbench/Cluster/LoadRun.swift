@@ -43,7 +43,10 @@ enum LoadRun {
                 )
             )
         }
-        runThreads(loops.map { running in { running.loop.run() } })
+        // A run of a given duration ends by itself, and may be meant to span an outage.
+        let needsServer = settings.requests != nil
+        runThreads(loops.map { running in { running.loop.run(needsServer: needsServer) } })
+        if let failure = loops.compactMap(\.loop.failure).first { throw failure }
         var total = LoadTally(kindCount: settings.kindNames.count)
         for source in sources { total.add(source.meter.tally) }
         let after = (ProcessUsage(), nowNanoseconds())

@@ -36,6 +36,7 @@ struct FailoverRun {
         let measured = Result { try (1...rounds).map { try round($0, probes) } }
         probes.stop()
         thread.stop()
+        if let failure = loop.loop.failure { throw failure }
         let results = try measured.get()
         let count = probes.outcomes.count
         let check = try pass(name, count, removes: false)
@@ -120,6 +121,7 @@ struct FailoverRun {
             timeoutNanoseconds: UInt64(requestTimeoutSeconds * 1e9)
         )
         loop.run()
+        if let failure = loop.failure { throw failure }
         return source
     }
 

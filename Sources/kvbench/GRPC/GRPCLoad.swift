@@ -49,8 +49,11 @@ final class GRPCLoad {
                 usage = ProcessUsage()
             }
             let found = kv_epoll_wait(set, &ready, 64, 100_000_000)
+            guard found >= 0 else {
+                throw BenchmarkError("cannot wait for sockets: \(String(cString: strerror(errno)))")
+            }
             now = nowNanoseconds()
-            for index in 0..<max(0, Int(found)) {
+            for index in 0..<Int(found) {
                 let connection = connections[Int(ready[index].tag)]
                 if ready[index].readable != 0 {
                     try connection.receive(now: now) { [self] nanoseconds, isGood in

@@ -17,6 +17,9 @@ final class RequestLoop<Source: RequestSource> {
     private var turn = 0
     private var pendingCount = 0
     private var lastCheck: UInt64 = 0
+    private var lastConnected: UInt64 = 0
+    /// Why `run` ended early.
+    private(set) var failure: BenchmarkError?
     private static var checkInterval: UInt64 { 5_000_000 }
 
     /// A loop over so many connections, spread over the endpoints from the one numbered `offset` on.
@@ -43,18 +46,25 @@ final class RequestLoop<Source: RequestSource> {
     }
 
     /// Runs until the source has no more and all replies came or timed out.
-    func run() {
+    ///
+    /// With `needsServer`, it fails if no connection is open for as long as a request may take.
+    func run(needsServer: Bool = false) {
+        lastConnected = nowNanoseconds()
         var ready = [kv_ready](repeating: kv_ready(), count: 64)
-        while true {
+        while failure == nil {
             var now = nowNanoseconds()
             check(now)
             var due = issue(now)
             if due == nil, pendingCount == 0 { return }
+            if needsServer, lastCheck > lastConnected + timeoutNanoseconds {
+                failure = BenchmarkError("no endpoint accepts connections; start a node, or check --endpoints")
+            }
             flush(now)
             now = nowNanoseconds()
             if let next = due, next <= now, !hasRoom { due = .max }
             let waking = min(due ?? .max, lastCheck + Self.checkInterval)
             let found = kv_epoll_wait(set, &ready, 64, Int64(waking > now ? waking - now : 0))
+            if found < 0 { failure = BenchmarkError("cannot wait for sockets: \(String(cString: strerror(errno)))") }
             for index in 0..<max(0, Int(found)) { handle(ready[index]) }
         }
     }
@@ -93,6 +103,7 @@ final class RequestLoop<Source: RequestSource> {
         guard now >= lastCheck + Self.checkInterval else { return }
         lastCheck = now
         for (index, connection) in connections.enumerated() {
+            if case .open = connection.state { lastConnected = now }
             if let oldest = connection.oldest, now > oldest.sent + timeoutNanoseconds {
                 drop(connection, .timedOut, now)
             }
