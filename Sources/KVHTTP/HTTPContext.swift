@@ -5,11 +5,20 @@ import NIOCore
 /// What a request comes with.
 struct HTTPContext: RequestContext {
     var coreContext: CoreRequestContextStorage
-    /// The connection; none in tests without one.
+    /// The connection; nil for a forwarded request.
     let channel: (any Channel)?
 
     init(source: ApplicationRequestContextSource) {
         coreContext = .init(source: source)
         channel = source.channel
+    }
+
+    /// The context of a request that another node has forwarded.
+    init(logger: Logger) {
+        struct Forwarded: RequestContextSource {
+            let logger: Logger
+        }
+        coreContext = .init(source: Forwarded(logger: logger))
+        channel = nil
     }
 }

@@ -37,7 +37,8 @@ extension HTTPEdge {
         }
         let session = ClientSession(service, authenticator?.control)
         var edge = self
-        if let authenticator, authenticator.control.isRequired {
+        let isLoginRequired = authenticator?.control.isRequired == true
+        if let authenticator, isLoginRequired {
             if let credentials = request.headers[.authorization] {
                 session.begin(as: try await principal(credentials, authenticator, request, context))
             }
@@ -49,34 +50,37 @@ extension HTTPEdge {
                     )
                 }
                 edge.isKnown = false
-            } else if path.hasPrefix("/admin/"), !session.isAdministrator, path != Self.passwordPath(session.name) {
-                throw refused(ServiceError(.permissionDenied, "only administrators may use this route"), request)
             }
         }
         edge.service = session
         // Who removes itself is nobody afterwards.
-        let user = session.name
-        edge.user = user
+        edge.user = session.name
         edge.requestID = requestID
-        let isChange = path.hasPrefix("/admin/") && request.method != .get && request.method != .head
+        if path.hasPrefix("/admin/") {
+            let address = context.channel?.remoteAddress?.ipAddress ?? "?"
+            edge.adminCall = AdminCall(address: address, isAuthenticated: isLoginRequired)
+        }
         // HEAD of a page is GET without what it says; a key has one of its own, which reads no value.
         let isHead = request.method == .head && !path.hasPrefix("/v1/kv/")
         let request = isHead ? request.asking(.get) : request
         let result: Result<Response, HTTPFailure>
         do throws(HTTPFailure) {
+            if isLoginRequired, edge.adminCall != nil, !session.isAdministrator, path != Self.passwordPath(edge.user) {
+                throw refused(ServiceError(.permissionDenied, "only administrators may use this route"), request)
+            }
             // Taken for the whole, a part would replace it (RFC 9110, 14.4).
             if request.method == .put, request.headers[.contentRange] != nil {
                 throw .badRequest("Content-Range is not supported: PUT replaces the whole value, so send all of it")
             }
-            if let response = try await edge.userRoute(request, context, target, &endpoint) {
-                result = .success(response)
+            if let call = edge.adminCall {
+                result = .success(try await edge.routeOrForward(call, request, context, target, &endpoint))
             } else {
                 result = .success(try await edge.route(request, context, target, &endpoint))
             }
         } catch {
             result = .failure(error)
         }
-        if isChange { audit(request, context, requestID, user, result) }
+        edge.adminCall?.audit(request, edge, result)
         let response = try result.get()
         return isHead ? Response(status: response.status, headers: response.headers) : response
     }
@@ -106,32 +110,6 @@ extension HTTPEdge {
         let length = request.headers[.contentLength].flatMap { Int($0) } ?? 0
         failure.closesConnection = length > 0 || request.headers[.transferEncoding] != nil
         return failure
-    }
-
-    /// So much of a target stands in the audit log, in characters.
-    private static let auditedTargetMax = 512
-
-    /// One line for each change that an administrator made or tried to make.
-    private func audit(
-        _ request: Request,
-        _ context: HTTPContext,
-        _ requestID: String,
-        _ user: String,
-        _ result: Result<Response, HTTPFailure>
-    ) {
-        let status: Int
-        switch result {
-        case .success(let response): status = response.status.code
-        case .failure(let failure): status = failure.status.code
-        }
-        // With its query, which says what was granted; secrets are in bodies.
-        let target = (request.head.path ?? "/").prefix(Self.auditedTargetMax)
-        var metadata = Logger.Metadata.keys([
-            .user: user, .action: "\(request.method) \(target)", .requestID: requestID,
-            .address: context.channel?.remoteAddress?.ipAddress ?? "?",
-        ])
-        metadata["status"] = "\(status)"
-        logger.audit(metadata)
     }
 }
 

@@ -23,6 +23,10 @@ struct HTTPEdge: HTTPResponder {
     var requestID = ""
     /// Within a request: whether its client may see what concerns operators.
     var isKnown = true
+    /// Within a request under `/admin`: its record.
+    var adminCall: AdminCall?
+    /// Reaches other nodes; nil if the server stands alone.
+    var relay: HTTPServer.Relay?
     let admin: (any AdminService)?
     let backup: (any BackupService)?
     let operations: (any OperationsService)?
@@ -117,6 +121,7 @@ struct HTTPEdge: HTTPResponder {
         if let response = try await collectionRoute(request, context, target, &endpoint) { return response }
         if let response = try await dataRoute(request, context, target, &endpoint) { return response }
         if let response = try await changeRoute(request, context, target, &endpoint) { return response }
+        if let response = try await userRoute(request, context, target, &endpoint) { return response }
         if let found = adminEndpoint(path) {
             endpoint = found
             return try await administer(found, request, context, target)
@@ -200,7 +205,7 @@ struct HTTPEdge: HTTPResponder {
         )
     }
 
-    private func failure(_ failure: HTTPFailure, _ requestID: String) -> Response {
+    func failure(_ failure: HTTPFailure, _ requestID: String) -> Response {
         var response = json(failure.status, failure.json(requestID: requestID))
         for (name, value) in failure.headers { response.headers[name] = value }
         // `LingeringClose` ends the connection behind it.

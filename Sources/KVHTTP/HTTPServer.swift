@@ -1,6 +1,7 @@
 import Hummingbird
 import HummingbirdCore
 package import KVAccess
+package import KVBase
 import KVListening
 package import KVService
 package import KVTelemetry
@@ -14,6 +15,11 @@ import Synchronization
 /// A `Service`: `run` listens and returns after a graceful shutdown, when open requests are answered. It decodes, calls the service
 /// and encodes; it holds no data.
 package struct HTTPServer: Service {
+    /// Takes the encoded response to a forwarded request.
+    package typealias RelayCompletion = @Sendable (Result<[UInt8], ServiceError>) -> Void
+    /// Carries an encoded request to `answerRelayed` on another node; `unavailable` means that nothing has changed.
+    package typealias Relay = @Sendable ([UInt8], NodeID, _ isChange: Bool, @escaping RelayCompletion) -> Void
+
     private let edge: HTTPEdge
     private let settings: HTTPSettings
     private let group: any EventLoopGroup
@@ -32,6 +38,7 @@ package struct HTTPServer: Service {
         backup: (any BackupService)? = nil,
         operations: (any OperationsService)? = nil,
         commands: (any CommandRunner)? = nil,
+        relay: Relay? = nil,
         settings: HTTPSettings = HTTPSettings(),
         metrics: MetricRegistry,
         on group: any EventLoopGroup,
@@ -52,6 +59,7 @@ package struct HTTPServer: Service {
             logger
         )
         edge.commands = commands
+        edge.relay = relay
         self.edge = edge
         self.settings = settings
         self.group = group
@@ -64,6 +72,19 @@ package struct HTTPServer: Service {
 
     /// Changes how many connections may be open at once; those that are stay.
     package func limitConnections(to count: Int) { connectionsMax.count.store(count, ordering: .relaxed) }
+
+    /// Answers an administrator's request that another node has forwarded.
+    package func answerRelayed(_ request: [UInt8], from sender: NodeID, completion: @escaping RelayCompletion) {
+        Task {
+            do {
+                completion(
+                    .success(try await edge.respond(to: RelayedRequest(decoding: request), from: sender).encoded)
+                )
+            } catch {
+                completion(.failure(ServiceError(.internalError, "cannot answer a forwarded request: \(error)")))
+            }
+        }
+    }
 
     /// Listens and serves until a graceful shutdown or cancellation.
     /// - Throws: what the system says where it cannot listen.

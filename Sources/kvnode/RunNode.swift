@@ -71,6 +71,7 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
         throw error
     }
     let operations = Operations(loaded, node, log)
+    let relay = AdminRelay(node)
     let server = HTTPServer(
         service: node,
         admin: node,
@@ -79,6 +80,7 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
         backup: node,
         operations: operations,
         commands: resp[0].makeCommandRunner(machine.home),
+        relay: { relay.send($0, to: $1, isChange: $2, completion: $3) },
         settings: configuration.httpSettings(security, memory.buffers),
         metrics: metrics,
         on: group,
@@ -117,6 +119,7 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
     let running = ServiceGroup(configuration: services)
     let stopper = GracefulStop(node, running, log)
     node.onStopRequested = { stopper.begin("an administrator") }
+    relay.serve { server.answerRelayed($0, from: $1, completion: $2) }
     let signals = [Task { await stopAtSignal(stopper) }, Task { await renewAtSignal(security, log) }]
     defer { for waiting in signals { waiting.cancel() } }
     try await running.run()

@@ -2,6 +2,7 @@ import KVBase
 import KVPlacement
 import KVService
 
+@testable import KVHTTP
 @testable import KVNode
 
 /// The payloads of calls between nodes.
@@ -14,6 +15,8 @@ enum CallTargets {
         roundTrip(payload, ShardQuery.init(decoding:), \.encoded)
         roundTrip(payload, ShardFindings.init(decoding:), \.encoded)
         roundTrip(payload, SurvivingReplica.init(decoding:), \.encoded)
+        roundTrip(payload, RelayedRequest.init(decoding:), \.encoded)
+        roundTrip(payload, RelayedResponse.init(decoding:), \.encoded)
         roundTrip(payload, NodeReport.init(decoding:), \.encoded)
         roundTrip(payload, ClusterPlacement.init(decoding:), \.encoded)
         roundTrip(payload, NodePulse.init(decoding:), \.encoded)
@@ -35,6 +38,8 @@ enum CallTargets {
         return [
             ShardQuery(scan: nil, consistency: .stale, shards: shards, censusPrefix: [1]).encoded,
             ShardFindings(shards, census: census).encoded,
+            RelayedRequest(method: "PUT", target: "/a", user: "u", address: "h", requestID: "1", body: [1]).encoded,
+            RelayedResponse(status: 200, contentType: "text/plain", body: [1]).encoded,
             LeaderClaims([GroupID(1): 2, GroupID(3): 400]).encoded,
             ShardQuery(scan: ScanRequest(start: [1], end: [2]), consistency: .linearizable, shards: shards).encoded,
             ShardFindings(shards, page: ScanPage(rows: [row, row], hasMore: true)).encoded,

@@ -10,7 +10,7 @@ let openAPIPlacementPaths = #"""
       "post": {
         "operationId": "changePlacement",
         "tags": ["administration"],
-        "summary": "Records an order about placement; only the leader of group 0 accepts it",
+        "summary": "Records an order about placement",
         "requestBody": {
           "required": true,
           "content": {
@@ -26,7 +26,7 @@ let openAPIPlacementPaths = #"""
       "get": {
         "operationId": "placementPlan",
         "tags": ["administration"],
-        "summary": "Lists all steps until the placement driver is at rest; only the leader of group 0 answers",
+        "summary": "Lists all steps until the placement driver is at rest",
         "responses": {\#(openAPIResponses(200, "The plan", schema: "PlacementPlan"))}
       }
     }

@@ -3,6 +3,7 @@ import HTTPTypes
 import Hummingbird
 import KVBase
 import KVService
+import Synchronization
 
 // Administration of members and leadership: what `kvctl member` uses. Ids are strings; numbers are taken, too.
 //
@@ -135,6 +136,17 @@ extension HTTPEdge {
         var node: Name?
         var replicas: Name?
 
+        /// The given fields, for the audit log; none of them is a secret.
+        var summary: String {
+            let fields: KeyValuePairs<CodingKeys, String?> = [
+                .change: change, .id: id?.text, .node: node?.text, .shard: shard?.text, .group: group?.text,
+                .like: like?.text, .from: from?.text, .to: to?.text, .by: by?.text, .role: role,
+                .replicas: replicas?.text, .force: force?.description,
+                .acceptDataLoss: acceptDataLoss?.isSet.description, .peer: peer,
+            ]
+            return fields.compactMap { key, value in value.map { "\(key.rawValue)=\($0)" } }.joined(separator: " ")
+        }
+
         enum CodingKeys: String, CodingKey {
             case id, by, to, group, peer, role, force, change, shard, dryRun, acceptDataLoss, from, like, node, replicas
         }
@@ -175,16 +187,21 @@ extension HTTPEdge {
         }
     }
 
+    /// Reads a body, which may be absent, and keeps it for forwarding.
+    func adminBytes(_ request: Request, _ context: HTTPContext) async throws(HTTPFailure) -> [UInt8] {
+        guard request.headers[.contentLength] != nil || request.headers[.transferEncoding] != nil else { return [] }
+        let bytes = try await readBody(request, context, bodies, bytesMax: Self.bodyBytesMax, timeout: Self.bodyTimeout)
+        adminCall?.findings.withLock { $0.body = bytes }
+        return bytes
+    }
+
     /// Reads a body, which may be absent; one that has others than these members is refused, since what they ask for would not be done.
     func adminBody(
         _ request: Request,
         _ context: HTTPContext,
         _ members: Set<AdminBody.CodingKeys>
     ) async throws(HTTPFailure) -> AdminBody {
-        let isAbsent = request.headers[.contentLength] == nil && request.headers[.transferEncoding] == nil
-        let bytes =
-            isAbsent
-            ? [] : try await readBody(request, context, bodies, bytesMax: Self.bodyBytesMax, timeout: Self.bodyTimeout)
+        let bytes = try await adminBytes(request, context)
         guard !bytes.isEmpty else { return AdminBody() }
         do {
             if case .object(let object) = try JSONValue(bytes) {
@@ -194,7 +211,9 @@ extension HTTPEdge {
                 let empty = object.keys.sorted().first { object[$0] == .null }
                 if let empty { throw HTTPFailure.badRequest("'\(empty)' is null: give a value or leave it out") }
             }
-            return try JSONDecoder().decode(AdminBody.self, from: Data(bytes))
+            let body = try JSONDecoder().decode(AdminBody.self, from: Data(bytes))
+            adminCall?.findings.withLock { ($0.subject, $0.isDryRun) = (body.summary, body.dryRun?.isSet == true) }
+            return body
         } catch let failure as HTTPFailure {
             throw failure
         } catch {

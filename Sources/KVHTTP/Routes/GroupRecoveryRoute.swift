@@ -1,6 +1,7 @@
 import Hummingbird
 import KVBase
 import KVService
+import Synchronization
 
 //     POST   /admin/v1/groups/recovery             {"group","acceptDataLoss"}; without the flag nothing is changed
 
@@ -16,6 +17,7 @@ extension HTTPEdge {
         }
         let body = try await adminBody(request, context, [.group, .acceptDataLoss])
         let (group, isAccepted) = (try groupID(body.group?.text), body.acceptDataLoss?.isSet ?? false)
+        adminCall?.findings.withLock { $0.isDryRun = !isAccepted }
         let recovery = try await value { service.recoverGroup(group, isDryRun: !isAccepted, completion: $0) }
         var text = JSONText()
         text.object {

@@ -3,6 +3,7 @@ import Hummingbird
 import KVAccess
 import KVBase
 import KVService
+import Synchronization
 
 // What administrators do with users; see docs/operations/security.md.
 //
@@ -173,6 +174,7 @@ private struct UserChange {
             secret: (0..<32).map { _ in UInt8.random(in: 0...255, using: &random) }
         )
         try await Self.apply(.addToken(name, id: token.id, digest: token.digest), users)
+        edge.adminCall?.findings.withLock { $0.subject = "id=\(hexadecimal(token.id))" }
         var text = JSONText()
         text.object {
             $0.field("id", hexadecimal(token.id))
@@ -195,6 +197,7 @@ private struct UserChange {
             bytesMax: AccessLimits.passwordBytesMax,
             timeout: edge.settings.bodyTimeout
         )
+        edge.adminCall?.findings.withLock { $0.body = password }
         guard !password.isEmpty else { return nil }
         do throws(ServiceError) {
             return try await authenticator.hash(password)

@@ -19,6 +19,8 @@ enum PeerTopic: UInt32 {
     case report = 20
     /// A question to the leader of group 0 for the status of placement.
     case placement = 21
+    /// An administrator's HTTP request that another node has accepted.
+    case relay = 26
     /// The state of a replica, for the recovery of its group.
     case survivingReplica = 30
     /// A batch of published messages, changed keys and subscriptions.
@@ -41,7 +43,7 @@ enum PeerTopic: UInt32 {
 
 extension PeerTopic {
     /// Whether an answer takes time in proportion to the data; the timeout then limits only the receiver's silence.
-    var isLengthy: Bool { self == .shardQuery || self == .census }
+    var isLengthy: Bool { self == .shardQuery || self == .census || self == .relay }
 }
 
 /// Takes the answer to a call.
@@ -63,6 +65,7 @@ extension Node {
         case .pulse: reply(.success(makePulse().encoded))
         case .report: reply(.success(makeReport().encoded))
         case .placement: describePlacement(reply: reply)
+        case .relay: AdminRelay(self).receive(payload, from: node, reply: reply)
         case .histories: reply(.success(historyReport.encoded))
         case .retention: try orderRetention(payload, reply: reply)
         case .wait: takeWait(try WaitOrder(decoding: payload), from: node, reply: reply)

@@ -3,6 +3,8 @@ import KVBase
 /// The state that a node needs to work with groups on other nodes.
 struct RemoteGroups {
     var calls: OpenCalls
+    /// Answers the administrative requests that other nodes forward.
+    var relayHandler: AdminRelay.Handler?
     var leaders = LeaderTable()
     /// The claims that this node last sent to all peers.
     var announced = LeaderClaims()

@@ -1,0 +1,51 @@
+import HTTPTypes
+import Hummingbird
+import KVBase
+import KVTelemetry
+import Logging
+import Synchronization
+
+/// One request under `/admin`, with what its route has found out for the audit log and for forwarding.
+final class AdminCall: Sendable {
+    struct Findings {
+        /// The body, which can be read only once; it may be a password, so it is never logged.
+        var body: [UInt8] = []
+        /// The known fields of a JSON body.
+        var subject = ""
+        var isDryRun = false
+        var forwardedTo: NodeID?
+    }
+
+    private static let auditedCharactersMax = 512
+
+    /// The client's host.
+    let address: String
+    let isAuthenticated: Bool
+    let findings = Mutex(Findings())
+
+    init(address: String, isAuthenticated: Bool) {
+        self.address = address
+        self.isAuthenticated = isAuthenticated
+    }
+
+    /// Writes one line if the request made a change or tried to; `sender` is the node that forwarded it.
+    func audit(_ request: Request, _ edge: HTTPEdge, _ result: Result<Response, HTTPFailure>, sender: NodeID? = nil) {
+        guard request.method != .get, request.method != .head else { return }
+        let target = (request.head.path ?? "/").prefix(Self.auditedCharactersMax)
+        var metadata = Logger.Metadata.keys([
+            .user: edge.user, .action: "\(request.method) \(target)", .requestID: edge.requestID, .address: address,
+        ])
+        switch result {
+        case .success(let response): metadata["status"] = "\(response.status.code)"
+        case .failure(let failure): metadata["status"] = "\(failure.status.code)"
+        }
+        let found = findings.withLock { $0 }
+        if !found.subject.isEmpty {
+            metadata[LogKey.subject.rawValue] = "\(found.subject.prefix(Self.auditedCharactersMax))"
+        }
+        if found.isDryRun { metadata["dry_run"] = "true" }
+        if let node = found.forwardedTo { metadata["forwarded_to"] = "\(node)" }
+        if let sender { metadata["forwarded_by"] = "\(sender)" }
+        edge.logger.audit(metadata)
+    }
+}

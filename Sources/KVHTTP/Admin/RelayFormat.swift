@@ -1,0 +1,64 @@
+import KVBase
+
+// An administrator's request and its response between two nodes. docs/formats/peer-call.md
+
+struct RelayedRequest: Equatable {
+    var method: String
+    /// The path and the query.
+    var target: String
+    /// The user whom the first node has authenticated; empty if that node requires no login.
+    var user: String
+    var address: String
+    var requestID: String
+    var body: [UInt8]
+
+    var encoded: [UInt8] { joined([method, target, user, address, requestID], body) }
+}
+
+extension RelayedRequest {
+    init(decoding bytes: [UInt8]) throws(DecodingError) {
+        let (texts, body) = try split(bytes, textCount: 5)
+        self.init(
+            method: texts[0],
+            target: texts[1],
+            user: texts[2],
+            address: texts[3],
+            requestID: texts[4],
+            body: body
+        )
+    }
+}
+
+struct RelayedResponse: Equatable {
+    var status: Int
+    /// Empty if there is no body.
+    var contentType: String
+    var body: [UInt8]
+
+    var encoded: [UInt8] { joined([String(status), contentType], body) }
+}
+
+extension RelayedResponse {
+    init(decoding bytes: [UInt8]) throws(DecodingError) {
+        let (texts, body) = try split(bytes, textCount: 2)
+        guard let status = Int(texts[0]), (200..<600).contains(status) else {
+            throw .invalid(offset: 0, what: "the HTTP status")
+        }
+        self.init(status: status, contentType: texts[1], body: body)
+    }
+}
+
+private func joined(_ texts: [String], _ body: [UInt8]) -> [UInt8] {
+    var bytes: [UInt8] = []
+    for text in texts { bytes.append(lengthPrefixed: Array(text.utf8)) }
+    return bytes + body
+}
+
+private func split(_ bytes: [UInt8], textCount: Int) throws(DecodingError) -> ([String], [UInt8]) {
+    try bytes.withUnsafeBufferPointer { buffer throws(DecodingError) in
+        var reader = ByteReader(UnsafeRawBufferPointer(buffer))
+        var texts: [String] = []
+        for _ in 0..<textCount { texts.append(String(decoding: try reader.readLengthPrefixed(), as: UTF8.self)) }
+        return (texts, Array(bytes[reader.offset...]))
+    }
+}
