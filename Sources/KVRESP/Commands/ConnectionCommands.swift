@@ -256,6 +256,7 @@ extension RESPConnection {
             guard service.isAdministrator else {
                 throw .line("NOPERM only administrators may list or close other connections")
             }
+            if arguments.matches(1, "KILL") { audit(arguments) }
             if arguments.matches(1, "LIST") { try listClients(arguments) } else { try killClients(arguments) }
         } else if arguments.matches(1, "UNBLOCK") {
             try unblockClient(arguments)

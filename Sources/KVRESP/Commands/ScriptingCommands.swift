@@ -147,6 +147,7 @@ extension RESPConnection {
             guard shared.authenticator?.control.isRequired != true || service.isAdministrator else {
                 throw .line("NOPERM only administrators may run this command")
             }
+            audit(action: "SCRIPT FLUSH")
             shared.scripts.removeAll()
             replyOK()
         } else {

@@ -138,6 +138,7 @@ private let configSubcommands: [Subcommand] = [
         "resetstat",
         2,
         categories: [.admin, .dangerous],
+        isAudited: true,
         "RESETSTAT",
         "Resets INFO's commandstats and errorstats."
     ),
@@ -356,7 +357,7 @@ extension RESPConnection {
     /// The settings that CONFIG GET reports.
     ///
     /// `appendfsync` is `always`, because every write is on a majority's disks before it is acknowledged.
-    private var configuration: [(String, String)] {
+    var configuration: [(String, String)] {
         [
             ("appendfsync", "always"), ("appendonly", "yes"), ("bind", info.localHost),
             ("cluster-enabled", shared.settings.isRedirecting ? "yes" : "no"), ("daemonize", "no"),

@@ -1,3 +1,4 @@
+import KVBase
 import KVService
 import KVTelemetry
 import Logging
@@ -27,11 +28,28 @@ extension RESPConnection {
             command.flags.contains(.write)
             || (arguments.count > 1 && command.subcommand(arguments[1])?.isAudited == true)
         guard isChange else { return }
-        audit(action: (0..<min(2, arguments.count)).map { arguments.text($0) }.joined(separator: " "))
+        audit(arguments)
     }
 
-    func audit(action: String) {
-        shared.logger.audit(.keys([.user: service.name, .action: String(action.prefix(64)), .address: host]))
+    /// Writes an audit line with a command's first two words as the action, and the other words as the subject.
+    func audit(_ arguments: Arguments) {
+        var words = (0..<min(32, arguments.count)).map { arguments.shown($0, bytesMax: 128) }
+        if arguments.matches(0, "CONFIG") {
+            // A setting that only Redis has, such as requirepass, may carry a secret.
+            let known = Set(configuration.map(\.0))
+            for index in stride(from: 3, to: words.count, by: 2) where !known.contains(words[index - 1].lowercased()) {
+                words[index] = "(hidden)"
+            }
+        }
+        let subject =
+            arguments.matches(0, "FLUSHDB") ? "database \(database.number)" : words.dropFirst(2).joined(separator: " ")
+        audit(action: words.prefix(2).joined(separator: " "), subject: subject)
+    }
+
+    func audit(action: String, subject: String = "") {
+        var metadata = Logger.Metadata.keys([.user: service.name, .action: String(action.prefix(64)), .address: host])
+        if !subject.isEmpty { metadata[LogKey.subject.rawValue] = "\(subject.prefix(512))" }
+        shared.logger.audit(metadata)
     }
 
     /// Starts the timer that closes an unauthenticated connection, unless the timer is already running.

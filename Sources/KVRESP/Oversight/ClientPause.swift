@@ -86,7 +86,10 @@ extension RESPConnection {
             let duration = TimeAmount.milliseconds(min(try arguments.timeout(2), Self.pauseMillisecondsMax))
             shared.oversight.pause.begin(isWrite ? .write : .all, for: duration, on: loop.eventLoop)
         }
-        audit(action: "CLIENT \(arguments.text(1).uppercased())")
+        audit(
+            action: "CLIENT \(arguments.text(1).uppercased())",
+            subject: (2..<arguments.count).map(arguments.text).joined(separator: " ")
+        )
         replyOK()
     }
 

@@ -55,10 +55,10 @@ extension RESPConnection {
     private var acceptsRepeatedChanges: Bool { shared.settings.isRedirecting }
 
     /// All users share the libraries.
-    private func permitChange(_ subcommand: String) throws(RESPError) {
+    private func permitChange(_ subcommand: String, _ subject: String = "") throws(RESPError) {
         guard service.isAdministrator else { throw .line("NOPERM only administrators may change libraries") }
         if lacksReplicas { throw ReplicaMinimum.refusal }
-        audit(action: "FUNCTION \(subcommand)")
+        audit(action: "FUNCTION \(subcommand)", subject: subject)
     }
 
     /// Changes the catalog, and then answers with `name`, or with OK if there is none.
@@ -82,7 +82,8 @@ extension RESPConnection {
         for index in 2..<(arguments.count - 1) where !arguments.matches(index, "REPLACE") {
             throw .line("ERR Unknown option given: \(arguments.shown(index, bytesMax: 128))")
         }
-        try permitChange("LOAD")
+        // The first line of the source names the library.
+        try permitChange("LOAD", String(arguments.shown(arguments.count - 1, bytesMax: 128).prefix { !$0.isNewline }))
         if isOverDataLimit { throw dataLimitRefusal() }
         let library = try FunctionLibrary(Array(arguments[arguments.count - 1]), shared.scripts.functionEngine)
         let (replaces, acceptsRepeat) = (arguments.count > 3, acceptsRepeatedChanges)
@@ -99,7 +100,7 @@ extension RESPConnection {
     }
 
     private func deleteLibrary(_ name: String) throws(RESPError) {
-        try permitChange("DELETE")
+        try permitChange("DELETE", name)
         replyAfterChange { [acceptsRepeat = acceptsRepeatedChanges] known throws(RESPError) in
             var catalog = try known.intact()
             guard acceptsRepeat || catalog.library(name) != nil else { throw .line("ERR Library not found") }
@@ -136,7 +137,7 @@ extension RESPConnection {
         guard ["flush", "append", "replace"].contains(policy) else {
             throw .line("ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.")
         }
-        try permitChange("RESTORE")
+        try permitChange("RESTORE", policy)
         if isOverDataLimit { throw dataLimitRefusal() }
         let restored = try libraries(in: Array(arguments[2]))
         replyAfterChange { [acceptsRepeat = acceptsRepeatedChanges] known throws(RESPError) in
