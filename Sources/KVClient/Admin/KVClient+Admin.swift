@@ -17,7 +17,27 @@ public struct NodeAnswer<Value: Sendable>: Sendable {
     }
 }
 
+extension ClientError {
+    /// The most useful reason why no node gave an answer; nil if one did.
+    package init?<Value>(ofAll answers: [NodeAnswer<Value>]) {
+        var best = ClientError.noHTTPEndpoint
+        for answer in answers.reversed() {
+            guard case .failure(let error) = answer.result else { return nil }
+            best = best.orBetter(error)
+        }
+        self = best
+    }
+}
+
 extension KVClient {
+    /// The nodes that report their status.
+    /// - Throws: the reason, such as a wrong password, if none does.
+    package func answeringNodes() async throws(ClientError) -> [(endpoint: Endpoint, status: NodeStatus)] {
+        let answers = await status()
+        if let failure = ClientError(ofAll: answers) { throw failure }
+        return answers.compactMap { answer in (try? answer.result.get()).map { (answer.endpoint, $0) } }
+    }
+
     /// How every node stands, asked in parallel, in the order of the HTTP endpoints.
     ///
     /// One that is down costs its own deadline (`limit`, the request timeout unless given) and no more. Nodes that were
@@ -33,6 +53,7 @@ extension KVClient {
                     continue
                 }
                 known.insert(peer.id)
+                http.noteMember(peer.id, addresses: peer.addresses)
                 if !configuration.httpEndpoints.contains(endpoint) { further.append(endpoint) }
             }
         }

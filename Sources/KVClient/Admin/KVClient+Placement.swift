@@ -54,7 +54,8 @@ extension KVClient {
         let deadline = ContinuousClock.now + configuration.requestTimeout
         var failure: ClientError = .noHTTPEndpoint
         var ownView: ClusterPlacement?
-        for endpoint in http.ordered(configuration.httpEndpoints) where ContinuousClock.now < deadline {
+        for endpoint in http.knownEndpoints where ContinuousClock.now < deadline {
+            guard ownView == nil || configuration.httpEndpoints.contains(endpoint) else { break }
             do throws(ClientError) {
                 // The node may itself wait for the driver, but a frozen node must leave time for the next endpoint.
                 let limit = min(left(deadline), configuration.connectTimeout * 3)

@@ -44,7 +44,7 @@ public struct IssuedToken: Codable, Sendable, Equatable {
     public let token: String
 }
 
-// Changes go to the node that leads group 0: the others say so and change nothing, and the next is asked.
+// Any node forwards a change to the leader of group 0. Nodes of earlier releases refuse it, and the leader is looked up.
 
 extension KVClient {
     /// Everybody who is known to the cluster.
@@ -134,8 +134,11 @@ extension KVClient {
         var last: ClientError = .closed
         // A node's own reason tells more than that another node cannot be reached.
         var refusal: ClientError?
+        var needsLeader = false
         asking: repeat {
-            for endpoint in http.ordered(configuration.httpEndpoints) where ContinuousClock.now < deadline {
+            let endpoints =
+                needsLeader ? await adminEndpoints(until: deadline) : http.ordered(configuration.httpEndpoints)
+            for endpoint in endpoints where ContinuousClock.now < deadline {
                 // Cut off by the deadline, a change that all refused would count as perhaps made.
                 if refusal != nil, method != "GET",
                     left(deadline) < min(configuration.requestTimeout / 10, .milliseconds(250))
@@ -148,7 +151,9 @@ extension KVClient {
                     switch answer.status {
                     case 200..<300: return answer
                     // Refused before anything was done: no leader here.
-                    case 429, 502, 503: refusal = .unavailable("\(endpoint): \(HTTPAccess.message(answer))")
+                    case 429, 502, 503:
+                        needsLeader = needsLeader || HTTPAccess.message(answer).hasPrefix("not_leader")
+                        refusal = .unavailable("\(endpoint): \(HTTPAccess.message(answer))")
                     case 504: throw ClientError.unknownOutcome("\(endpoint): \(HTTPAccess.message(answer))")
                     default: throw ClientError.httpStatus(answer.status, message: HTTPAccess.message(answer))
                     }

@@ -118,7 +118,7 @@ extension KVClient {
         var last: ClientError = .noHTTPEndpoint
         var heard: ClusterMembers?
         var asked: Set<Endpoint> = []
-        for given in http.ordered(configuration.httpEndpoints) {
+        for given in http.knownEndpoints where heard == nil || configuration.httpEndpoints.contains(given) {
             var next: Endpoint? = given
             var expected: String?
             while let endpoint = next, asked.count < Self.membersAskedMax, ContinuousClock.now < deadline,
@@ -130,13 +130,14 @@ extension KVClient {
                     let answer = try await http.fetch("/admin/v1/members", from: endpoint, within: limit)
                     let known: ClusterMembers = try Self.decode(answer, endpoint)
                     heard = heard ?? known
+                    for member in known.members { http.noteMember(member.id, addresses: member.addresses) }
                     guard let leader = known.members.first(where: { $0.id == known.leader }),
                         let address = leader.addresses["http"].flatMap({ Endpoint($0) })
                     else { continue }
                     if address == endpoint || leader.id == expected { return known }
                     (next, expected) = (address, leader.id)
                 } catch {
-                    last = error
+                    last = last.orBetter(error)
                 }
             }
         }
@@ -245,10 +246,7 @@ extension KVClient {
         asked["group"] = group
         asked["to"] = node
         var transfers: [LeadershipTransfer] = []
-        let statuses = await status().compactMap { answer in
-            (try? answer.result.get()).map { (answer.endpoint, $0) }
-        }
-        guard !statuses.isEmpty else { throw .cannotConnect("no node answers") }
+        let statuses = try await answeringNodes()
         try Self.checkLeaders(of: group, statuses.map(\.1))
         var wanted = group.map { [$0] }
         if group == nil, let node { wanted = try await groups(leadableBy: node, statuses.map(\.1)) }
@@ -408,7 +406,7 @@ extension KVClient {
     }
 
     /// The endpoints that were given, and those of members that they name, the leader of group 0 first.
-    private func adminEndpoints(until deadline: ContinuousClock.Instant) async -> [Endpoint] {
+    func adminEndpoints(until deadline: ContinuousClock.Instant) async -> [Endpoint] {
         let given = configuration.httpEndpoints
         // Where nobody says who belongs to it, those that were named are asked.
         guard let known = try? await members(until: min(deadline, ContinuousClock.now + .seconds(2))) else {

@@ -74,7 +74,7 @@ extension KVClient {
                     within: configuration.connectTimeout * 2
                 )
                 return try Self.decode(answer, endpoint)
-            } catch { last = error }
+            } catch { last = last.orBetter(error) }
         }
         throw last
     }

@@ -37,6 +37,19 @@ extension ClientError {
         "this request needs HTTP, but no HTTP endpoint was given; set httpEndpoints (kvctl: --http-endpoints)"
     )
 
+    /// Whether a node refused the credentials, or the user lacks a permission.
+    package var isAboutLogin: Bool {
+        if case .httpStatus(let status, _) = self { status == 401 || status == 403 } else { false }
+    }
+
+    /// The more useful of this error and a later one: a node's own reason says more than a failed connection.
+    func orBetter(_ later: ClientError) -> ClientError {
+        switch (self, later) {
+        case (.httpStatus, .cannotConnect): self
+        default: isAboutLogin ? self : later
+        }
+    }
+
     /// Explains the answer of a node that does not know the routes of a feature.
     func namingOldVersion(without feature: String) -> ClientError {
         guard case .httpStatus(404, let message) = self, message.contains("unknown path") else { return self }

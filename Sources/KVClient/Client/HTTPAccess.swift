@@ -21,6 +21,7 @@ final class HTTPAccess: Sendable {
     private let scheme: String
     private let authorization: String?
     private let health = Mutex(EndpointHealth())
+    private let members = Mutex(MemberRoutes())
 
     /// If `connectionsMax` connections to a node are busy, further requests wait for one.
     init(_ configuration: KVClient.Configuration, connectionsMax: Int = 8) {
@@ -59,6 +60,15 @@ final class HTTPAccess: Sendable {
         health.withLock { $0.ordered(endpoints, at: .now) }
     }
 
+    /// Notes the address that a member advertises, unless it is one of the given endpoints.
+    func noteMember(_ id: String, addresses: [String: String]) {
+        guard let endpoint = addresses["http"].flatMap({ Endpoint($0) }), !endpoints.contains(endpoint) else { return }
+        members.withLock { $0.note(id, at: endpoint) }
+    }
+
+    /// The given endpoints and then the other known members, which still answer if the given nodes stop or leave.
+    var knownEndpoints: [Endpoint] { ordered(endpoints) + ordered(members.withLock { $0.announced }) }
+
     /// The same with any method and a body.
     ///
     /// A change is sent only to a node that has just answered: a frozen one would leave open whether it was done. So is what may
@@ -71,6 +81,40 @@ final class HTTPAccess: Sendable {
         headers: [(String, String)] = [],
         to endpoint: Endpoint,
         within limit: Duration
+    ) async throws(ClientError) -> Answer {
+        guard let member = members.withLock({ $0.member(at: endpoint) }) else {
+            return try await deliver(method, path, body, headers, endpoint, limit)
+        }
+        let start = ContinuousClock.now
+        let route = await route(to: member, at: endpoint, within: min(limit / 3, attemptTimeout, .seconds(1)))
+        let left = Duration.milliseconds(max(1, (limit - (ContinuousClock.now - start)).milliseconds))
+        var working: MemberRoutes.Route?
+        defer { members.withLock { $0[member] = working } }
+        let answer = try await deliver(method, route.prefix + path, body, headers, route.endpoint, left)
+        if answer.status < 500 { working = route }
+        return answer
+    }
+
+    /// Prefers a member's own address; if no route works, a request to that address gives the best error.
+    private func route(to member: String, at endpoint: Endpoint, within limit: Duration) async -> MemberRoutes.Route {
+        if let known = members.withLock({ $0[member] }) { return known }
+        let direct = MemberRoutes.Route(endpoint: endpoint)
+        guard (try? await exchange("GET", "/livez", nil, [], endpoint, limit)) == nil,
+            let gateway = ordered(endpoints).first
+        else { return direct }
+        let prefix = "/admin/v1/members/\(Self.percentEncoded(Array(member.utf8)))/relay"
+        // The member's silence must not count against the gateway's health.
+        let answer = try? await request("GET", prefix + "/livez", nil, [], gateway, limit)
+        return answer?.status == 200 ? MemberRoutes.Route(endpoint: gateway, prefix: prefix) : direct
+    }
+
+    private func deliver(
+        _ method: String,
+        _ path: String,
+        _ body: [UInt8]?,
+        _ headers: [(String, String)],
+        _ endpoint: Endpoint,
+        _ limit: Duration
     ) async throws(ClientError) -> Answer {
         let start = ContinuousClock.now
         var left = limit

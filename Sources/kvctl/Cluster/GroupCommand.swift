@@ -69,7 +69,7 @@ private struct GroupView: Encodable {
         let failures = answers.compactMap { answer -> ClientError? in
             if case .failure(let error) = answer.result { error } else { nil }
         }
-        if failures.count == answers.count, let first = failures.first { throw first }
+        if let failure = ClientError(ofAll: answers) { throw failure }
         return (all(answers), failures.isEmpty ? nil : failures.map(\.description).joined(separator: "; "))
     }
 }

@@ -24,6 +24,7 @@ func commonFailure<Value>(_ answers: [NodeAnswer<Value>]) -> ClientError? {
         if case .failure(let error) = answer.result { error } else { nil }
     }
     guard let first = failures.first, failures.count == answers.count else { return nil }
+    if let refusal = failures.first(where: \.isAboutLogin) { return refusal }
     let isSame = failures.allSatisfy { error in
         switch (first, error) {
         case (.httpStatus(let one, _), .httpStatus(let other, _)): one == other
