@@ -138,7 +138,7 @@ let modules: [Module] = [
     Module("KVPosix", .library, ["CMemory", "KVBase", "KVEnvironment"]),
     Module("KVConfiguration", .library, ["CLibYAML", "KVBase"]),
     Module("KVListening", .library, ["KVTelemetry", "Logging", "NIOCore", "NIOPosix"]),
-    Module("KVTLS", .library, ["KVListening", "Logging", "NIOCore", "NIOPosix", "NIOSSL", "NIOTLS"]),
+    Module("KVTLS", .library, ["KVListening", "Logging", "NIOCore", "NIOEmbedded", "NIOPosix", "NIOSSL", "NIOTLS"]),
     Module(
         "KVPeer",
         .library,

@@ -25,17 +25,20 @@ package final class TLSContexts: Sendable {
         var expiry: CertificateExpiry
         /// The certificate that this node shows.
         var own: CertificateFacts
+        var certificate: NIOSSLCertificate
     }
 
     private struct State {
         var contexts: Contexts
         var read: [[UInt8]]
+        var defects: [CertificateDefect]
         /// Why the files that are there now cannot be used; the contexts are of those before.
         var fault: String?
     }
 
     private let files: TLSFiles
     private let node: UInt64?
+    private let use: CertificateUse
     private let state: Mutex<State>
     private let logger: Logger
     /// How long a handshake may take.
@@ -43,20 +46,23 @@ package final class TLSContexts: Sendable {
 
     /// Reads the files.
     ///
-    /// `node` is this node's number: later a certificate that was issued for other nodes only is not taken over.
+    /// `node` is this node's number. A renewed certificate is refused if it suits `node` or `use` less than the present one.
     /// - Throws: `TLSError` where one of them cannot be used.
     package init(
         _ files: TLSFiles,
         node: UInt64? = nil,
+        use: CertificateUse = CertificateUse(),
         handshakeTimeout: TimeAmount = .seconds(10),
         logger: Logger
     ) throws(TLSError) {
         self.files = files
         self.node = node
+        self.use = use
         self.logger = logger
         self.handshakeTimeout = handshakeTimeout
         let read = try Self.read(files)
-        state = Mutex(State(contexts: try Self.contexts(files, read), read: read))
+        let contexts = try Self.contexts(files, read)
+        state = Mutex(State(contexts: contexts, read: read, defects: Self.defects(of: contexts, files, node, use)))
     }
 
     /// Takes over files that changed; whether there were any.
@@ -73,9 +79,10 @@ package final class TLSContexts: Sendable {
                 })
             else { return false }
             let contexts = try Self.contexts(files, read)
-            try requireOwn(read[0])
             try requireValid(contexts.expiry)
-            state.withLock { $0 = State(contexts: contexts, read: read) }
+            let found = Self.defects(of: contexts, files, node, use)
+            if let new = found.first(where: { !defects.contains($0) }) { throw TLSError(new.text) }
+            state.withLock { $0 = State(contexts: contexts, read: read, defects: found) }
             logger.notice("certificates reloaded", metadata: ["path": "\(files.certificate)"])
             return true
         } catch {
@@ -103,15 +110,33 @@ package final class TLSContexts: Sendable {
         throw TLSError("the certificate in \(new.path) \(new.ends <= now ? "has expired" : "is not valid yet")")
     }
 
-    /// Other nodes would refuse one that shows a certificate of another.
-    private func requireOwn(_ certificate: [UInt8]) throws(TLSError) {
-        // Whether it is one was found out before.
-        guard let node, files.authority != nil, let first = (try? NIOSSLCertificate.fromPEMBytes(certificate))?.first
-        else { return }
-        let nodes = Self.nodes(named: first)
-        guard !nodes.isEmpty, !nodes.contains(node) else { return }
-        let names = nodes.map { "\($0)" }.joined(separator: ", ")
-        throw TLSError("\(files.certificate) is the certificate of node \(names), but this is node \(node)")
+    /// Why clients or other nodes would refuse the certificate in use, apart from its dates.
+    package var defects: [CertificateDefect] { state.withLock(\.defects) }
+
+    private static func defects(
+        of contexts: Contexts,
+        _ files: TLSFiles,
+        _ node: UInt64?,
+        _ use: CertificateUse
+    ) -> [CertificateDefect] {
+        var found = use.defects(CertificateNames(contexts.certificate), contexts.own, path: files.certificate)
+        guard let authority = files.authority else { return found }
+        let nodes = nodes(named: contexts.certificate)
+        if let node, !nodes.isEmpty, !nodes.contains(node) {
+            let names = nodes.map { "\($0)" }.joined(separator: ", ")
+            let text = "\(files.certificate) is the certificate of node \(names), but this is node \(node)"
+            found.insert(CertificateDefect(text: text, isolatesNode: use.peerHost != nil), at: 0)
+        }
+        // Wrong dates and purposes also fail a handshake, and have better messages.
+        if use.peerHost != nil, contexts.expiry.isValid(at: Int64(time(nil))), contexts.own.missingUsages.isEmpty,
+            contexts.peersAccepting?.trustsItself == false
+        {
+            let text =
+                "the certificate in \(files.certificate) was not issued by a CA in \(authority): append any intermediate"
+                + " certificates to it, or add its CA to tls.ca on all nodes"
+            found.append(CertificateDefect(text: text, isolatesNode: true))
+        }
+        return found
     }
 
     /// Which of the certificates in use ends first.
@@ -240,7 +265,8 @@ package final class TLSContexts: Sendable {
             clients: try context(clients, files),
             http2Clients: try context(http2Clients, files),
             expiry: own,
-            own: CertificateFacts(chain[0])
+            own: CertificateFacts(chain[0]),
+            certificate: chain[0]
         )
         guard let path = files.authority, read.count > 2 else { return contexts }
         let roots: [NIOSSLCertificate]

@@ -5,6 +5,7 @@ import KVConfiguration
 import KVEnvironment
 import KVNode
 import KVPosix
+import KVTLS
 
 /// The program: reads flags and configuration, then runs the node until it is told to stop.
 @main
@@ -128,18 +129,7 @@ struct KVNodeCommand: AsyncParsableCommand {
             print(ConfigurationWriter.listing(loaded), terminator: "")
             return
         }
-        if checkConfig {
-            let settings = loaded.configuration.nodeSettings
-            let faults =
-                Security.fileFaults(loaded.configuration)
-                + [Node.directoryFault(settings, PosixFileSystem())].compactMap { $0 }
-            // The files may come later, or be another host's.
-            print(
-                (["ok" + (faults.isEmpty ? "" : ", but the node would not start with the files on this host:")] + faults)
-                    .joined(separator: "\n")
-            )
-            return
-        }
+        if checkConfig { return try check(loaded.configuration) }
         do {
             if let probe {
                 return try probe.run(
@@ -160,6 +150,20 @@ struct KVNodeCommand: AsyncParsableCommand {
         } catch {
             complain("kvnode: \(error)")
             throw ExitCode(Exit.failed)
+        }
+    }
+
+    private func check(_ configuration: NodeConfiguration) throws {
+        let files = Security.checkFiles(configuration)
+        for defect in files.defects { complain("\(defect.isolatesNode ? "kvnode" : "warning"): \(defect.text)") }
+        guard !files.defects.contains(where: \.isolatesNode) else { throw ExitCode(Exit.configuration) }
+        let faults =
+            files.faults + [Node.directoryFault(configuration.nodeSettings, PosixFileSystem())].compactMap { $0 }
+        if faults.isEmpty {
+            print(files.defects.isEmpty ? "ok" : "the node would start, but clients may refuse its certificate")
+        } else {
+            // The files may come later, or be another host's.
+            print((["ok, but the node would not start with the files on this host:"] + faults).joined(separator: "\n"))
         }
     }
 

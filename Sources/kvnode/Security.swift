@@ -25,11 +25,23 @@ struct Security: Service {
     static func contexts(_ configuration: NodeConfiguration, _ log: Logger) throws -> TLSContexts? {
         let tls = configuration.tls
         guard tls.isOn, let certificate = tls.certificate, let key = tls.key else { return nil }
-        return try TLSContexts(
+        let listeners = [
+            tls.isOnRESP ? configuration.resp : nil, tls.isOnRESP ? configuration.respCluster.listener : nil,
+            tls.isOnHTTP ? configuration.http : nil, tls.isOnGRPC ? configuration.grpc : nil,
+        ]
+        let contexts = try TLSContexts(
             TLSFiles(certificate: certificate, key: key, authority: tls.authority),
             node: configuration.node.id.rawValue,
+            use: CertificateUse(
+                clientHosts: listeners.compactMap { $0?.advertised.host },
+                peerHost: tls.isOnPeer ? configuration.peer.advertised.host : nil
+            ),
             logger: log
         )
+        for defect in contexts.defects {
+            log.warning("others may refuse this node's certificate", metadata: ["reason": "\(defect.text)"])
+        }
+        return contexts
     }
 
     /// - Throws: `FileError` or `StartError` where the file of an administrator cannot be used.
@@ -59,15 +71,15 @@ struct Security: Service {
         if let fault = Self.credentialFaults(configuration.authentication).first { throw StartError(fault) }
     }
 
-    /// What of the files that a configuration names would keep a node from starting here, a line each.
-    static func fileFaults(_ configuration: NodeConfiguration) -> [String] {
-        var faults = credentialFaults(configuration.authentication)
+    /// Checks the files that a configuration names; a fault would keep the node from starting on this host.
+    static func checkFiles(_ configuration: NodeConfiguration) -> (faults: [String], defects: [CertificateDefect]) {
+        let faults = credentialFaults(configuration.authentication)
         do {
-            _ = try contexts(configuration, Logger(label: "check") { _ in SwiftLogNoOpLogHandler() })
+            let loaded = try contexts(configuration, Logger(label: "check") { _ in SwiftLogNoOpLogHandler() })
+            return (faults, loaded?.defects ?? [])
         } catch {
-            faults.append("\(error)")
+            return (faults + ["\(error)"], [])
         }
-        return faults
     }
 
     private static func credentialFaults(_ settings: NodeConfiguration.Authentication) -> [String] {
@@ -145,9 +157,9 @@ struct Security: Service {
         let now = Int64(clock.wallMilliseconds / 1_000)
         node.setHostAlarm(.certificateExpiring, contexts.expiry.warning(at: now))
         let refusal = contexts.fault.map {
-            "\($0). The previous certificates stay in use, but the next start will fail: install matching files"
+            "\($0). The previous certificates stay in use only until the next start: install suitable files"
         }
-        node.setHostAlarm(.certificateRefused, refusal)
+        node.setHostAlarm(.certificateRefused, refusal ?? contexts.defects.first(where: \.isolatesNode)?.text)
     }
 
     /// Looks at the certificates' files now.

@@ -23,7 +23,8 @@ struct Certificates {
     func make(_ nodes: [String]) async throws {
         let process = Process()
         process.executableURL = Self.root.appending(path: "scripts/certificates")
-        process.arguments = ["--out", folder.path] + nodes
+        process.currentDirectoryURL = folder.deletingLastPathComponent()
+        process.arguments = ["--out", folder.lastPathComponent] + nodes
         process.standardOutput = FileHandle.nullDevice
         // Without holding up the threads that other tests run on.
         let status = try await withCheckedThrowingContinuation { continuation in
