@@ -78,6 +78,19 @@ package struct BackupFolder: Sendable {
         newest { $0.cluster == cluster && $0.replicas != nil }
     }
 
+    /// The complete backup in the repository here that was saved last, whatever its name.
+    /// - Throws: if there is none, or if a manifest cannot be read, because that backup may be the newest.
+    package func latest() throws(BackupError) -> BackupFolder {
+        var saved: [(timeMs: UInt64, name: String)] = []
+        for (name, manifest) in try list() where !name.hasSuffix(Self.partialSuffix) {
+            saved.append((try manifest.get().createdAtMs, name))
+        }
+        guard let newest = saved.max(by: { $0 < $1 }) else {
+            throw BackupError(.usage, "\(path) contains no backup: make one with 'kvctl snapshot save \(path)'")
+        }
+        return BackupFolder(fileSystem, path + "/" + newest.name)
+    }
+
     private func newest(where fits: (BackupManifest) -> Bool) -> (name: String, BackupManifest)? {
         // A repository that cannot be listed has nothing to use again.
         let all = (try? list()) ?? []

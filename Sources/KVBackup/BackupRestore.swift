@@ -59,15 +59,7 @@ package struct BackupRestore {
         guard let directory = plan.members[node]?.directory else {
             throw BackupError(.usage, "the plan has no member \(node)")
         }
-        let manifest = try backup.manifest()
-        guard ClusterID(manifest.cluster) != plan.cluster else {
-            throw BackupError(
-                .usage,
-                "the plan has the id of the cluster that was backed up: create a new plan with 'kvctl snapshot plan'"
-            )
-        }
-        let layout = RestoreLayout(manifest, members: plan.members.keys.sorted())
-        let all = try Self.shards(of: manifest, RestorePoint(backup, manifest).cuts(end), layout)
+        let (manifest, layout, all) = try prepare(plan, until: end)
         let shards = all.filter { layout.holds(node, shard: $0.tablet.shard) }
         // All shards as if they had been in one group, at the highest index of all.
         let target = LogCut(
@@ -96,6 +88,27 @@ package struct BackupRestore {
         } catch {
             throw BackupError(.file, "\(directory): \(error)")
         }
+    }
+
+    /// Refuses a plan or a point in time as a restore would, without writing anything.
+    package func check(_ plan: RestorePlan, until end: WALReplay.ReplayEnd?) throws(BackupError) {
+        _ = try prepare(plan, until: end)
+    }
+
+    private func prepare(
+        _ plan: RestorePlan,
+        until end: WALReplay.ReplayEnd?
+    ) throws(BackupError) -> (BackupManifest, RestoreLayout, [Shard]) {
+        let manifest = try backup.manifest()
+        guard ClusterID(manifest.cluster) != plan.cluster else {
+            throw BackupError(
+                .usage,
+                "the plan has the id of the cluster that was backed up: create a new plan with 'kvctl snapshot plan'"
+            )
+        }
+        let layout = RestoreLayout(manifest, members: plan.members.keys.sorted())
+        let all = try Self.shards(of: manifest, RestorePoint(backup, manifest).cuts(end), layout)
+        return (manifest, layout, all)
     }
 
     /// The folders of the backup that a member's restore reads, and their sizes.

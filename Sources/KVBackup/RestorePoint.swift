@@ -8,6 +8,9 @@ import KVReplication
 /// A time is one for all groups, each of which has a log of its own. An index is one group's, so that it can be asked for only where all shards were
 /// in one.
 struct RestorePoint {
+    /// A shard move in a group's log, past which nothing can be restored.
+    private typealias Move = (timeMs: UInt64, text: String)
+
     private let backup: BackupFolder
     private let groups: [BackupManifest.Group]
 
@@ -26,7 +29,9 @@ struct RestorePoint {
         for group in groups { cuts[group.group] = LogCut(index: group.index, term: group.term) }
         guard let end, !(try isReached(end)) else { return cuts }
         let record = try backup.logIndex()
-        for group in groups { cuts[group.group] = try cut(group, end, record) }
+        var moves: [Move] = []
+        for group in groups { cuts[group.group] = try cut(group, end, record, &moves) }
+        if let first = moves.min(by: { $0.timeMs < $1.timeMs }) { throw BackupError(.usage, first.text) }
         return cuts
     }
 
@@ -63,7 +68,8 @@ struct RestorePoint {
     private func cut(
         _ group: BackupManifest.Group,
         _ end: WALReplay.ReplayEnd,
-        _ record: BackupLogIndex?
+        _ record: BackupLogIndex?,
+        _ moves: inout [Move]
     ) throws(BackupError) -> LogCut {
         guard let reached = record?.reachedMs(of: group.group) else {
             throw BackupError(
@@ -94,20 +100,25 @@ struct RestorePoint {
                 group.tablets.contains(where: { $0.shard == order.shard.rawValue })
             {
                 let point =
-                    groups.count == 1
-                    ? "\(target.index)', \(backupTimeText(targetTime))" : "\(backupTimeText(targetTime))'"
-                throw BackupError(
-                    .usage,
+                    if groups.count == 1 {
+                        "'--until \(target.index)', \(backupTimeText(targetTime)),"
+                    } else if entry.time > time {
+                        "'--until \(backupTimeText(entry.time - 1))'"
+                    } else {
+                        "the backup itself, without --until,"
+                    }
+                let text =
                     "shard \(order.shard) moves to another group at index \(entry.index), \(backupTimeText(entry.time)), and its"
-                        + " later writes are not in this log: '--until \(point), is the latest point that can be restored"
-                )
+                    + " later writes are not in this log: \(point) is the latest point that can be restored"
+                moves.append((entry.time, text))
+                return false
             }
             target = LogCut(index: entry.index, term: entry.term)
             targetTime = max(targetTime, entry.time)
             // What comes behind the index that was asked for is nobody's business, a gap there neither.
             return end != .index(entry.index)
         }
-        if case .index(let index) = end, target.index < index {
+        if case .index(let index) = end, target.index < index, moves.isEmpty {
             throw BackupError(
                 .usage,
                 "\(name) ends at index \(target.index), \(backupTimeText(reached)), before index \(index):"
@@ -115,5 +126,21 @@ struct RestorePoint {
             )
         }
         return target
+    }
+}
+
+extension BackupFolder {
+    /// Why a restore cannot reach the end of the saved log; nil if it can, or if no log was saved.
+    /// - Throws: if the log is damaged or cannot be read.
+    package func logObstacle() throws(BackupError) -> String? {
+        guard try logIndex() != nil else { return nil }
+        let point = RestorePoint(self, try manifest())
+        do throws(BackupError) {
+            _ = try point.cuts(.committed)
+            return nil
+        } catch {
+            guard error.kind == .usage else { throw error }
+            return error.description
+        }
     }
 }

@@ -55,6 +55,7 @@ extension EndToEnd {
             var saved = ""
             try TestCluster.run(nodes: 1) { cluster in
                 try put(cluster, 0..<200)
+                try succeed(cluster.kvctl("snapshot", "save", repository.file("r").path, "--name", "old"))
                 try succeed(cluster.kvctl("group", "add"))
                 try succeed(cluster.kvctl("shard", "join", "2", "--wait"))
                 try succeed(cluster.kvctl("snapshot", "save", repository.file("r").path, "--name", "one"))
@@ -63,6 +64,10 @@ extension EndToEnd {
                 try succeed(cluster.kvctl("snapshot", "verify", backup))
                 try put(cluster, 100..<300)
                 try succeed(cluster.kvctl("snapshot", "log", backup))
+                for command in ["log", "verify"] {
+                    let outgrown = try cluster.kvctl("snapshot", command, repository.file("r/old").path)
+                    #expect(outgrown.code == 7 && outgrown.errors.contains("latest point"), "\(outgrown.everything)")
+                }
                 saved = try export(cluster)
             }
             try TestCluster.run(nodes: 1) { cluster in

@@ -106,6 +106,32 @@ import Testing
         #expect(try saved.restore(2, until: .time(freeze * 1_000 - 1)).index == freeze - 1)
     }
 
+    @Test func `a shard move is found without a restore`() throws {
+        let saved = try SavedBackup(hasLog: false)
+        let (folder, restore) = (
+            BackupFolder(saved.disk, SavedBackup.path), BackupRestore(saved.environment, from: SavedBackup.path)
+        )
+        #expect(try folder.logObstacle() == nil)
+        try saved.addLog(11...12)
+        #expect(try folder.logObstacle() == nil)
+        try saved.addLog(13...16, freeze: 14)
+        #expect(try folder.logObstacle()?.contains("'--until 13'") == true)
+        try restore.check(SavedBackup.plan, until: .index(13))
+        for end: WALReplay.ReplayEnd in [.committed, .index(9), .time(99_000)] {
+            #expect(throws: BackupError.self) { try restore.check(SavedBackup.plan, until: end) }
+        }
+        #expect(!saved.disk.exists("/new1"))
+    }
+
+    @Test func `the latest backup is chosen by its time, not by its name`() throws {
+        let saved = try SavedBackup()
+        var manifest = try saved.save("a", base: nil, node: "/other")
+        manifest.createdAtMs += 1
+        saved.disk.setContent(try manifest.encoded(), of: "/backups/a/manifest.json")
+        try saved.disk.createDirectory("/backups/lost+found")
+        #expect(try BackupFolder(saved.disk, "/backups").latest().path == "/backups/a")
+    }
+
     @Test func `it goes on where it ended and nowhere else`() throws {
         let saved = try SavedBackup()
         #expect(throws: BackupError.self) { try saved.addLog(18...20) }

@@ -26,7 +26,7 @@ struct SnapshotCapture: Sendable {
     let stale: Bool
     let limit: Duration
 
-    private typealias Nodes = [String: (status: NodeStatus, endpoint: Endpoint)]
+    private typealias Nodes = [String: (endpoint: Endpoint, status: NodeStatus)]
 
     /// The pauses between this many attempts add up to about half a minute, which outlasts the division of a group.
     private static let attemptsMax = 25
@@ -47,7 +47,7 @@ struct SnapshotCapture: Sendable {
             for node in errors.keys { sources.noteFailure(of: node) }
             if let refusal = errors.values.first(where: { !$0.isAboutMovingShard }) {
                 refusedAttempts += 1
-                guard refusedAttempts < nodes.count else { throw refusal }
+                guard refusedAttempts < nodes.count, !refusal.isAboutLogin else { throw refusal }
             }
         }
         throw failure
@@ -67,11 +67,11 @@ struct SnapshotCapture: Sendable {
     }
 
     private func answeringNodes() async throws -> Nodes {
-        let answers = await client.status().compactMap { answer in
-            (try? answer.result.get()).map { (status: $0, endpoint: answer.endpoint) }
-        }
+        let answers = try await client.answeringNodes()
         guard let first = answers.first(where: { from == nil ? !$0.status.isRemoved : $0.status.node == from }) else {
-            let text = from.map { "node \($0) does not answer" } ?? "no node answers"
+            let text =
+                from.map { "node \($0) does not answer" }
+                ?? "only removed nodes answer; pass the addresses of current members"
             throw CtlFailure(.cannotConnect, "cannot_connect", text)
         }
         guard !first.status.isRemoved else {

@@ -89,7 +89,7 @@ struct SnapshotInspectCommand: ParsableCommand {
     )
 
     @OptionGroup var local: OutputOptions
-    @Argument(help: "Inspect the backup in this directory.") var backup: String
+    @OptionGroup var choice: BackupChoice
 
     private struct Payload: Encodable {
         struct Log: Encodable {
@@ -100,19 +100,21 @@ struct SnapshotInspectCommand: ParsableCommand {
         let manifest: BackupManifest
         let log: [Log]
         let oneMoment: Bool
+        let logProblem: String?
     }
 
     func run() throws {
         try local.perform {
-            let folder = BackupFolder(PosixFileSystem(), backup)
+            let folder = try choice.folder()
             let manifest = try folder.manifest()
             let logs = try manifest.groups.map { group in
                 let extent = try RetainedLog(folder, group.group).extent(after: group.index)
                 return Payload.Log(group: group.group, last: extent.last, timeMs: extent.time)
             }
             let oneMoment = manifest.fenced || manifest.groups.count == 1
+            let obstacle = try folder.logObstacle()
             if case .json = local.output {
-                try writeJSON(Payload(manifest: manifest, log: logs, oneMoment: oneMoment))
+                try writeJSON(Payload(manifest: manifest, log: logs, oneMoment: oneMoment, logProblem: obstacle))
                 return .ok
             }
             write("cluster \(manifest.cluster), \(manifest.sourceText), made \(backupTimeText(manifest.createdAtMs))\n")
@@ -129,6 +131,7 @@ struct SnapshotInspectCommand: ParsableCommand {
                     ? "all shards were saved at the same moment\n"
                     : "the groups may have been saved at different moments; \(remedy)\n"
             )
+            if let obstacle { write("warning: the saved log cannot be restored to its end: \(obstacle)\n") }
             for (group, log) in zip(manifest.groups, logs) {
                 let source = group.node.map { ", from node \($0)" } ?? ""
                 write("group \(group.group): index \(group.index), term \(group.term)\(source)\n")
@@ -153,15 +156,15 @@ struct SnapshotInspectCommand: ParsableCommand {
 struct SnapshotVerifyCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "verify",
-        abstract: "Check every byte of a backup. Exit with 9 if it is damaged."
+        abstract: "Check every byte of a backup. Exit with 9 if it is damaged, or 7 if its log cannot be restored."
     )
 
     @OptionGroup var local: OutputOptions
-    @Argument(help: "Verify the backup in this directory.") var backup: String
+    @OptionGroup var choice: BackupChoice
 
     func run() throws {
         try local.perform {
-            let folder = BackupFolder(PosixFileSystem(), backup)
+            let folder = try choice.folder()
             let manifest = try folder.manifest()
             let total = manifest.totalBytes
             var line = ProgressLine(unit: "bytes", total: total)
@@ -171,6 +174,9 @@ struct SnapshotVerifyCommand: ParsableCommand {
                 line.show(count: done, position: done)
             }
             line.end()
+            if findings.isEmpty, let obstacle = try folder.logObstacle() {
+                throw CtlFailure(logOf: folder, obstacle: obstacle)
+            }
             switch local.output {
             case .json:
                 let failure = Envelope<[String]>.Failure(
@@ -186,8 +192,16 @@ struct SnapshotVerifyCommand: ParsableCommand {
                     ? "no later log entries" : "log through index " + logs.map(String.init).joined(separator: ",")
                 write(
                     findings.isEmpty
-                        ? "\(backup): intact, \(total) bytes, \(log)\n" : findings.map { "\($0)\n" }.joined()
+                        ? "\(folder.path): intact, \(total) bytes, \(log)\n" : findings.map { "\($0)\n" }.joined()
                 )
+                // A scheduled job discards standard output.
+                if !findings.isEmpty {
+                    throw CtlFailure(
+                        .corruption,
+                        "corruption",
+                        "\(folder.path) is damaged; make a new backup with --full"
+                    )
+                }
             }
             return findings.isEmpty ? .ok : .corruption
         }
@@ -249,7 +263,8 @@ struct SnapshotRestoreCommand: ParsableCommand {
     @Option(help: "Restore only the member with this id.") var member: UInt64?
     @Option(help: "Replay the saved log up to this point: an index, time:MILLISECONDS, 2026-03-01T12:00:00Z, or end.")
     var until: String?
-    @Flag(help: "List the folders of the backup that each member needs, without restoring anything.") var dryRun = false
+    @Flag(help: "Check the plan and --until, and list the folders that each member needs, without restoring.")
+    var dryRun = false
 
     private struct Share: Encodable {
         let member: String
@@ -293,7 +308,10 @@ struct SnapshotRestoreCommand: ParsableCommand {
                     folders: folders.map(\.path)
                 )
             }
-            guard !dryRun else { return try show(shares) }
+            if dryRun {
+                try BackupRestore(environment, from: backup).check(plan, until: end)
+                return try show(shares)
+            }
             let total = shares.reduce(0) { $0 + $1.bytes }
             var line = ProgressLine(unit: "bytes", total: total)
             var done: UInt64 = 0

@@ -3,7 +3,6 @@ import FoundationEssentials
 import KVBackup
 import KVBase
 import KVClient
-import KVPosix
 
 struct SnapshotLogCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -11,10 +10,11 @@ struct SnapshotLogCommand: AsyncParsableCommand {
         abstract: "Add newer log entries to a backup, for point-in-time restore.",
         discussion:
             "Run this command regularly. Each run resumes after the last saved entry, as long as a node still has that part of the log."
+            + " It exits with 7 if a shard has moved since the backup; then save a new backup."
     )
 
     @OptionGroup var global: GlobalOptions
-    @Argument(help: "Extend the backup in this directory.") var backup: String
+    @OptionGroup var choice: BackupChoice
 
     private struct Row: Encodable {
         let group: UInt32
@@ -24,7 +24,7 @@ struct SnapshotLogCommand: AsyncParsableCommand {
 
     func run() async throws {
         try await global.perform { session in
-            let folder = BackupFolder(PosixFileSystem(), backup)
+            let folder = try choice.folder()
             let manifest = try folder.manifest()
             let nodes = try await answeringNodes(of: manifest.cluster, session.client)
             var rows: [Row] = []
@@ -39,6 +39,7 @@ struct SnapshotLogCommand: AsyncParsableCommand {
                 } catch { failure = failure ?? error }
             }
             if let failure { throw failure }
+            if let obstacle = try folder.logObstacle() { throw CtlFailure(logOf: folder, obstacle: obstacle) }
             switch global.output {
             case .json: try writeJSON(rows)
             case .table:
@@ -58,29 +59,30 @@ struct SnapshotLogCommand: AsyncParsableCommand {
 
     private func answeringNodes(of cluster: String, _ client: KVClient) async throws -> Nodes {
         var nodes: Nodes = []
-        for answer in await client.status() {
-            guard case .success(let status) = answer.result, !status.isRemoved else { continue }
+        for (endpoint, status) in try await client.answeringNodes() where !status.isRemoved {
             guard status.cluster == cluster else {
                 throw CtlFailure(
                     .error,
                     "bad_request",
-                    "the backup is of cluster \(cluster), but \(answer.endpoint) belongs to cluster \(status.cluster);"
+                    "the backup is of cluster \(cluster), but \(endpoint) belongs to cluster \(status.cluster);"
                         + " after 'kvctl recover' or a restore, make a new backup with 'kvctl snapshot save'"
                 )
             }
-            nodes.append((status, answer.endpoint))
+            nodes.append((status, endpoint))
         }
-        guard !nodes.isEmpty else { throw CtlFailure(.cannotConnect, "cannot_connect", "no node answers") }
+        guard !nodes.isEmpty else {
+            throw ClientError.unavailable("only removed nodes answer; pass the addresses of current members")
+        }
         return nodes
     }
 
-    /// The nodes that have a group, the most advanced first; warns if a shard has left the group since the backup.
+    /// The nodes that have a group, the most advanced first.
     private func sources(of group: BackupManifest.Group, _ nodes: Nodes) throws -> [Endpoint] {
         let remedy = "make a new backup with 'kvctl snapshot save'"
         let replicas = nodes.compactMap { node in
             node.status.groups.first { $0.id == "\(group.group)" }.map { (state: $0, endpoint: node.endpoint) }
         }.sorted { $0.state.appliedIndex > $1.state.appliedIndex }
-        guard let newest = replicas.first?.state else {
+        guard !replicas.isEmpty else {
             throw ClientError.unavailable(
                 "none of the nodes that answer has group \(group.group); if the group was removed, \(remedy)"
             )
@@ -89,13 +91,6 @@ struct SnapshotLogCommand: AsyncParsableCommand {
         guard replicas.allSatisfy({ RecoveryTerms.recoveries(before: $0.state.term) <= recoveries }) else {
             let text = "group \(group.group) was recovered, so its log no longer continues this backup; \(remedy)"
             throw CtlFailure(.error, "bad_request", text)
-        }
-        if let moved = group.tablets.first(where: { !newest.shards.contains("\($0.shard)") }) {
-            write(
-                "warning: shard \(moved.shard) has left group \(group.group), and this backup cannot be restored past that"
-                    + " move; \(remedy)\n",
-                to: .standardError
-            )
         }
         return replicas.map(\.endpoint)
     }
@@ -152,7 +147,12 @@ struct SnapshotLogCommand: AsyncParsableCommand {
             }
             try log.append(from: first, behind: group.index, pages)
         }
-        if isWhole { try log.reaches(asked) }
+        guard isWhole else {
+            throw ClientError.unavailable(
+                "\(endpoint) supplied the log of group \(group.group) only through index \(last); try again"
+            )
+        }
+        try log.reaches(asked)
         return last
     }
 }

@@ -2,7 +2,9 @@ import FoundationEssentials
 import Glibc
 import SystemPackage
 
-/// Progress on standard error: one line that is drawn over on a terminal, a plain line every few seconds elsewhere.
+/// Progress on standard error: one line that is redrawn on a terminal.
+///
+/// Elsewhere nothing is shown, because cron and scripts take any output there for a failure.
 struct ProgressLine {
     private let unit: String
     /// The input's size in bytes, where known.
@@ -39,8 +41,8 @@ struct ProgressLine {
 
     private mutating func elapsedIfDue() -> Duration? {
         let now = ContinuousClock.now
-        guard now - start > .seconds(1) else { return nil }
-        if let last, now - last < (isTerminal ? .milliseconds(100) : .seconds(2)) { return nil }
+        guard isTerminal, now - start > .seconds(1) else { return nil }
+        if let last, now - last < .milliseconds(100) { return nil }
         last = now
         return now - start
     }
@@ -53,11 +55,12 @@ struct ProgressLine {
 
     private mutating func draw(_ text: String) {
         isDrawn = true
-        write(isTerminal ? "\r\u{1b}[K\(text)" : text + "\n", to: .standardError)
+        end()
+        write(text, to: .standardError)
     }
 
     /// Leaves the terminal's line.
     func end() {
-        if isDrawn, isTerminal { write("\r\u{1b}[K", to: .standardError) }
+        if isDrawn { write(Array("\r\u{1b}[K".utf8), to: .standardError) }
     }
 }
