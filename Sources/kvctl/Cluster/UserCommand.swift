@@ -48,7 +48,9 @@ private struct UserList: AsyncParsableCommand {
     }
 
     private func line(_ user: UserDescription) -> String {
-        let grants = user.grants.map { "\($0.permissions):\($0.utf8 ?? "base64:" + $0.prefix)" }.joined(separator: " ")
+        let grants = user.grants.map { grant in
+            "\(grant.permissions):\(grant.utf8.map { shownText(Array($0.utf8)) } ?? "base64:" + grant.prefix)"
+        }.joined(separator: " ")
         let what = user.admin ? "administrator" : grants.isEmpty ? "no rights" : grants
         return "\(user.name)  \(what)  \(user.hasPassword ? "password" : "no password")"
             + (user.tokens.isEmpty ? "\n" : "  tokens \(user.tokens.joined(separator: " "))\n")

@@ -2,6 +2,7 @@ import ArgumentParser
 import FoundationEssentials
 import Glibc
 import KVBackup
+import KVBase
 import KVClient
 import KVInspection
 import SystemPackage
@@ -110,9 +111,18 @@ struct CtlFailure: Error {
     }
 }
 
-/// Writes text; a reader that went away is no error of ours.
+/// Escapes the characters that a terminal would obey, except for line feeds and tabs.
+func harmlessText(_ text: String) -> String {
+    func isObeyed(_ scalar: Unicode.Scalar) -> Bool {
+        (scalar.value < 0x20 && scalar != "\n" && scalar != "\t") || (0x7f..<0xa0).contains(scalar.value)
+    }
+    guard text.unicodeScalars.contains(where: isObeyed) else { return text }
+    return text.unicodeScalars.map { isObeyed($0) ? escapedText(Array($0.utf8)) : String($0) }.joined()
+}
+
+/// Writes text for people, which may quote names and messages from the cluster.
 func write(_ text: String, to file: FileDescriptor = .standardOutput) {
-    write(Array(text.utf8), to: file)
+    write(Array(harmlessText(text).utf8), to: file)
 }
 
 /// Writes bytes as they are; ends the process quietly where nobody reads them any more.
@@ -131,7 +141,7 @@ func writeJSON<Payload: Encodable>(_ payload: Payload, ok: Bool = true, error: E
     encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
     let data = try encoder.encode(Envelope(ok: ok, data: payload, error: error))
     guard OutputChoice.current == .yaml else { return write(Array(data) + [UInt8(ascii: "\n")]) }
-    write(YAMLText.text(try JSONDecoder().decode(DataNode.self, from: data)))
+    write(Array(YAMLText.text(try JSONDecoder().decode(DataNode.self, from: data)).utf8))
 }
 
 /// Writes rows below their titles; the columns named by `right` stand at the right, as numbers do.

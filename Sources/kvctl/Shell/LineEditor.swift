@@ -128,7 +128,7 @@ struct LineEditor {
                 return .end
             case 0x04: line.deleteForward()
             case 0x09: show(line.complete(candidates))
-            case 0x0c: write("\u{1b}[H\u{1b}[2J")
+            case 0x0c: write(Array("\u{1b}[H\u{1b}[2J".utf8))
             case 0x1b: escape(&line)
             default: edit(&line, key)
             }
@@ -177,7 +177,8 @@ struct LineEditor {
 
     private func draw(_ prompt: String, _ line: EditedLine) {
         let back = line.characters.count - line.cursor
-        write("\r\u{1b}[K\(prompt)\(line.text)" + (back > 0 ? "\u{1b}[\(back)D" : ""))
+        let text = "\r\u{1b}[K\(prompt)\(line.text)" + (back > 0 ? "\u{1b}[\(back)D" : "")
+        write(Array(text.utf8))
     }
 
     private func show(_ candidates: [String]) {
