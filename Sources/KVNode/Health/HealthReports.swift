@@ -25,6 +25,7 @@ struct HealthReports {
 
     /// The node's disks, as the host last measured them.
     var disks: [NodeStatus.Disk] = []
+    var writeStall = WriteStall()
     /// The id of the newest slow request that was logged or counted.
     private(set) var lastSlowID: UInt64 = 0
     private var eventTexts: [Key: String] = [:]

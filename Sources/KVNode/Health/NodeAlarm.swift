@@ -20,6 +20,8 @@ package enum NodeAlarm: String, Sendable, CaseIterable {
     case replicaQuarantined = "replica_quarantined"
     /// What a leader proposed is not committed, although a majority answers it.
     case commitStalled = "commit_stalled"
+    /// Writes wait, because flushes or compactions do not keep up.
+    case writesStalled = "writes_stalled"
     /// A shard was to go to another group and stays where it was.
     case moveGivenUp = "move_given_up"
     /// The log's disk has no room: this node takes no writes.
@@ -34,7 +36,7 @@ package enum NodeAlarm: String, Sendable, CaseIterable {
     case descriptorsLow = "descriptors_low"
     /// A certificate ends soon, or has ended.
     case certificateExpiring = "certificate_expiring"
-    /// The files of the certificates were replaced by such as cannot be used.
+    /// Renewed certificates cannot be used, or other nodes would refuse the one in use.
     case certificateRefused = "certificate_refused"
     /// The node is a cluster by itself, and others take it for a member of theirs.
     case aloneAmongOthers = "alone_among_others"
@@ -138,6 +140,12 @@ extension Node {
                     "the log's disk is full: this node refuses all writes except deletions. Delete keys or free up space"
                 )
             )
+        }
+        if health.writeStall.isLasting {
+            let text =
+                "writes are waiting for flushes or compactions on this node: check its disk, raise"
+                + " storage.threads.background, or reduce the load"
+            found.append((.writesStalled, text))
         }
         for (target, reason) in snapshots.givenUp.sorted(by: { $0.key < $1.key }) {
             let text = "the snapshot of group \(target.group) for node \(target.node) was abandoned: \(reason)"

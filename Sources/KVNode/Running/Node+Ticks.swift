@@ -49,6 +49,10 @@ extension Node {
                 for group in sortedGroups { group.joinHeartbeat(with: count) }
             }
             for group in sortedGroups { group.tick(count) }
+            health.writeStall.observe(
+                isStalled: sortedGroups.contains { $0.isStorageBehind && $0.stopReason == nil },
+                at: now
+            )
             tickRecoveries(now: now)
             followReadiness(now)
         }
