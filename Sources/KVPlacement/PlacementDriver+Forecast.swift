@@ -35,6 +35,14 @@ extension PlacementDriver {
         for (index, node) in plan.result.nodes.enumerated() { plan.result.nodes[index].usedBytes = node.bytes }
         plan.lossesSurvivedBefore = present.lossesSurvived
         plan.lossesSurvivedAfter = future.lossesSurvived
+        let (vitalBefore, vitalAfter) = (present.vitalZones, future.vitalZones)
+        for (zone, groups) in vitalAfter.sorted(by: { $0.key < $1.key })
+        where vitalBefore[zone] == nil || vitalBefore[zone] == [.controller] && groups != [.controller] {
+            plan.notes.append(
+                "The cluster will no longer survive the loss of zone \(zone), which would stop"
+                    + " \(Words.list("group", groups)). To avoid that, add a node in another zone."
+            )
+        }
         if isPaused {
             plan.notes.append("Placement is paused: the driver begins no step until 'kvctl placement resume'.")
         }
@@ -49,6 +57,19 @@ extension PlacementDriver {
 }
 
 extension Situation {
+    /// For each zone, the groups that have no majority without it.
+    fileprivate var vitalZones: [String: [GroupID]] {
+        let zoneOfNode = Dictionary(uniqueKeysWithValues: Layout(self).hosts.map { ($0.id, $0.zoneName) })
+        var vital: [String: [GroupID]] = [:]
+        for group in state.groups.keys.sorted() {
+            let zones = state.voterNodes(of: group).map { zoneOfNode[$0] ?? "" }
+            for zone in Set(zones) where !zone.isEmpty && zones.count(where: { $0 == zone }) * 2 >= zones.count {
+                vital[zone, default: []].append(group)
+            }
+        }
+        return vital
+    }
+
     /// Completes everything that is under way, and makes the groups' reports agree.
     fileprivate mutating func finishSteps() {
         for (shard, move) in state.moves.sorted(by: { $0.key < $1.key }) {

@@ -31,6 +31,16 @@ import Testing
         #expect(error.code == (target == 99 ? .notFound : .conflict))
     }
 
+    @Test(arguments: [
+        ("abca", 2, true), ("abca", 1, false), ("abcd", 2, false), ("aaaa", 2, false), ("----", 2, false),
+    ])
+    func `a preview says if the loss of a zone becomes fatal`(zones: String, node: UInt64, warns: Bool) throws {
+        let cluster = try ModelCluster.settled(zones)
+        let commands = try cluster.situation.commands(for: .drain(NodeID(node)))
+        let notes = cluster.driver.forecast(cluster.situation, after: commands).notes
+        #expect(notes.contains { $0.contains("no longer survive the loss of zone") } == warns)
+    }
+
     @Test func `a second order for a group is refused, unless it is the same`() throws {
         var cluster = try cluster()
         for _ in 0..<2 { try cluster.order(move(to: 4)) }
