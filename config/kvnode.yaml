@@ -90,7 +90,7 @@ resp:
   # The keyspace notifications to publish, in Redis's letters, such as Ex. Use the same value on all nodes.
   # Takes text of 1 to 32 bytes. Environment: KVNODE_RESP_NOTIFY_KEYSPACE_EVENTS.
   # Default: No notifications are published.
-  # notify_keyspace_events: "/fast-disk/log"
+  # notify_keyspace_events: "Ex"
 
 # The listener for Redis Cluster clients. It redirects them (MOVED) to the leader of a key's shard.
 # resp_cluster:

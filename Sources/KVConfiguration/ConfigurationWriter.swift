@@ -54,19 +54,20 @@ package enum ConfigurationWriter {
     ]
     .map { (prefix: $0.0, port: $0.1) }
 
+    private static let exampleTexts = [
+        "node.zone": "rack-a", "log.dir": "/fast-disk/log", "resp.notify_keyspace_events": "Ex",
+        "http.cors_origins": "https://app.example.com", "http.host_names": "kv.example.com",
+        "tls.certificate": "/etc/kv/certificate.pem", "tls.key": "/etc/kv/key.pem", "tls.ca": "/etc/kv/ca.pem",
+        "auth.bootstrap_file": "/etc/kv/administrator", "auth.recovery_file": "/etc/kv/administrator",
+    ]
+
     private static func example(_ setting: Setting) -> String {
         switch setting.kind {
         case .address:
             "kv1.example.net:" + (examplePorts.first { setting.path.hasPrefix($0.prefix) }?.port ?? "7400")
         case .members: "1=127.0.0.1:7400"
         case .bytes: ["memory.limit": "4GiB", "storage.memory_budget": "768MiB"][setting.path] ?? "256MiB"
-        case .text where setting.path == "http.cors_origins": "https://app.example.com"
-        case .text where setting.path == "http.host_names": "kv.example.com"
-        case .text where setting.path == "node.zone": "rack-a"
-        case .flag, .count, .duration, .text, .choice:
-            setting.path.hasPrefix("tls.")
-                ? "/etc/kv/\(setting.path.dropFirst(4)).pem"
-                : setting.path.hasPrefix("auth.") ? "/etc/kv/administrator" : "/fast-disk/log"
+        case .flag, .count, .duration, .text, .choice: exampleTexts[setting.path] ?? ""
         }
     }
 

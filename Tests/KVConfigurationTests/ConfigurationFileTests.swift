@@ -13,6 +13,12 @@ struct ConfigurationFileTests {
         #expect(written == ConfigurationWriter.reference, "run the tests once with WRITE_REFERENCE=1")
     }
 
+    @Test func `each optional setting has its own example`() {
+        let text = ConfigurationWriter.reference
+        #expect(text.contains(#"# notify_keyspace_events: "Ex""#))
+        #expect(text.firstMatch(of: #/\n +# \w+:\n(?! +# +- )/#) == nil)
+    }
+
     @Test func `the reference file loads to the defaults`() throws {
         let reference = try load(bytes: packageFile("config/kvnode.yaml")).get()
         #expect(try reference.configuration == load(least).get().configuration)
