@@ -428,11 +428,11 @@ extension NIOPeerTransport: PeerConnectionOwner {
         receiver?.receive(messages, from: node)
     }
 
-    var ownWallMilliseconds: UInt64 { receiver?.wallMilliseconds ?? 0 }
+    var ownClockReading: ClockReading? { receiver?.clockReading }
 
-    func connection(_ connection: PeerConnection, clockShows milliseconds: UInt64, roundTripNanoseconds: UInt64) {
+    func connection(_ connection: PeerConnection, clockShows reading: ClockReading, roundTripNanoseconds: UInt64) {
         guard let node = connection.peer, links[node] != nil else { return }
-        receiver?.peerClock(node, shows: milliseconds, roundTripNanoseconds: roundTripNanoseconds)
+        receiver?.peerClock(node, shows: reading, roundTripNanoseconds: roundTripNanoseconds)
     }
 
     func connectionClosed(_ connection: PeerConnection, _ closure: PeerClosure) {

@@ -32,10 +32,10 @@ protocol PeerConnectionOwner: AnyObject {
     func peerIsInOtherCluster(_ hello: PeerHello, dialedAs member: NodeID?)
     /// Both sides admitted each other.
     func connectionIsReady(_ connection: PeerConnection)
-    /// What this host's clock shows, in milliseconds since 1970.
-    var ownWallMilliseconds: UInt64 { get }
-    /// The peer's clock showed this time in the middle of a round trip that has just ended.
-    func connection(_ connection: PeerConnection, clockShows milliseconds: UInt64, roundTripNanoseconds: UInt64)
+    /// This node's answer to a ping; nil once the node has stopped.
+    var ownClockReading: ClockReading? { get }
+    /// The peer took this reading during a round trip that has just ended.
+    func connection(_ connection: PeerConnection, clockShows reading: ClockReading, roundTripNanoseconds: UInt64)
     /// Messages arrived, in order.
     func connection(_ connection: PeerConnection, received messages: [PeerMessage])
     /// It is over, for a reason that is not the owner's; called once, and never after `abandon`.
@@ -240,13 +240,13 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
 
     private func take(_ ping: WirePing) {
         guard ping.isAnswer else {
-            write(.answer(to: ping, wallMilliseconds: owner?.ownWallMilliseconds ?? 0))
+            write(.answer(to: ping, with: owner?.ownClockReading))
             return
         }
         let now = NIODeadline.now().uptimeNanoseconds
         // Releases that compare no clocks repeat and show nothing.
         guard ping.wallMilliseconds > 0, ping.askedAt > 0, ping.askedAt <= now else { return }
-        owner?.connection(self, clockShows: ping.wallMilliseconds, roundTripNanoseconds: now - ping.askedAt)
+        owner?.connection(self, clockShows: ClockReading(ping), roundTripNanoseconds: now - ping.askedAt)
     }
 
     private func takeHello(_ envelope: WireEnvelope) throws(PeerFrameError) {

@@ -81,16 +81,30 @@ extension WireEnvelope {
     }
 
     /// The answer to a ping: with the asker's own time, so that it knows how long it took, and with what this host's clock shows.
-    static func answer(to ping: WirePing, wallMilliseconds: UInt64) -> WireEnvelope {
+    static func answer(to ping: WirePing, with reading: ClockReading?) -> WireEnvelope {
         var envelope = WireEnvelope()
         envelope.ping.isAnswer = true
         envelope.ping.askedAt = ping.askedAt
-        envelope.ping.wallMilliseconds = wallMilliseconds
+        guard let reading else { return envelope }
+        envelope.ping.wallMilliseconds = reading.wallMilliseconds
+        envelope.ping.steadyMilliseconds = reading.steadyMilliseconds
+        envelope.ping.timeConfidence = reading.confidence.rawValue
         return envelope
     }
 
     private static func bounded(_ reason: String) -> String {
         reason.utf8.count <= PeerFrameFormat.reasonBytesMax
             ? reason : String(reason.prefix(PeerFrameFormat.reasonBytesMax / 4))
+    }
+}
+
+extension ClockReading {
+    /// The reading in the answer to a ping. Older releases send only their host's clock.
+    init(_ ping: WirePing) {
+        self.init(
+            wallMilliseconds: ping.wallMilliseconds,
+            steadyMilliseconds: ping.steadyMilliseconds > 0 ? ping.steadyMilliseconds : ping.wallMilliseconds,
+            confidence: TimeConfidence(rawValue: ping.timeConfidence) ?? .unchecked
+        )
     }
 }

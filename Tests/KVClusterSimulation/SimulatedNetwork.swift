@@ -192,8 +192,11 @@ final class SimulatedNetwork: @unchecked Sendable {
     private func askForTime(_ a: NodeID, _ one: End, of b: NodeID, _ two: End, _ connection: Connection) {
         guard connection.isOpen, receivers[a]?.life == one.life, receivers[b]?.life == two.life else { return }
         if !isCut(a, b), !isCut(b, a) {
-            let shown = two.receiver.wallMilliseconds
-            one.home.execute { one.receiver.peerClock(b, shows: shown, roundTripNanoseconds: 200_000) }
+            let shown = two.receiver.clockReading
+            let askedAt = world.now
+            one.home.execute { [world] in
+                one.receiver.peerClock(b, shows: shown, roundTripNanoseconds: 200_000 + world.now - askedAt)
+            }
         }
         world.after(500_000_000) { [self] in askForTime(a, one, of: b, two, connection) }
     }

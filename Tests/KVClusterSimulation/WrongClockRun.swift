@@ -104,6 +104,52 @@ package enum WrongClockRun {
         )
     }
 
+    /// How one clock of three goes wrong.
+    package enum Skew: Sendable, CaseIterable {
+        /// Its host restarts with the wrong time.
+        case restart
+        /// It jumps while the node runs.
+        case jump
+        /// It is wrong, and a time service corrects it by running both of the host's clocks 8 % faster or slower.
+        case correction
+    }
+
+    /// One clock goes wrong. Its node is then told to lead while one lock is held, and hands over during another.
+    /// - Throws: `SimulationViolation` if the cluster does not come up, or an invariant does not hold.
+    package static func runHandovers(
+        seed: UInt64,
+        _ skew: Skew,
+        millisecondsAhead: Int64,
+        isThirdDown: Bool
+    ) throws -> Outcome {
+        let calm = CalmCluster(seed: seed)
+        defer { calm.end() }
+        try calm.requireReady()
+        let (world, cluster) = (calm.world, calm.cluster)
+        let (victim, other) = (cluster.hosts[Int(seed % 3)], cluster.hosts[Int((seed + 1) % 3)])
+        if isThirdDown { cluster.crash(cluster.hosts[Int((seed + 2) % 3)], .loseAll) }
+        victim.clock.wallOffsetMilliseconds &+= UInt64(bitPattern: millisecondsAhead)
+        if skew == .restart { cluster.restart(victim) }
+        world.run(for: .seconds(3))
+        var outcome = Outcome()
+        outcome.named = cluster.live.count { $0.node?.standingAlarms.contains { $0.alarm == .clockBehind } == true }
+        if skew == .correction { victim.clock.rate = millisecondsAhead > 0 ? 0.92 : 1.08 }
+        if skew != .restart { world.run(for: .milliseconds(min(abs(millisecondsAhead) * 12, 20_000))) }
+        victim.clock.rate = 1
+        let locks = LockTaker(world, cluster)
+        for next in [other, victim, other] {
+            locks.take()
+            world.run(for: .milliseconds(700))
+            let leader = try calm.leader(of: GroupID(1))
+            if leader.host !== next { leader.node.transferLeadership(of: GroupID(1), to: next.id) { _ in } }
+            world.run(for: .milliseconds(700))
+        }
+        world.run(for: .seconds(5))
+        outcome.lives = locks.lives
+        if let violation = calm.invariants.violation { throw violation }
+        return outcome
+    }
+
     private static func turn(
         _ hosts: [SimulatedCluster.Host],
         by seconds: Int,

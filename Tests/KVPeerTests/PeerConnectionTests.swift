@@ -15,7 +15,7 @@ struct PeerConnectionTests {
         var closures: [PeerClosure] = []
         var duplicates: [String] = []
         /// What the peer's clock showed.
-        var clocks: [UInt64] = []
+        var clocks: [ClockReading] = []
         /// Verdicts that are still to be given.
         var admissions: [@Sendable (PeerVerdict) -> Void] = []
 
@@ -45,9 +45,12 @@ struct PeerConnectionTests {
         func peerSaysDuplicate(_ connection: PeerConnection, reason: String) { duplicates.append(reason) }
         func connectionIsReady(_ connection: PeerConnection) { ready += 1 }
         func connection(_ connection: PeerConnection, received messages: [PeerMessage]) { received += messages }
-        var ownWallMilliseconds: UInt64 { 1_000 * (ownHello?.node.rawValue ?? 0) }
-        func connection(_ connection: PeerConnection, clockShows milliseconds: UInt64, roundTripNanoseconds: UInt64) {
-            clocks.append(milliseconds)
+        var ownClockReading: ClockReading? {
+            let wall = 1_000 * (ownHello?.node.rawValue ?? 0)
+            return ClockReading(wallMilliseconds: wall, steadyMilliseconds: 77, confidence: .confirmed)
+        }
+        func connection(_ connection: PeerConnection, clockShows reading: ClockReading, roundTripNanoseconds: UInt64) {
+            clocks.append(reading)
         }
         func connectionClosed(_ connection: PeerConnection, _ closure: PeerClosure) { closures.append(closure) }
     }
@@ -165,10 +168,11 @@ struct PeerConnectionTests {
     {
         let ends = try Ends()
         try ends.shakeHands()
-        #expect(ends.dialler.clocks == [2_000] && ends.acceptor.clocks == [])
+        let reading = ClockReading(wallMilliseconds: 2_000, steadyMilliseconds: 77, confidence: .confirmed)
+        #expect(ends.dialler.clocks == [reading] && ends.acceptor.clocks == [])
         ends.out.tick(now: .now())
         try ends.carry()
-        #expect(ends.dialler.clocks == [2_000, 2_000])
+        #expect(ends.dialler.clocks == [reading, reading])
     }
 
     @Test func `with a partner, every fourth tick pings, and the others only show life`() throws {
@@ -183,6 +187,12 @@ struct PeerConnectionTests {
         #expect(ends.dialler.closures.isEmpty && ends.acceptor.closures.isEmpty)
         ends.out.tick(now: .now() + .seconds(3), partner: back.into)
         #expect(ends.dialler.closures.map(\.closedByPeer) == [false])
+    }
+
+    @Test func `a release that sends only its host's clock has an unchecked time`() {
+        var ping = WirePing()
+        ping.wallMilliseconds = 5
+        #expect(ClockReading(ping) == ClockReading(wallMilliseconds: 5, steadyMilliseconds: 5, confidence: .unchecked))
     }
 
     @Test func `a peer whose release compares no clocks is asked in vain`() throws {

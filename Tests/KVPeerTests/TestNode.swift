@@ -119,8 +119,8 @@ final class TestReceiver: PeerReceiver {
         journal.add(.disconnected(node, closedByPeer: closedByPeer))
     }
 
-    var wallMilliseconds: UInt64 { 1 }
-    func peerClock(_ node: NodeID, shows milliseconds: UInt64, roundTripNanoseconds: UInt64) {}
+    var clockReading: ClockReading { ClockReading(wallMilliseconds: 1, steadyMilliseconds: 1, confidence: .unchecked) }
+    func peerClock(_ node: NodeID, shows reading: ClockReading, roundTripNanoseconds: UInt64) {}
 
     func receive(_ messages: [PeerMessage], from node: NodeID) { journal.add(.received(messages, node)) }
 }

@@ -201,6 +201,24 @@ struct SimulationTests {
         }
     }
 
+    @Test(arguments: WrongClockRun.Skew.allCases, [300, -700, 1_000, -3_000, 8_000, 60_000] as [Int64])
+    func `one wrong clock changes the life of a lock by at most 2 percent and 50 ms`(
+        skew: WrongClockRun.Skew,
+        ahead: Int64
+    ) throws {
+        for (isThirdDown, alarms) in [(false, 3), (true, 2)] {
+            let seed = ahead.magnitude / 100
+            let run = try WrongClockRun.runHandovers(
+                seed: seed,
+                skew,
+                millisecondsAhead: ahead,
+                isThirdDown: isThirdDown
+            )
+            #expect(run.lives.allSatisfy { $0 >= 4_850 && $0 <= 5_150 }, "\(run)")
+            #expect(run.named == (ahead.magnitude >= 1_000 ? alarms : 0), "\(run)")
+        }
+    }
+
     @Test func `a node alone goes by its monotonic clock`() throws {
         var trouble = WrongClockRun.Trouble(secondsAhead: 315_360_000)
         trouble.nodes = 1

@@ -99,7 +99,7 @@ struct GuardedCluster {
             host.transport.connect(to: peer)
             host.home.execute {
                 host.node.peerConnected(peer.node.hello)
-                host.node.peerClock(peer.id, shows: peer.node.wallMilliseconds, roundTripNanoseconds: 100_000)
+                host.node.peerClock(peer.id, shows: peer.node.clockReading, roundTripNanoseconds: 100_000)
             }
         }
     }

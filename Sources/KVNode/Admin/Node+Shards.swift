@@ -146,7 +146,7 @@ extension Node: ShardAdministration {
         guard let source = logTime(move.source), let target = logTime(move.target) else { return }
         let (ahead, behind) = source > target ? (move.source, move.target) : (move.target, move.source)
         let difference = max(source, target) - min(source, target)
-        guard difference > UInt64(ClockComparison.toleranceMilliseconds) else { return }
+        guard difference > SteadyTime.slewMillisecondsMax else { return }
         throw ServiceError(
             .conflict,
             "group \(ahead) logged times \(difference / 1_000) s ahead of group \(behind), because a clock was wrong earlier: keys would expire too"

@@ -7,13 +7,13 @@ import KVReplication
 struct ClockWatch {
     private let node: NodeID
     private var steady: SteadyTime
-    private var peers: [NodeID: Int64] = [:]
+    private var peers: [NodeID: (wall: Int64, time: SteadyTime.Peer)] = [:]
     /// The clocks of the last comparison, this host's included.
     private var compared: [NodeID: Int64] = [:]
     private var comparison = ClockComparison([:], memberCount: 1)
 
-    /// A slower answer says too little about a clock.
-    private static let roundTripNanosecondsMax: UInt64 = 2_000_000_000
+    /// A later reading is clamped, so that sums of readings cannot overflow.
+    private static let millisecondsMax: UInt64 = 1 << 60
 
     init(node: NodeID, own: Int64, now: UInt64) {
         self.node = node
@@ -23,16 +23,24 @@ struct ClockWatch {
     /// The offset of what this node takes for real time.
     var offset: Int64 { steady.offset }
 
+    var confidence: TimeConfidence { steady.confidence }
+
     /// The nodes whose clocks differ from the majority's.
     var wrongNodes: Set<NodeID> { Set(comparison.wrong.keys) }
 
-    /// Notes what a peer's clock showed in the middle of a round trip that ends `now`.
-    /// - Returns: Whether the reading is exact enough to be used.
-    mutating func note(_ peer: NodeID, shows milliseconds: UInt64, roundTripNanoseconds: UInt64, now: UInt64) -> Bool {
-        guard roundTripNanoseconds <= Self.roundTripNanosecondsMax else { return false }
-        let then = now - min(now, roundTripNanoseconds / 2)
-        peers[peer] = Int64(clamping: milliseconds) - Int64(clamping: then / 1_000_000)
-        return true
+    /// Notes a reading that a peer took during a round trip that ends `now`.
+    ///
+    /// The peer's time is taken to be as near to the own as the round trip allows. A slow answer thus moves nothing.
+    mutating func note(_ peer: NodeID, shows reading: ClockReading, roundTripNanoseconds: UInt64, now: UInt64) {
+        let shown = Int64(min(reading.steadyMilliseconds, Self.millisecondsMax))
+        let earliest = shown - Int64(now / 1_000_000)
+        let latest = earliest + Int64(roundTripNanoseconds / 1_000_000)
+        var estimate = min(max(offset, earliest), latest)
+        // A time that is taken over must not be ahead, because keys would expire early.
+        if reading.confidence > confidence, estimate != offset { estimate = earliest }
+        let time = SteadyTime.Peer(offset: estimate, confidence: reading.confidence)
+        peers[peer] = (estimate + Int64(min(reading.wallMilliseconds, Self.millisecondsMax)) - shown, time)
+        steady.learn(from: time, now: now)
     }
 
     mutating func forget(_ peer: NodeID) { peers[peer] = nil }
@@ -41,11 +49,12 @@ struct ClockWatch {
     ///
     /// `logged` is the latest time in this node's log, in milliseconds since 1970.
     mutating func compare(own: Int64, logged: UInt64, memberCount: Int, now: UInt64, counts: (NodeID) -> Bool) {
-        compared = peers.filter { counts($0.key) }
+        let counted = peers.filter { counts($0.key) }
+        compared = counted.mapValues(\.wall)
         compared[node] = own
-        comparison = ClockComparison(compared, memberCount: max(memberCount, 1))
+        comparison = ClockComparison(compared, memberCount: memberCount)
         steady.noteLogged(logged, now: now)
-        steady.observe(comparison, own: own, now: now)
+        steady.observe(comparison, peers: counted.values.map(\.time), own: own, now: now)
     }
 
     /// The texts of the clock alarm; empty if all is well.
@@ -60,7 +69,7 @@ struct ClockWatch {
         guard comparison.isUnanimous else {
             let nodes = compared.keys.sorted().map(\.description).joined(separator: " and ")
             return [
-                "the clocks of nodes \(nodes) differ, and too few nodes are connected to tell which is wrong."
+                "the clocks of nodes \(nodes) differ, and too few connected nodes agree to tell which is wrong."
                     + " Compare the clocks and correct the wrong one \(tools)"
             ]
         }
@@ -68,11 +77,11 @@ struct ClockWatch {
         guard jump.magnitude > ClockComparison.toleranceMilliseconds else { return [] }
         return [
             "the clock of this host jumped, and is \(Self.distance(jump)) the time that this node uses. If the clock is wrong,"
-                + " correct it \(tools). After ten minutes the node accepts the new time, and keys expire by it"
+                + " correct it \(tools). Otherwise the node will accept the new time, and keys will expire by it"
         ]
     }
 
     private static func distance(_ ahead: Int64) -> String {
-        "\(ahead.magnitude / 1_000) s \(ahead > 0 ? "ahead of" : "behind")"
+        "\((ahead.magnitude + 500) / 1_000) s \(ahead > 0 ? "ahead of" : "behind")"
     }
 }

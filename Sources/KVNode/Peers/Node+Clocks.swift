@@ -1,6 +1,6 @@
 package import KVBase
 package import KVEnvironment
-import KVReplication
+package import KVReplication
 
 extension Node {
     /// The time that this node uses, even if its host's clock is wrong.
@@ -8,15 +8,16 @@ extension Node {
     /// Any thread.
     package var steadyClock: any Clock { host.clock }
 
-    /// The reading of the host's clock, right or wrong, in milliseconds since 1970.
-    package var wallMilliseconds: UInt64 { clock.wallMilliseconds }
+    package var clockReading: ClockReading {
+        ClockReading(
+            wallMilliseconds: clock.wallMilliseconds,
+            steadyMilliseconds: host.clock.wallMilliseconds,
+            confidence: clocks.confidence
+        )
+    }
 
-    /// Another node's clock showed this time in the middle of a round trip that has just ended.
-    package func peerClock(_ node: NodeID, shows milliseconds: UInt64, roundTripNanoseconds: UInt64) {
-        let now = clock.monotonicNanoseconds
-        guard clocks.note(node, shows: milliseconds, roundTripNanoseconds: roundTripNanoseconds, now: now) else {
-            return
-        }
+    package func peerClock(_ node: NodeID, shows reading: ClockReading, roundTripNanoseconds: UInt64) {
+        clocks.note(node, shows: reading, roundTripNanoseconds: roundTripNanoseconds, now: clock.monotonicNanoseconds)
         compareClocks()
     }
 

@@ -24,7 +24,7 @@ extension Node {
         var situation = Situation(state: controller.state, observations: observations, settings: placing.settings)
         situation.now = now
         situation.wallMilliseconds = host.clock.wallMilliseconds
-        situation.clockToleranceMilliseconds = UInt64(ClockComparison.toleranceMilliseconds)
+        situation.clockToleranceMilliseconds = SteadyTime.slewMillisecondsMax
         situation.wrongClocks = host.wrongClocks
         situation.plantedBugs = settings.plantedBugs
         return situation

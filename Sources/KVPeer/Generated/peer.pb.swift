@@ -199,6 +199,12 @@ nonisolated struct WirePing: Sendable {
   /// In an answer: what the sender's wall clock shows, in milliseconds since 1970; 0 from releases that do not say.
   var wallMilliseconds: UInt64 = 0
 
+  /// In an answer: the time that the sender uses, in milliseconds since 1970; 0 from releases that do not say.
+  var steadyMilliseconds: UInt64 = 0
+
+  /// The support for that time: 0 unchecked, 1 guessed, 2 confirmed by a majority of clocks.
+  var timeConfidence: UInt32 = 0
+
   var unknownFields = SwiftProtobuf.UnknownStorage()
 
   init() {}
@@ -751,7 +757,7 @@ nonisolated extension WireVerdict: SwiftProtobuf.Message, SwiftProtobuf._Message
 
 nonisolated extension WirePing: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   static let protoMessageName: String = _protobuf_package + ".Ping"
-  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}is_answer\0\u{3}asked_at\0\u{3}wall_milliseconds\0")
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}is_answer\0\u{3}asked_at\0\u{3}wall_milliseconds\0\u{3}steady_milliseconds\0\u{3}time_confidence\0")
 
   mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -762,6 +768,8 @@ nonisolated extension WirePing: SwiftProtobuf.Message, SwiftProtobuf._MessageImp
       case 1: try { try decoder.decodeSingularBoolField(value: &self.isAnswer) }()
       case 2: try { try decoder.decodeSingularFixed64Field(value: &self.askedAt) }()
       case 3: try { try decoder.decodeSingularFixed64Field(value: &self.wallMilliseconds) }()
+      case 4: try { try decoder.decodeSingularFixed64Field(value: &self.steadyMilliseconds) }()
+      case 5: try { try decoder.decodeSingularUInt32Field(value: &self.timeConfidence) }()
       default: break
       }
     }
@@ -777,6 +785,12 @@ nonisolated extension WirePing: SwiftProtobuf.Message, SwiftProtobuf._MessageImp
     if self.wallMilliseconds != 0 {
       try visitor.visitSingularFixed64Field(value: self.wallMilliseconds, fieldNumber: 3)
     }
+    if self.steadyMilliseconds != 0 {
+      try visitor.visitSingularFixed64Field(value: self.steadyMilliseconds, fieldNumber: 4)
+    }
+    if self.timeConfidence != 0 {
+      try visitor.visitSingularUInt32Field(value: self.timeConfidence, fieldNumber: 5)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -784,6 +798,8 @@ nonisolated extension WirePing: SwiftProtobuf.Message, SwiftProtobuf._MessageImp
     if lhs.isAnswer != rhs.isAnswer {return false}
     if lhs.askedAt != rhs.askedAt {return false}
     if lhs.wallMilliseconds != rhs.wallMilliseconds {return false}
+    if lhs.steadyMilliseconds != rhs.steadyMilliseconds {return false}
+    if lhs.timeConfidence != rhs.timeConfidence {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

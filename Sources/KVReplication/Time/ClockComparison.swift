@@ -5,8 +5,8 @@ package import KVBase
 /// One clock alone cannot be judged. If a majority of the members show the same time, give or take the tolerance, that time is taken for right,
 /// and a clock that is further away for wrong.
 package struct ClockComparison: Sendable, Equatable {
-    /// By how much clocks may differ, in milliseconds.
-    package static let toleranceMilliseconds: Int64 = 10_000
+    /// By how much clocks may differ, in milliseconds. A whole second exceeds this even if a reading is inexact.
+    package static let toleranceMilliseconds: Int64 = 950
 
     /// What the majority's clocks show; nil if there is no majority, or too few clocks are known.
     package private(set) var majority: Int64?
@@ -16,6 +16,15 @@ package struct ClockComparison: Sendable, Equatable {
     package let isUnanimous: Bool
     /// The known clocks, earliest first.
     let readings: [Int64]
+    let memberCount: Int
+
+    /// The range that holds the median of all members' clocks, whatever the unknown ones show; nil without a majority.
+    ///
+    /// If only a minority of clocks is wrong, the range includes the right time.
+    package var median: ClosedRange<Int64>? {
+        let quorum = max(memberCount, readings.count, 2) / 2 + 1
+        return readings.count < quorum ? nil : readings[readings.count - quorum]...readings[quorum - 1]
+    }
 
     /// Compares what clocks showed at the same moment, in milliseconds; any common zero will do.
     ///
@@ -25,6 +34,7 @@ package struct ClockComparison: Sendable, Equatable {
     package init(_ clocks: [NodeID: Int64], memberCount: Int) {
         let sorted = clocks.values.sorted()
         readings = sorted
+        self.memberCount = memberCount
         isUnanimous = sorted.last.map { $0 - sorted[0] <= Self.toleranceMilliseconds } ?? true
         var best = sorted[0..<0]
         for first in sorted.indices {

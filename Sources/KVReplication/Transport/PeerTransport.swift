@@ -43,10 +43,10 @@ package protocol PeerReceiver: AnyObject, Sendable {
     /// The last connection to a node went away. `closedByPeer`: its end was closed (the process died or stopped), not a time-out or
     /// our own doing.
     func peerDisconnected(_ node: NodeID, closedByPeer: Bool)
-    /// What the host's clock shows, right or wrong, in milliseconds since 1970.
-    var wallMilliseconds: UInt64 { get }
-    /// A node's clock showed this time in the middle of a round trip that has just ended.
-    func peerClock(_ node: NodeID, shows milliseconds: UInt64, roundTripNanoseconds: UInt64)
+    /// This node's answer to a ping.
+    var clockReading: ClockReading { get }
+    /// A node took this reading during a round trip that has just ended.
+    func peerClock(_ node: NodeID, shows reading: ClockReading, roundTripNanoseconds: UInt64)
     /// Messages arrived, in the order they were sent.
     func receive(_ messages: [PeerMessage], from node: NodeID)
 }

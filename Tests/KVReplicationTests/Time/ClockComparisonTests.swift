@@ -16,8 +16,19 @@ import Testing
     }
 
     @Test func `clocks that differ by no more than the tolerance are all right`() {
-        let clocks = compare([0, 10_000, 5_000], of: 3)
-        #expect(clocks.majority == 5_000 && clocks.wrong == [:] && clocks.isUnanimous)
+        let clocks = compare([0, 900, 500], of: 3)
+        #expect(clocks.majority == 500 && clocks.wrong == [:] && clocks.isUnanimous)
+    }
+
+    @Test func `a clock that is one second off is wrong`() {
+        #expect(compare([0, 0, 1_000], of: 3).wrong == [NodeID(3): 1_000])
+    }
+
+    @Test func `unknown clocks widen the range of the median`() {
+        #expect(compare([5, 0, 8_000], of: 3).median == 5...5)
+        #expect(compare([0, 8_000], of: 3).median == 0...8_000)
+        #expect(compare([0, 1, 2, 8_000], of: 5).median == 1...2)
+        #expect(compare([0, 1], of: 5).median == nil && compare([0], of: 1).median == nil)
     }
 
     @Test func `without a majority nobody can tell`() {

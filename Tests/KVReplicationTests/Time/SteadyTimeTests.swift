@@ -58,6 +58,21 @@ import Testing
         #expect(time.offset == 0)
     }
 
+    @Test mutating func `a node that is cut off does not drift toward its own clock`() {
+        pass(1..<2, own: 0, others: [0, 0])
+        pass(2..<500, own: 8_000)
+        #expect(time.offset == 0)
+    }
+
+    @Test mutating func `two confirmed times that differ meet at the earlier one`() {
+        pass(1..<2, own: 0, others: [0, 0])
+        for (other, expected) in [(700, 0), (-700, -700)] as [(Int64, Int64)] {
+            let clocks = ClockComparison([NodeID(1): 0, NodeID(2): other], memberCount: 3)
+            time.observe(clocks, peers: [.init(offset: other, confidence: .confirmed)], own: 0, now: 3 * Self.second)
+            #expect(time.offset == expected)
+        }
+    }
+
     @Test mutating func `after a start, the earlier of two clocks that disagree is followed`() {
         pass(1..<2, own: 0, others: [-3_600_000])
         #expect(time.offset == -3_600_000)

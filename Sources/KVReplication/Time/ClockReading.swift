@@ -1,0 +1,28 @@
+/// How well a node's time is supported by other clocks. The raw values are sent in pings (docs/formats/peer-frame.md).
+package enum TimeConfidence: UInt32, Sendable, Comparable {
+    /// The time comes from the host's clock alone.
+    case unchecked = 0
+    /// The node chose its time without a majority of clocks that agree.
+    case guessed = 1
+    /// The time goes back to a majority of clocks.
+    case confirmed = 2
+
+    package static func < (lhs: Self, rhs: Self) -> Bool { lhs.rawValue < rhs.rawValue }
+}
+
+/// A node's answer to a question about the time, in milliseconds since 1970.
+package struct ClockReading: Sendable, Equatable {
+    /// The host's clock, right or wrong.
+    package let wallMilliseconds: UInt64
+    /// The time that the node uses.
+    package let steadyMilliseconds: UInt64
+    /// The support for `steadyMilliseconds`.
+    package let confidence: TimeConfidence
+
+    /// Both times must be from the same moment.
+    package init(wallMilliseconds: UInt64, steadyMilliseconds: UInt64, confidence: TimeConfidence) {
+        self.wallMilliseconds = wallMilliseconds
+        self.steadyMilliseconds = steadyMilliseconds
+        self.confidence = confidence
+    }
+}

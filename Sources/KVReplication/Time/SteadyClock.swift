@@ -1,0 +1,31 @@
+package import KVEnvironment
+import Synchronization
+
+/// A host's clock as its node believes it: the wall time is that of `SteadyTime`.
+package final class SteadyClock: Clock {
+    private let host: any Clock
+    private let offset: Atomic<Int64>
+
+    /// A clock that shows what the host's shows until it is told otherwise.
+    package init(_ host: any Clock) {
+        self.host = host
+        offset = Atomic(Self.offset(of: host))
+    }
+
+    /// Wall time minus monotonic time, in milliseconds.
+    package static func offset(of clock: any Clock) -> Int64 {
+        Int64(clamping: clock.wallMilliseconds) - Int64(clamping: clock.monotonicNanoseconds / 1_000_000)
+    }
+
+    /// What the host's wall clock shows minus monotonic time, in milliseconds.
+    package var hostOffset: Int64 { Self.offset(of: host) }
+
+    /// Shows this many milliseconds beyond monotonic time from now on.
+    package func set(_ offset: Int64) { self.offset.store(offset, ordering: .relaxed) }
+
+    package var monotonicNanoseconds: UInt64 { host.monotonicNanoseconds }
+
+    package var wallMilliseconds: UInt64 {
+        UInt64(clamping: Int64(clamping: monotonicNanoseconds / 1_000_000) + offset.load(ordering: .relaxed))
+    }
+}
