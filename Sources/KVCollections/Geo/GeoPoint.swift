@@ -30,7 +30,9 @@ struct GeoPoint {
     var geohash: Bytes {
         let alphabet = Array("0123456789bcdefghjkmnpqrstuvwxyz".utf8)
         let bits = GeoCell(containing: self, latitudeMax: 90).bits
-        return ((1...10).map { alphabet[Int(bits >> (52 - 5 * $0) & 31)] } + [alphabet[0]])[...]
+        var letters = stride(from: 47, through: 2, by: -5).map { (shift: Int) in alphabet[Int(bits >> shift) & 31] }
+        letters.append(alphabet[0])
+        return letters[...]
     }
 }
 

@@ -42,7 +42,10 @@ struct BlockScanner {
         guard let kind = InspectedBlock.Kind(rawValue: header[0]), header[1] <= SSTableFormat.Codec.zstd,
             header[2] == 0, header[3] == 0
         else { return nil }
-        let stored = (0..<4).reduce(UInt64(0)) { $0 | UInt64(header[4 + $1]) << UInt64($1 * 8) }
+        func number(at place: Int) -> UInt32 {
+            UInt32(littleEndian: header.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: place, as: UInt32.self) })
+        }
+        let stored = UInt64(number(at: 4))
         let length = stored + UInt64(SSTableFormat.blockHeaderSize)
         guard length <= end - offset, length <= UInt64(UInt32.max), let all = bytes(at: offset, Int(length)) else {
             return nil
@@ -55,7 +58,7 @@ struct BlockScanner {
                 payload: ByteView(bytes.base + SSTableFormat.blockHeaderSize, Int(stored))
             )
         }
-        guard checksum == (0..<4).reduce(UInt32(0), { $0 | UInt32(header[12 + $1]) << UInt32($1 * 8) }) else {
+        guard checksum == number(at: 12) else {
             patience -= min(patience, length)
             return nil
         }
