@@ -164,13 +164,21 @@ void script_open_struct(lua_State *L);
 extern const script_json_options script_json_defaults;
 int script_decode_json(lua_State *L);
 
+// number.c
+
+enum { script_number_bytes_max = 40 };
+/// Whether Redis writes the number as an integer with all its digits.
+bool script_is_whole(double number);
+/// Writes the shortest text that reads back as the number, and returns its length.
+size_t script_format_number(char text[script_number_bytes_max], double number);
+
 // resp.c
 
 /// Pushes the value of a reply that the host wrote.
 void script_push_reply(lua_State *L, kv_lua_text reply);
 /// Appends the value on top of the stack to the scratch buffer as RESP, and pops it.
 void script_put_reply(lua_State *L, int depth);
-/// Appends a number with enough digits to read it back exactly.
+/// Appends a number as the argument of a command.
 void script_put_number(lua_State *L, double number);
 /// Pushes a field of the table on top of the stack without metamethods, and returns its type.
 int script_raw_field(lua_State *L, const char *name);

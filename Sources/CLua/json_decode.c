@@ -148,8 +148,11 @@ int script_decode_json(lua_State *L) {
     size_t size;
     const char *text = luaL_checklstring(L, 1, &size);
     script_spend(L, (int64_t)(size >> 4));
+    if (size >= 2 && (!text[0] || !text[1])) return luaL_error(L, "JSON parser does not support UTF-16 or UTF-32");
     decoder d = {L, text, text, 0};
     push_value(&d);
-    if (peek(&d) != 0) refuse(&d, "the end");
+    // Programs in C may store a text with its terminator, or pad it with zeros.
+    while (peek(&d) == 0 && d.next < text + size) d.next++;
+    if (d.next < text + size) refuse(&d, "the end");
     return 1;
 }

@@ -188,7 +188,12 @@ static int unpack_from(lua_State *L, lua_Integer offset, lua_Integer count_max) 
 
 static int unpack(lua_State *L) { return unpack_from(L, 0, INT_MAX) - 1; }
 static int unpack_one(lua_State *L) { return unpack_from(L, luaL_optinteger(L, 2, 0), 1); }
-static int unpack_limit(lua_State *L) { return unpack_from(L, luaL_optinteger(L, 3, 0), luaL_checkinteger(L, 2)); }
+
+static int unpack_limit(lua_State *L) {
+    lua_Integer count_max = luaL_checkinteger(L, 2), offset = luaL_optinteger(L, 3, 0);
+    // In Redis, a limit of 0 means "all", but only from the start.
+    return count_max == 0 && offset == 0 ? unpack(L) : unpack_from(L, offset, count_max);
+}
 
 void script_open_msgpack(lua_State *L) {
     static const luaL_Reg functions[] = {

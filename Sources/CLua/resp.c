@@ -96,12 +96,12 @@ static void put_decimal(lua_State *L, int64_t number) {
 }
 
 void script_put_number(lua_State *L, double number) {
-    if (fabs(number) < 1e17 && number == trunc(number)) {
+    if (script_is_whole(number)) {
         put_decimal(L, (int64_t)number);
         return;
     }
-    char text[32];
-    script_put(L, text, (size_t)snprintf(text, sizeof text, "%.17g", number));
+    char text[script_number_bytes_max];
+    script_put(L, text, script_format_number(text, number));
 }
 
 static void put_head(lua_State *L, char type, int64_t number) {
@@ -173,8 +173,10 @@ static void put_table(lua_State *L, bool is_resp3, int depth) {
     } else if (depth >= reply_depth_max || !lua_checkstack(L, 8)) {
         script_put_text(L, "-ERR reached lua stack limit\r\n");
     } else if (has_field(L, "double", LUA_TNUMBER)) {
-        char text[32];
-        put_line(L, is_resp3 ? ',' : '$', text, (size_t)snprintf(text, sizeof text, "%.17g", lua_tonumber(L, -1)));
+        char text[script_number_bytes_max];
+        double number = lua_tonumber(L, -1);
+        // Redis drops the sign of NaN in a reply, but not in an argument.
+        put_line(L, is_resp3 ? ',' : '$', text, script_format_number(text, isnan(number) ? NAN : number));
     } else if (has_field(L, "big_number", LUA_TSTRING)) {
         put_line(L, is_resp3 ? '(' : '$', lua_tostring(L, -1), lua_objlen(L, -1));
     } else if (has_field(L, "map", LUA_TTABLE)) {

@@ -48,10 +48,19 @@ private final class Nobody: ReplySink {
         #expect(try eval(RESPHarness(), script) == answer)
     }
 
-    /// The answers are those of redis-server 7.0.15.
+    /// The answers are those of redis-server 8.8.0.
+    @Test(arguments: [
+        ("19.99", "19.99"), ("-0.1 - 0.2", "-0.30000000000000004"), ("1798378320 * 1e9", "1798378320000000000"),
+        ("2^62", "4611686018427387904"), ("2^62 + 1024", "4611686018427389000"), ("1e19", "1e+19"),
+        ("1e-5", "0.00001"), ("1e-7", "1e-7"), ("0.0001234", "1.234e-4"), ("5e-324", "5e-324"), ("-1/0", "-inf"),
+    ]) func `a number reaches a command in its shortest form`(_ number: String, _ text: String) throws {
+        #expect(try eval(RESPHarness(), "return redis.call('ECHO', \(number))") == "$\(text.count)\r\n\(text)\r\n")
+    }
+
+    /// The answers are those of redis-server 8.8.0.
     @Test(arguments: [
         ("return {double=3.5}", "$3\r\n3.5\r\n", ",3.5\r\n"),
-        ("return {double=1/3}", "$19\r\n0.33333333333333331\r\n", ",0.33333333333333331\r\n"),
+        ("return {double=1/3}", "$18\r\n0.3333333333333333\r\n", ",0.3333333333333333\r\n"),
         ("return {double=1/0}", "$3\r\ninf\r\n", ",inf\r\n"),
         ("return {1, {double=3}}", "*2\r\n:1\r\n$1\r\n3\r\n", "*2\r\n:1\r\n,3\r\n"),
         ("return {map={a=1}}", "*2\r\n$1\r\na\r\n:1\r\n", "%1\r\n$1\r\na\r\n:1\r\n"),

@@ -15,6 +15,8 @@ import Testing
         (#"cjson.decode('{"k":"\\u00e9\\ud83d\\ude00"}').k"#, "é😀"), ("cjson.decode('null') == cjson.null", "true"),
         ("cmsgpack.unpack(cmsgpack.pack({1, {'a'}}, -2 ^ 40, 0.1, false))", "{1,{a}}|-1099511627776|0.1|false"),
         ("cmsgpack.unpack_one('\\1\\2\\3', 1)", "2|2"), ("cmsgpack.unpack_limit('\\1\\2\\3', 5, 1)", "-1|2|3"),
+        ("cmsgpack.unpack_limit('\\1\\2\\3', 0)", "1|2|3"), ("cmsgpack.unpack_limit('\\1\\2\\3', 0, 1)", "1"),
+        ("cjson.decode('[1]\\0\\0')", "{1}"),
         ("struct.unpack('>hBc0s', '\\255\\254\\2abc\\0')", "-2|ab|c|8"), ("struct.size('!4bi')", "8"),
         ("struct.unpack('<d', struct.pack('<d', 0.1))", "0.1|9"),
         ("bit.band(12, 10), bit.lshift(1, 31), bit.tohex(65535, -2 ^ 31)", "8|-2147483648|0000FFFF"),
@@ -36,6 +38,9 @@ import Testing
         ("cjson.encode({[20] = 1})", "Cannot serialise table: excessively sparse array"),
         ("cjson.encode(type)", "Cannot serialise function: type not supported"),
         ("cjson.decode('[1,]')", "Expected value but found T_ARR_END at character 4"),
+        ("cjson.decode('1\\0x')", "JSON parser does not support UTF-16 or UTF-32"),
+        // Redis drops the rest of this text.
+        ("cjson.decode('[1]\\0x')", "Expected the end but found invalid token at character 5"),
         ("cjson.decode('')", "Expected value but found T_END at character 1"),
         ("cjson.decode('\"a')", "Expected value but found unexpected end of string at character 3"),
         ("cmsgpack.unpack('\\219\\255\\255\\255\\255')", "Missing bytes in input."),
