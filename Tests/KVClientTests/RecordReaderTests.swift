@@ -173,9 +173,9 @@ struct RecordReaderTests {
 
     @Test func `a member named expiresAt is when a key expires only in what export wrote`() throws {
         let line = bytes(
-            "{\"key\":\"k\",\"value\":\"v\",\"expiresAt\":\"soon\"}\n{\"key\":\"k\",\"value\":\"v\",\"expiresAt\":5}\n"
+            "{\"key\":\"k\",\"value\":\"v\",\"expiresAt\":\"7\"}\n{\"key\":\"k\",\"value\":\"v\",\"expiresAt\":5}\n"
         )
-        #expect(try Self.read(line, Self.jsonl).map(\.expiresAt) == [0, 5])
+        #expect(try Self.read(line, Self.jsonl).map(\.expiresAt) == [7, 5])
         let others = RecordSpecification(format: .jsonl, keyColumns: [.name("key")], valueColumn: .name("value"))
         #expect(try Self.read(line, others).map(\.expiresAt) == [0, 0])
         #expect(throws: RecordError.self) {

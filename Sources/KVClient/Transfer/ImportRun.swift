@@ -46,6 +46,7 @@ struct ImportRun {
     private var lastTick: ContinuousClock.Instant
     private var lastJournal: ContinuousClock.Instant
     private var examples: [ImportSummary.Unacknowledged] = []
+    private var expiryWarnings = ExpiryWarnings()
 
     private enum InputEnd {
         case open
@@ -152,6 +153,7 @@ struct ImportRun {
         switch event {
         case .stop(let why): stopped = stopped ?? why
         case .feed(.records(let batch, let bytes)):
+            expiryWarnings.check(batch, now: UInt64(max(0, Date().timeIntervalSince1970) * 1_000))
             batches.append(batch)
             bytesRead = bytes
         case .feed(.ended(let error, let explanation, let bytes)):
@@ -371,7 +373,8 @@ struct ImportRun {
             longestGapMilliseconds: patience.longestGap / .milliseconds(1),
             stopped: stopped,
             firstUnsentLine: firstUnsent,
-            examples: examples
+            examples: examples,
+            warnings: expiryWarnings.texts
         )
         try outputs.finish(acknowledged: summary.acknowledged, state: summary.isComplete ? nil : journal)
         return summary

@@ -82,6 +82,8 @@ public struct ImportSummary: Sendable, Equatable, Codable {
     public var firstUnsentLine: UInt64?
     /// Up to 20 of the records that were not acknowledged; all of them are in the file.
     public var examples: [Unacknowledged]
+    /// Sentences about records that are valid but may be mistakes, such as expired ones; nil if there are none.
+    public var warnings: [String]?
 
     /// A record that was not acknowledged.
     public struct Unacknowledged: Sendable, Equatable, Codable {

@@ -66,11 +66,9 @@ struct CollectionLineReader {
     private static func element(_ members: Members, _ type: KeyType) throws(Failure) -> ValueElement {
         var element = ValueElement(try bytes("member", members))
         if type.hasValues { element.value = try bytes("value", members) }
-        if type == .hash {
-            guard let time = members["expiresAt"].map({ UInt64(text($0)) }) ?? 0 else {
-                throw Failure(what: "a field's expiresAt must be a time in milliseconds since 1970")
-            }
-            element.expiresAt = time
+        element.expiresAt = try ExpiryMember.read(members)
+        guard element.expiresAt == 0 || type == .hash else {
+            throw Failure(what: "an element of a \(type.rawValue) cannot expire; move expiresAt next to 'key'")
         }
         if type == .sortedSet {
             guard let score = members["score"].flatMap({ Double(text($0)) }), !score.isNaN else {

@@ -406,7 +406,10 @@ public struct RecordReader {
             record.key += try bytes(column, members, text)
         }
         do throws(JSONLineScanner.Failure) {
-            if specification.isExported { record.collection = try collections.part(members, of: record) }
+            if specification.isExported {
+                record.collection = try collections.part(members, of: record)
+                record.expiresAt = try ExpiryMember.read(members)
+            }
         } catch {
             explanation = "line \(line): \(error.what)"
             throw .badJSON(line: line, what: error.what)
@@ -414,11 +417,6 @@ public struct RecordReader {
         if record.collection == nil {
             record.value = try bytes(specification.valueColumn ?? .name("value"), members, text)
         }
-        guard specification.isExported, case .raw(let text)? = members["expiresAt"] else { return }
-        guard let time = UInt64(String(decoding: text, as: UTF8.self)) else {
-            throw .badJSON(line: line, what: "expiresAt is not a time in milliseconds since 1970")
-        }
-        record.expiresAt = time
     }
 
     /// A member's bytes: a string's text, anything else as written.
