@@ -6,9 +6,20 @@ package struct DumpPayload: Equatable, Sendable {
     package enum Failure: Error, Equatable {
         case wrongVersionOrChecksum
         case badData
-        /// The value of a module.
+        /// An array, or the value of a module.
         case unsupportedType
         case tooLarge
+    }
+
+    /// An entry of a stream that no payload can carry to both old and new servers.
+    package struct UnsafeEntry: Error, CustomStringConvertible {
+        let id: StreamID
+        let byteCount: Int
+
+        package var description: String {
+            "the stream's entry \(id) has a field or value of exactly \(byteCount) bytes; old and new Redis servers "
+                + "encode that length differently, and can crash on the other form"
+        }
     }
 
     /// Each element counts as this many bytes more than it has, which bounds the number of elements too.
@@ -25,19 +36,18 @@ package struct DumpPayload: Equatable, Sendable {
         self.elements = elements
     }
 
-    /// Checks the version and the checksum at the end of a payload, and returns the bytes before them.
-    static func body(of payload: [UInt8]) throws(Failure) -> [UInt8] {
-        guard payload.count >= RDBFormat.payloadFooterBytes else { throw .wrongVersionOrChecksum }
-        let footer = payload.suffix(RDBFormat.payloadFooterBytes)
-        guard Self.littleEndian(footer.prefix(2)) <= RDBFormat.versionMax,
-            Self.littleEndian(footer.suffix(8)) == CRC64.of(payload.dropLast(8))
-        else { throw .wrongVersionOrChecksum }
-        return Array(payload.dropLast(footer.count))
+    /// Verifies the checksum at the end of a payload, and returns what comes before it.
+    static func verified(_ payload: [UInt8]) throws(Failure) -> (body: [UInt8], version: RDBVersion) {
+        var check = PayloadCheck()
+        check.add(payload[...])
+        guard let version = check.version else { throw .wrongVersionOrChecksum }
+        return (Array(payload.prefix(Int(check.valueBytes))), version)
     }
 
     package init(decoding payload: [UInt8]) throws(Failure) {
-        var pieces = [try Self.body(of: payload)]
-        var reader = RDBReader(payloadOf: RedisKey([])) { pieces.popLast() ?? [] }
+        let (body, version) = try Self.verified(payload)
+        var pieces = [body]
+        var reader = RDBReader(payloadOf: RedisKey([]), version: version) { pieces.popLast() ?? [] }
         var bytes = 0
         self.init(.string, [])
         while true {
@@ -49,21 +59,19 @@ package struct DumpPayload: Equatable, Sendable {
                 guard bytes <= Self.bytesMax else { throw .tooLarge }
                 type = part.type
                 elements += part.elements
-                if part.isLast { return }
+                guard part.isLast else { continue }
+                guard reader.unread.isEmpty else { throw .badData }
+                return
             case .tooLarge: throw .tooLarge
-            case nil: throw .badData
+            case nil, .attachment: throw .badData
             default: throw .unsupportedType
             }
         }
     }
 
-    private static func littleEndian(_ bytes: ArraySlice<UInt8>) -> UInt64 {
-        bytes.reversed().reduce(0) { $0 << 8 | UInt64($1) }
-    }
-
     /// The payload in the oldest version that can express the value, so that as many servers as possible accept it.
-    package func encoded() -> [UInt8] {
-        guard type != .stream else { return encodedStream() }
+    package func encoded() throws(UnsafeEntry) -> [UInt8] {
+        guard type != .stream else { return try encodedStream() }
         let expiries = elements.lazy.map { min($0.expiresAt, RDBFormat.fieldExpiryMax) }
         let firstExpiry = type == .hash ? expiries.filter { $0 != 0 }.min() : nil
         let stored: RDBValueType =
@@ -75,7 +83,7 @@ package struct DumpPayload: Equatable, Sendable {
             case .sortedSet: .sortedSetWithTextScores
             case .hash: firstExpiry == nil ? .hash : .expiringHash
             }
-        var bytes = [stored.rawValue]
+        var bytes = [stored.byte]
         if let firstExpiry { bytes.append(littleEndian: firstExpiry) }
         if type != .string { bytes.append(length: UInt64(elements.count)) }
         for (element, expiry) in zip(elements, expiries) {
@@ -89,10 +97,10 @@ package struct DumpPayload: Equatable, Sendable {
         return Self.withChecksum(bytes)
     }
 
-    private func encodedStream() -> [UInt8] {
+    private func encodedStream() throws(UnsafeEntry) -> [UInt8] {
         let writer = StreamWriter(elements)
-        var bytes = [writer.encoding.type.rawValue]
-        writer.append(to: &bytes)
+        var bytes = [writer.encoding.type.byte]
+        try writer.append(to: &bytes)
         bytes.append(littleEndian: writer.encoding.version)
         return Self.withChecksum(bytes)
     }

@@ -18,12 +18,15 @@ struct ElementReader {
         }
         switch stored {
         case .list, .set, .sortedSetWithTextScores, .sortedSet, .hash, .quicklist, .quicklist2, .draftExpiringHash,
-            .expiringHash:
+            .expiringHash, .valkeyExpiringHash:
             unitsLeft = try input.readLength()
         default: unitsLeft = 1
         }
         if type == .stream { stream = try StreamReader(stored, &input) }
     }
+
+    /// Known after the last element.
+    var hasIdempotencyIDs: Bool { stream?.hasIdempotencyIDs == true }
 
     /// The next element; nil after the last one.
     mutating func next(_ input: inout RDBInput) throws(RDBError) -> RedisElement? {
@@ -62,6 +65,7 @@ struct ElementReader {
         }
         var element = RedisElement(try input.readString(), expiresAt: try Self.expiry(expiresAt, input))
         if type == .hash { element.value = try input.readString() }
+        if stored == .valkeyExpiringHash { element.expiresAt = try Self.readValkeyExpiry(&input) }
         if stored == .sortedSet {
             element.score = try Self.score(Double(bitPattern: input.readLittleEndian(bytes: 8)), input)
         }
@@ -83,6 +87,13 @@ struct ElementReader {
     private mutating func requiredEntry(_ input: RDBInput) throws(RDBError) -> [UInt8] {
         guard let entry = try block?.next() else { throw input.damaged("the last element of a block is incomplete") }
         return entry
+    }
+
+    /// Valkey writes −1 for never.
+    private static func readValkeyExpiry(_ input: inout RDBInput) throws(RDBError) -> UInt64 {
+        let moment = Int64(bitPattern: try input.readLittleEndian(bytes: 8))
+        guard moment >= -1 else { throw input.damaged("a field's expiry is invalid") }
+        return moment == -1 ? 0 : UInt64(min(max(1, moment), RDBFormat.settableFieldExpiryMax))
     }
 
     private static func readTextScore(_ input: inout RDBInput) throws(RDBError) -> Double? {

@@ -11,7 +11,7 @@ package struct FunctionPayload: Equatable, Sendable {
 
     /// Decodes a payload whose sources have at most `bytesMax` bytes together.
     package init(decoding payload: [UInt8], bytesMax: Int) throws(DumpPayload.Failure) {
-        let body = try DumpPayload.body(of: payload)
+        let body = try DumpPayload.verified(payload).body
         var pieces = [body]
         var input = RDBInput { pieces.popLast() ?? [] }
         var (sources, bytes): ([[UInt8]], Int) = ([], 0)

@@ -95,12 +95,19 @@ struct PackedEntries {
         case 0xf4: entry = try integer(bytes: 8)
         default: throw damaged("has an entry with the encoding \(first)")
         }
-        _ = try take(UInt64(Self.widthOfSize(rest.startIndex - start)))
+        let size = rest.startIndex - start
+        let isPadded = Self.hasTwoForms(size) && rest.first != 0x7f
+        _ = try take(UInt64(Self.widthOfSize(size) + (isPadded ? 1 : 0)))
         return entry
     }
 
-    /// The size of a listpack's entry takes 7 bits a byte, but Redis goes to three and four bytes one value early.
-    static func widthOfSize(_ size: Int) -> Int { size < 128 ? 1 : size < 16_383 ? 2 : size < 2_097_151 ? 3 : 4 }
+    /// The size of a listpack's entry takes 7 bits a byte.
+    static func widthOfSize(_ size: Int) -> Int { (Int.bitWidth - size.leadingZeroBitCount + 6) / 7 }
+
+    /// Whether Redis 7 puts a zero byte before this size, while Redis 8.8 and Valkey 9.1 start it with 0x7f.
+    ///
+    /// The version does not tell the forms apart, and a server can crash on the form that it does not write.
+    static func hasTwoForms(_ size: Int) -> Bool { size == (1 << 14) - 1 || size == (1 << 21) - 1 }
 
     private mutating func shortOrLongLength() throws(RDBError) -> UInt64 {
         let length = try number(bytes: 1)

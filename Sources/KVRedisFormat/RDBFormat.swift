@@ -2,16 +2,15 @@ import KVBase
 
 // Redis's format for snapshots (RDB) and for DUMP. docs/operations/from-redis.md says which parts are supported.
 //
-//   file      "REDIS" · 4 digits of version · records · 0xff · u64 CRC-64 (from version 5; 0 if not computed)
+//   file      header · records · 0xff · u64 CRC-64 (from version 5; 0 if not computed)
+//   header    "REDIS" · 4 digits of version, or "VALKEY" · 3 digits
 //   record    opcode and its fields, or: value type · string key · value
-//   payload   value type · value · u16 version · u64 CRC-64
+//   payload   [key metadata] · value type · value · u16 version · u64 CRC-64
 //   length    00 + 6 bits, 01 + 14 bits, 0x80 + u32, 0x81 + u64, all big-endian
 //   string    length · bytes, or 0xc0 + i8, 0xc1 + i16, 0xc2 + i32, or 0xc3 · packed length · length · LZF
 
 /// The numbers of the format, and the limits of its reader.
 package enum RDBFormat {
-    /// The newest version that can be read, which Redis 7.4 writes.
-    package static let versionMax = 12
     /// The length of the signature and the version.
     package static let headerBytes = 9
     /// The longest string, or block of packed elements, that is read into memory.
@@ -21,7 +20,8 @@ package enum RDBFormat {
     /// The most bytes in one part of a value, unless it has only one element.
     package static let partBytesMax = 1 << 20
 
-    static let signature = Array("REDIS".utf8)
+    static let signatures = [Array("REDIS".utf8), Array("VALKEY".utf8)]
+    static let digits = UInt8(ascii: "0")...UInt8(ascii: "9")
     static let firstVersionWithChecksum = 5
     /// The version of Redis 2.6, which introduced DUMP.
     static let firstVersionWithDump: UInt16 = 6
@@ -29,19 +29,32 @@ package enum RDBFormat {
     static let payloadFooterBytes = 10
     /// The latest expiry of a hash's field, in milliseconds since 1970.
     static let fieldExpiryMax: UInt64 = (1 << 48) - 1
+    /// The latest one that HPEXPIREAT takes in Redis and in this store, in the year 4199; Valkey has no such limit.
+    static let settableFieldExpiryMax: Int64 = (1 << 46) - 1
 
     /// Whether `head` is the beginning of an RDB file; nil if more bytes are needed to tell.
     package static func isHeader(_ head: [UInt8]) -> Bool? {
-        let digits = head.prefix(headerBytes).dropFirst(signature.count)
-        guard zip(head, signature).allSatisfy({ $0 == $1 }), digits.allSatisfy({ (0x30...0x39).contains($0) }) else {
-            return false
-        }
+        guard let signature = signatures.first(where: { zip(head, $0).allSatisfy { $0 == $1 } }),
+            head.prefix(headerBytes).dropFirst(signature.count).allSatisfy(digits.contains)
+        else { return false }
         return head.count >= headerBytes ? true : nil
     }
 }
 
+/// The version of a file or a payload.
+///
+/// A new version adds types and opcodes but never changes the old ones, so no version is too new to read.
+/// However, Redis and Valkey have given different meanings to the numbers that each added after version 11.
+package struct RDBVersion: Equatable, Sendable {
+    let number: Int
+
+    var isValkey: Bool { number >= 80 }
+}
+
 /// The first byte of a record that is not a key.
 enum RDBOpcode: UInt8 {
+    /// In Redis, the data that modules attach to the next key. In Valkey, slots that are moving to the server.
+    case keyMetadataOrSlotImport = 243
     case slotSizes = 244
     case functions = 245
     case draftFunction = 246
@@ -57,7 +70,7 @@ enum RDBOpcode: UInt8 {
 }
 
 /// The type of a value together with its encoding; only release candidates of Redis wrote the drafts.
-enum RDBValueType: UInt8 {
+enum RDBValueType: Int {
     case string = 0
     case list = 1
     case set = 2
@@ -83,6 +96,17 @@ enum RDBValueType: UInt8 {
     case draftExpiringHashListpack = 23
     case expiringHash = 24
     case expiringHashListpack = 25
+    case stream4 = 26
+    case stream5 = 27
+    case array = 28
+    /// Valkey's own types count from 1,000.
+    case valkeyExpiringHash = 1_022
+
+    init?(_ byte: UInt8, in version: RDBVersion) {
+        self.init(rawValue: Int(byte) + (version.isValkey && byte > Self.stream3.byte ? 1_000 : 0))
+    }
+
+    var byte: UInt8 { UInt8(rawValue % 1_000) }
 
     /// Nil for the types that this store lacks.
     var type: RedisType? {
@@ -92,10 +116,10 @@ enum RDBValueType: UInt8 {
         case .set, .intset, .setListpack: .set
         case .sortedSetWithTextScores, .sortedSet, .sortedSetZiplist, .sortedSetListpack: .sortedSet
         case .hash, .hashZipmap, .hashZiplist, .hashListpack, .draftExpiringHash, .draftExpiringHashListpack,
-            .expiringHash, .expiringHashListpack:
+            .expiringHash, .expiringHashListpack, .valkeyExpiringHash:
             .hash
-        case .stream, .stream2, .stream3: .stream
-        case .draftModule, .module: nil
+        case .stream, .stream2, .stream3, .stream4, .stream5: .stream
+        case .draftModule, .module, .array: nil
         }
     }
 }

@@ -1,4 +1,4 @@
-// The values of modules have no total length, so the reader walks through their structure.
+// Values have no total length, so the reader walks through their structure.
 
 extension RDBInput {
     /// Skips a module's id and its tagged fields, and returns the name of its type.
@@ -7,14 +7,41 @@ extension RDBInput {
         let id = try readLength()
         let alphabet = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_")
         let name = String((0..<9).map { (index: Int) in alphabet[Int((id >> (58 - 6 * index)) & 63)] })
+        try skipModuleFields(of: "the module type \(name)")
+        return name
+    }
+
+    /// Skips: length · repeated: 4 bytes of class · tagged fields.
+    mutating func skipKeyMetadata() throws(RDBError) {
+        for _ in 0..<(try readLength()) {
+            try skip(4)
+            try skipModuleFields(of: "a key's metadata")
+        }
+    }
+
+    /// Skips: length · 0, or 1 and the position for inserts · repeated: index · tag · a string or a number.
+    mutating func skipArray() throws(RDBError) {
+        let count = try readLength()
+        if try readLength() != 0 { try skipLengths(1) }
+        for _ in 0..<count {
+            try skipLengths(1)
+            switch try readLength() {
+            case 0, 3: try skipString()
+            case 1, 2: try skip(8)
+            case let tag: throw damaged("an element of an array has the tag \(tag)")
+            }
+        }
+    }
+
+    private mutating func skipModuleFields(of owner: String) throws(RDBError) {
         while true {
             switch try readLength() {
-            case 0: return name
+            case 0: return
             case 1, 2: try skipLengths(1)
             case 3: try skip(4)
             case 4: try skip(8)
             case 5: try skipString()
-            case let tag: throw damaged("a field of the module type \(name) has the tag \(tag)")
+            case let tag: throw damaged("a field of \(owner) has the tag \(tag)")
             }
         }
     }

@@ -59,6 +59,10 @@ package enum RDBItem: Equatable, Sendable {
     case part(RDBPart)
     /// A value of the module type with this name.
     case moduleValue(RedisKey, type: String)
+    /// A value of Redis's array type.
+    case array(RedisKey)
+    /// Something that belongs to the key before this item, but not to its value here.
+    case attachment(RedisKey, RDBAttachment)
     /// A key with a string over `RDBFormat.stringBytesMax`; this replaces the remaining parts of its value.
     case tooLarge(RedisKey)
     /// Data that the module with this type keeps outside of keys.
@@ -66,10 +70,32 @@ package enum RDBItem: Equatable, Sendable {
     case functionLibrary(name: String)
 }
 
+/// Data that Redis keeps with a key, and that this store has no place for.
+package enum RDBAttachment: Sendable {
+    case moduleMetadata
+    /// The ids by which `XADD … IDMP` recognizes a repeated entry.
+    case idempotencyIDs
+}
+
+/// The signs in a file that it holds only a part of the data.
+package struct RDBOrigin: Equatable, Sendable {
+    /// Servers before Redis 7.4 and Valkey 8 leave no sign of this.
+    package var isClusterNode = false
+    /// Whether later changes are in other files of an append-only folder.
+    package var isAppendOnlyBase = false
+
+    mutating func note(property name: [UInt8], value: [UInt8]) {
+        switch String(decoding: name, as: UTF8.self) {
+        case "aof-base": isAppendOnlyBase = value != [UInt8(ascii: "0")]
+        case "slot-info", "cluster-asm-task": isClusterNode = true
+        default: break
+        }
+    }
+}
+
 /// Why an RDB file or a DUMP payload cannot be read.
 package enum RDBError: Error, CustomStringConvertible {
     case notRDB
-    case unsupportedVersion(Int)
     /// A record that has no length, so that the reader cannot skip it.
     case unsupported(String, offset: UInt64)
     case truncated(offset: UInt64)
@@ -80,9 +106,7 @@ package enum RDBError: Error, CustomStringConvertible {
 
     package var description: String {
         switch self {
-        case .notRDB: "the data does not start with REDIS and a version"
-        case .unsupportedVersion(let version):
-            "the RDB version is \(version), but only versions 1 to \(RDBFormat.versionMax) (Redis 7.4) are supported"
+        case .notRDB: "the data does not start with REDIS or VALKEY and a version"
         case .unsupported(let what, let offset): "\(what) before byte \(offset) can be neither read nor skipped"
         case .truncated(let offset): "the data ends too early, after \(offset) bytes"
         case .damaged(let what, let offset): "the data is damaged before byte \(offset): \(what)"

@@ -6,8 +6,8 @@
 package struct RDBReader {
     private enum Stage {
         case header
-        case records(version: Int)
-        case payload(RedisKey)
+        case records(RDBVersion)
+        case payload(RedisKey, RDBVersion)
         case ended
     }
 
@@ -23,15 +23,19 @@ package struct RDBReader {
     private var stage: Stage
     private var database: UInt64 = 0
     private var open: OpenValue?
+    /// The items that follow the open value.
+    private var attachments: [RDBItem] = []
+    /// Complete once the file has been read.
+    package private(set) var origin = RDBOrigin()
 
     /// Reads a file; `source` returns its next bytes, or none at its end.
     package init(_ source: @escaping () throws -> [UInt8]) {
         (input, stage) = (RDBInput(source), .header)
     }
 
-    /// Reads the value in a DUMP payload, and stops before its footer.
-    package init(payloadOf key: RedisKey, _ source: @escaping () throws -> [UInt8]) {
-        (input, stage) = (RDBInput(source), .payload(key))
+    /// Reads the value in a DUMP payload, and stops before its footer; `PayloadCheck` provides the version.
+    package init(payloadOf key: RedisKey, version: RDBVersion, _ source: @escaping () throws -> [UInt8]) {
+        (input, stage) = (RDBInput(source), .payload(key, version))
     }
 
     /// How many bytes have been decoded.
@@ -44,37 +48,53 @@ package struct RDBReader {
     package mutating func next() throws(RDBError) -> RDBItem? {
         while true {
             if let value = open.take(), let item = try readPart(of: value) { return item }
+            if let item = attachments.popLast() { return item }
             switch stage {
-            case .header: stage = .records(version: try readVersion())
+            case .header: stage = .records(try readVersion())
             case .records(let version): if let item = try readRecord(version: version) { return item }
-            case .payload(let key):
-                stage = .ended
-                let type = try valueType(input.readByte())
-                if let item = try beginValue(of: key, type) { return item }
+            case .payload(let key, let version): if let item = try beginPayload(of: key, version) { return item }
             case .ended: return nil
             }
         }
     }
 
-    private mutating func readVersion() throws(RDBError) -> Int {
+    private mutating func readVersion() throws(RDBError) -> RDBVersion {
         let header = try input.readBytes(RDBFormat.headerBytes)
         guard RDBFormat.isHeader(header) == true else { throw .notRDB }
-        let version = header.dropFirst(RDBFormat.signature.count).reduce(0) { $0 * 10 + Int($1 - 0x30) }
-        guard (1...RDBFormat.versionMax).contains(version) else { throw .unsupportedVersion(version) }
-        return version
+        let number = header.filter(RDBFormat.digits.contains).reduce(0) { $0 * 10 + Int($1 - 0x30) }
+        guard number > 0 else { throw .notRDB }
+        return RDBVersion(number: number)
+    }
+
+    private mutating func beginPayload(of key: RedisKey, _ version: RDBVersion) throws(RDBError) -> RDBItem? {
+        stage = .ended
+        var first = try input.readByte()
+        if RDBOpcode(rawValue: first) == .keyMetadataOrSlotImport, !version.isValkey {
+            try input.skipKeyMetadata()
+            attachments.append(.attachment(key, .moduleMetadata))
+            first = try input.readByte()
+        }
+        return try beginValue(of: key, valueType(first, version))
     }
 
     /// Reads up to the next item, the beginning of a value, or the end.
-    private mutating func readRecord(version: Int) throws(RDBError) -> RDBItem? {
+    private mutating func readRecord(version: RDBVersion) throws(RDBError) -> RDBItem? {
         var expiresAt: UInt64 = 0
+        var hasMetadata = false
         while true {
             let first = try input.readByte()
             switch RDBOpcode(rawValue: first) {
             case nil:
-                let type = try valueType(first)
+                let type = try valueType(first, version)
                 input.hasSkippedString = false
                 let key = RedisKey(try input.readString(), database: database, expiresAt: expiresAt)
+                if hasMetadata { attachments.append(.attachment(key, .moduleMetadata)) }
                 return try beginValue(of: key, type)
+            case .keyMetadataOrSlotImport:
+                // The keys of those slots are incomplete or stale, and would replace those of their owner.
+                guard !version.isValkey else { throw .unsupported("an unfinished move of slots", offset: offset) }
+                try input.skipKeyMetadata()
+                hasMetadata = true
             case .expiryInSeconds:
                 expiresAt = Self.moment(Int64(Int32(truncatingIfNeeded: try input.readLittleEndian(bytes: 4))) * 1_000)
             case .expiryInMilliseconds: expiresAt = Self.moment(Int64(bitPattern: try input.readLittleEndian(bytes: 8)))
@@ -82,16 +102,16 @@ package struct RDBReader {
             case .frequency: try input.skip(1)
             case .idleTime: try input.skipLengths(1)
             case .databaseSizes: try input.skipLengths(2)
-            case .slotSizes: try input.skipLengths(3)
-            case .property:
-                try input.skipString()
-                try input.skipString()
+            case .slotSizes:
+                try input.skipLengths(3)
+                origin.isClusterNode = true
+            case .property: origin.note(property: try input.readString(), value: try input.readString())
             case .moduleData: return .moduleData(type: try input.skipModule())
             case .functions: return .functionLibrary(name: Self.libraryName(try input.readString()))
             case .draftFunction: throw .unsupported("a function of a Redis 7.0 release candidate", offset: offset)
             case .end:
                 stage = .ended
-                if version >= RDBFormat.firstVersionWithChecksum { try verifyChecksum() }
+                if version.number >= RDBFormat.firstVersionWithChecksum { try verifyChecksum() }
                 return nil
             }
         }
@@ -103,9 +123,9 @@ package struct RDBReader {
         guard stated == computed || stated == 0 else { throw .wrongChecksum }
     }
 
-    private func valueType(_ byte: UInt8) throws(RDBError) -> RDBValueType {
-        guard let type = RDBValueType(rawValue: byte) else {
-            throw .unsupported("the unknown type \(byte)", offset: offset)
+    private func valueType(_ byte: UInt8, _ version: RDBVersion) throws(RDBError) -> RDBValueType {
+        guard let type = RDBValueType(byte, in: version) else {
+            throw .unsupported("the unknown type \(byte) of RDB version \(version.number)", offset: offset)
         }
         return type
     }
@@ -116,10 +136,13 @@ package struct RDBReader {
             open = OpenValue(key: key, elements: try ElementReader(type, stored: stored, &input))
             return nil
         }
-        guard stored == .module else {
-            throw .unsupported("a module value of a Redis 4.0 release candidate", offset: offset)
+        switch stored {
+        case .module: return .moduleValue(key, type: try input.skipModule())
+        case .array:
+            try input.skipArray()
+            return .array(key)
+        default: throw .unsupported("a module value of a Redis 4.0 release candidate", offset: offset)
         }
-        return .moduleValue(key, type: try input.skipModule())
     }
 
     /// Nil if the value is empty.
@@ -145,6 +168,7 @@ package struct RDBReader {
             part.elements.append(element)
         }
         if input.hasSkippedString { return .tooLarge(part.key) }
+        if value.elements.hasIdempotencyIDs { attachments.append(.attachment(part.key, .idempotencyIDs)) }
         return part.elements.isEmpty ? nil : .part(part)
     }
 

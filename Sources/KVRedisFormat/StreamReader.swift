@@ -3,12 +3,15 @@ import KVBase
 // A stream in Redis's format.
 //
 //   stream     length · nodes · length · last id · [first id · last deleted id · entries added] · length · groups
+//              · [two settings · length · producers · two counters]
 //   node       string: its first id · string: a listpack
 //   listpack   live entries · deleted entries · field count · the shared fields · 0 · entries
 //   entry      flags · id minus the node's, in two parts · values, or: field count · fields and values · its item count
 //   group      string name · last id · [entries read] · length · pending entries · length · consumers
+//              · [length · raw ids that XNACK released]
 //   pending    raw id · u64 delivered at · length: deliveries
 //   consumer   string name · u64 seen at · [u64 active at] · length · raw ids
+//   producer   string name · length · repeated: string idempotency id · id
 //
 // An id is two lengths, and a raw id two big-endian u64. Later versions added the parts in brackets.
 
@@ -34,6 +37,9 @@ struct StreamReader {
     private var groupsLeft: UInt64?
     private var consumersLeft: UInt64 = 0
     private var ownedLeft: UInt64 = 0
+    /// Nil until the count after the consumers of a group has been read.
+    private var releasedLeft: UInt64? = 0
+    private(set) var hasIdempotencyIDs = false
     private var group: ArraySlice<UInt8> = []
     private var consumer: ArraySlice<UInt8> = []
     private var unowned: [StreamID: (deliveredAt: Int64, deliveries: Int64)] = [:]
@@ -43,19 +49,28 @@ struct StreamReader {
         nodesLeft = try input.readLength()
     }
 
-    /// The next item; nil after the last one.
+    /// The next item; nil after the last one, after which it must not be called again.
     mutating func next(_ input: inout RDBInput) throws(RDBError) -> StreamItem? {
         while node != nil || nodesLeft > 0 {
             if node == nil { try openNode(&input) } else if let entry = try readEntry(input) { return entry }
         }
         guard let groupsLeft else { return try readState(&input) }
-        if ownedLeft > 0 { return try readOwned(&input) }
+        if ownedLeft > 0 {
+            ownedLeft -= 1
+            return try readPending(of: consumer, &input)
+        }
         if consumersLeft > 0 { return try readConsumer(&input) }
+        if let released = try readReleased(&input) { return released }
         guard unowned.isEmpty else { throw input.damaged("a pending entry of a stream has no consumer") }
-        guard groupsLeft > 0 else { return nil }
+        guard groupsLeft > 0 else {
+            if isAtLeast(.stream4) { try skipProducers(&input) }
+            return nil
+        }
         self.groupsLeft = groupsLeft - 1
         return try readGroup(&input)
     }
+
+    private func isAtLeast(_ type: RDBValueType) -> Bool { stored.rawValue >= type.rawValue }
 
     // MARK: Entries
 
@@ -139,6 +154,7 @@ struct StreamReader {
             unowned[id] = (try Self.readTime(&input), Int64(clamping: try input.readLength()))
         }
         consumersLeft = try input.readLength()
+        releasedLeft = isAtLeast(.stream5) ? nil : 0
         return .group(group, lastID: last, readCount: readCount)
     }
 
@@ -152,18 +168,41 @@ struct StreamReader {
         consumersLeft -= 1
         consumer = try input.readString()[...]
         let seenAt = try Self.readTime(&input)
-        let activeAt = stored == .stream3 ? try Self.readTime(&input) : seenAt
+        let activeAt = isAtLeast(.stream3) ? try Self.readTime(&input) : seenAt
         ownedLeft = try input.readLength()
         return .consumer(consumer, group: group, seenAt: seenAt, activeAt: activeAt)
     }
 
-    private mutating func readOwned(_ input: inout RDBInput) throws(RDBError) -> StreamItem {
-        ownedLeft -= 1
+    /// A released entry has no owner, so it gets the consumer with the empty name, as XPENDING shows it in Redis.
+    private mutating func readReleased(_ input: inout RDBInput) throws(RDBError) -> StreamItem? {
+        if releasedLeft == nil { releasedLeft = try input.readLength() }
+        guard let left = releasedLeft, left > 0 else { return nil }
+        releasedLeft = left - 1
+        return try readPending(of: [], &input)
+    }
+
+    private mutating func readPending(
+        of consumer: ArraySlice<UInt8>,
+        _ input: inout RDBInput
+    ) throws(RDBError) -> StreamItem {
         let id = Self.id(raw: try input.readBytes(16))
         guard let (time, count) = unowned.removeValue(forKey: id) else {
             throw input.damaged("a consumer of a stream has an entry that is not pending")
         }
         return .pending(id, group: group, consumer: consumer, deliveredAt: time, deliveries: count)
+    }
+
+    private mutating func skipProducers(_ input: inout RDBInput) throws(RDBError) {
+        try input.skipLengths(2)
+        for _ in 0..<(try input.readLength()) {
+            try input.skipString()
+            for _ in 0..<(try input.readLength()) {
+                try input.skipString()
+                try input.skipLengths(2)
+                hasIdempotencyIDs = true
+            }
+        }
+        try input.skipLengths(2)
     }
 
     private static func readID(_ input: inout RDBInput) throws(RDBError) -> StreamID {

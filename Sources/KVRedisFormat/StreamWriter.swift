@@ -32,7 +32,12 @@ struct StreamWriter {
     /// The oldest encoding that keeps everything, with the first version that has it.
     var encoding: (type: RDBValueType, version: UInt16) { consumers.isEmpty ? (.stream2, 10) : (.stream3, 11) }
 
-    func append(to bytes: inout [UInt8]) {
+    func append(to bytes: inout [UInt8]) throws(DumpPayload.UnsafeEntry) {
+        for (id, fields) in entries {
+            if let text = fields.first(where: { PackedEntries.hasTwoForms(Listpack.longHeadBytes + $0.count) }) {
+                throw DumpPayload.UnsafeEntry(id: id, byteCount: text.count)
+            }
+        }
         let starts = Array(stride(from: 0, to: entries.count, by: Self.nodeEntriesMax))
         bytes.append(length: UInt64(starts.count))
         for start in starts {
@@ -98,6 +103,9 @@ struct StreamWriter {
 
 /// Builds a listpack, which `PackedEntries` describes.
 private struct Listpack {
+    /// The tag and the length before a text; there is no other encoding from 4 KiB on.
+    static let longHeadBytes = 5
+
     private var body: [UInt8] = []
     private var count = 0
 

@@ -41,6 +41,24 @@ extension EndToEnd {
             }
         }
 
+        @Test(.thorough) func `a damaged file stores nothing, and a partial one is reported`() throws {
+            let tests = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
+            let file = tests.appending(path: "Fixtures/valkey-9.1-cluster.rdb")
+            try TestCluster.run(nodes: 1) { cluster in
+                let target = try RESPConnection(port: cluster.node(1).resp, within: 30)
+                var bytes = Array(try Data(contentsOf: file))
+                bytes[bytes.count - 1] ^= 1
+                let damaged = try cluster.kvctl("import", "-", input: bytes)
+                #expect(damaged.code == 1 && damaged.errors.contains("checksum"), "\(damaged.everything)")
+                #expect(try target.ask("EXISTS", "boundary") == .number(0))
+
+                let partial = try cluster.kvctl("import", file.path)
+                #expect(partial.code == 7 && partial.errors.contains("Redis Cluster"), "\(partial.everything)")
+                #expect(try target.ask("XLEN", "boundary") == .number(1))
+                #expect(try cluster.kvctl("import", file.path, "--partial-source").code == 0)
+            }
+        }
+
         @Test(.thorough, arguments: ["yes", "no"])
         func `a server is followed under load until the operator stops`(isDiskless: String) throws {
             try Source.run { redis, cluster, target in

@@ -1,3 +1,4 @@
+import Foundation
 import KVClient
 import Testing
 
@@ -32,6 +33,7 @@ struct RedisImportTests {
     private static let commands: [(String, UInt64, ReplicatedCommand)] = [
         ("ping", 0, .irrelevant), ("SELECT 3", 0, .select(database: 3)), ("NEW.COMMAND k", 0, .changesItsKeys),
         ("FLUSHDB", 0, .replaces(databases: [0])), ("FLUSHALL", 2, .changesUnknownKeys),
+        ("TRIMSLOTS RANGES 1 0 5", 0, .changesUnknownKeys), ("cluster flushslot 5", 0, .changesUnknownKeys),
         ("SWAPDB 1 0", 2, .replaces(databases: [1, 0])),
         ("FLUSHDB", 2, .replaces(databases: [2])), ("EVAL x 0", 1, .changesUnknownKeys),
         ("MOVE k 0", 2, .transfers(removed: [0x6b], written: [0x6b], database: 0)), ("COPY a db", 0, .changesItsKeys),
@@ -42,6 +44,42 @@ struct RedisImportTests {
     func `every replicated command has a consequence`(index: Int) {
         let (line, database, expected) = Self.commands[index]
         #expect(ReplicatedCommand(Self.words(line), database: database) == expected, "\(line)")
+    }
+
+    @Test(arguments: [("myself,master", "slave"), ("master", "myself,slave")])
+    func `a node of a cluster lacks the slots of the other masters`(first: String, second: String) {
+        let own = """
+            a one:1@11 \(first) - 0 0 1 connected 0-99
+            b two:2@12 \(second) a 0 0 1 connected
+            c empty:3@13 master - 0 0 2 connected
+
+            """
+        #expect(MissingPart.otherMasters(nodes: own).isEmpty)
+        let all = own + "d four:4@14,name master,fail - 0 0 3 disconnected 100-16383\n"
+        #expect(MissingPart.otherMasters(nodes: all).map(\.name) == ["the slots of four:4"])
+    }
+
+    @Test func `a base file is complete only if its incremental files are empty`() throws {
+        let folder = FileManager.default.temporaryDirectory.appending(path: "aof-" + UUID().uuidString)
+        try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
+        defer { try? FileManager.default.removeItem(at: folder) }
+        func hasChanges(writing text: String, to name: String) throws -> Bool? {
+            try Data(text.utf8).write(to: folder.appending(path: name))
+            return RDBFileImport.hasLaterChanges(after: folder.appending(path: "a.aof.2.base.rdb").path)
+        }
+        let manifest = "file a.aof.2.base.rdb seq 2 type b\nfile a.aof.2.incr.aof seq 2 type i\n"
+        #expect(try hasChanges(writing: "REDIS", to: "a.aof.2.base.rdb") == nil)
+        #expect(try hasChanges(writing: manifest, to: "a.aof.manifest") == true)
+        #expect(try hasChanges(writing: "", to: "a.aof.2.incr.aof") == false)
+        #expect(try hasChanges(writing: "*1", to: "a.aof.2.incr.aof") == true)
+    }
+
+    @Test(arguments: [0, 4, 100]) func `a spool returns its input, from memory or from its file`(limit: Int) throws {
+        let (spool, input) = (Spool(memoryBytesMax: limit), [UInt8](0..<15))
+        for start in stride(from: 0, to: 15, by: 3) { try spool.append(input[start...].prefix(3)) }
+        var output: [UInt8] = []
+        while case let piece = try spool.read(), !piece.isEmpty { output += piece }
+        #expect(output == input)
     }
 
     @Test func `the account of what was left out is bounded, but counts everything`() {

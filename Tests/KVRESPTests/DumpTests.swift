@@ -46,6 +46,11 @@ struct DumpTests {
         #expect(try call("PTTL b") == ":-1\r\n")
     }
 
+    @Test func `a stream that would crash some servers is not dumped`() throws {
+        _ = try call("XADD a 5-1 f " + String(repeating: "v", count: 16_378))
+        #expect(try call("DUMP a").hasPrefix("-ERR cannot dump: the stream's entry 5-1 has a field or value"))
+    }
+
     @Test func `fields keep their expiries`() throws {
         _ = try call("HSET a f 1 g 2")
         _ = try call("HPEXPIREAT a 4102444800000 FIELDS 1 f")

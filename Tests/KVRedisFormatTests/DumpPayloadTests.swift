@@ -27,7 +27,7 @@ struct DumpPayloadTests {
 
     @Test(arguments: written)
     func `a value is written in the oldest version that can express it`(value: DumpPayload, bytes: String) throws {
-        #expect(Array(value.encoded().dropLast(8)) == hex(bytes))
+        #expect(try Array(value.encoded().dropLast(8)) == hex(bytes))
         #expect(try DumpPayload(decoding: value.encoded()) == value)
     }
 
@@ -44,8 +44,7 @@ struct DumpPayloadTests {
         let wrong = DumpPayload.Failure.wrongVersionOrChecksum
         #expect(throws: wrong) { try DumpPayload(decoding: hex("0000 0600 0000000000000000")) }
         #expect(throws: wrong) { try DumpPayload(decoding: hex("00")) }
-        #expect(throws: wrong) { try decoded(hex("00 0161"), version: 13) }
-        for body in ["", "00 0261", "02 00", "63 00"] {
+        for body in ["", "00 0261", "02 00", "63 00", "00 0161 00"] {
             #expect(throws: DumpPayload.Failure.badData) { try decoded(hex(body)) }
         }
         #expect(throws: DumpPayload.Failure.unsupportedType) { try decoded(hex("07 00 00")) }

@@ -38,7 +38,7 @@ struct RDBReaderTests {
         return values
     }
 
-    @Test(arguments: ["7.0", "7.4"], [1, 7, 1 << 16])
+    @Test(arguments: ["redis-7.0", "redis-7.4", "redis-8.6", "redis-8.8", "valkey-9.1"], [1, 7, 1 << 16])
     func `a file of redis-server yields what was stored, in pieces of any size`(version: String, pieceBytes: Int) throws
     {
         var values: [String: DumpPayload] = [:]
@@ -57,7 +57,7 @@ struct RDBReaderTests {
         }
         #expect(values.removeValue(forKey: "elsewhere") == DumpPayload(.string, [element("x")]))
         #expect(values.removeValue(forKey: "events")?.type == .stream)
-        #expect(values == Self.savedValues(hasFieldExpiry: version == "7.4"))
+        #expect(values == Self.savedValues(hasFieldExpiry: version != "redis-7.0"))
         #expect(others == [.functionLibrary(name: "tools")])
     }
 
@@ -177,16 +177,16 @@ struct RDBReaderTests {
         #expect(problem(of: file(hex(records)))?.contains(text) == true)
     }
 
-    @Test func `other files and newer versions are refused`() {
+    @Test func `other files are refused`() {
         #expect(problem(of: Array("key\tvalue\n".utf8))?.contains("does not start with REDIS") == true)
-        #expect(problem(of: Array("REDIS0013".utf8))?.contains("version is 13") == true)
+        #expect(["VALK", "VALKEY080", "VALKEY,80"].map { RDBFormat.isHeader(Array($0.utf8)) } == [nil, true, false])
         #expect(
             ["RED", "REDIS0011", "REDIS\tx", ""].map { RDBFormat.isHeader(Array($0.utf8)) } == [nil, true, false, nil]
         )
     }
 
     @Test func `every cut and every changed byte of a saved file is reported`() throws {
-        let saved = try savedFile("7.4")
+        let saved = try savedFile("redis-7.4")
         for index in saved.indices {
             #expect(problem(of: Array(saved[..<index]))?.contains("ends too early") == true, "cut at \(index)")
             var changed = saved

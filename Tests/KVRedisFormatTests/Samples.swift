@@ -19,12 +19,14 @@ func length(_ count: Int) -> [UInt8] { [0x80] + [24, 16, 8, 0].map { UInt8(trunc
 func string(_ bytes: [UInt8]) -> [UInt8] { length(bytes.count) + bytes }
 
 /// A file with these records and no checksum.
-func file(_ records: [UInt8]) -> [UInt8] { Array("REDIS0012".utf8) + records + hex("ff 0000000000000000") }
+func file(_ records: [UInt8], header: String = "REDIS0012") -> [UInt8] {
+    Array(header.utf8) + records + hex("ff 0000000000000000")
+}
 
-/// A file that this version of redis-server saved; `RDBReaderTests` lists its keys.
-func savedFile(_ version: String) throws -> [UInt8] {
+/// A file that a real server saved; `RDBReaderTests` lists its keys.
+func savedFile(_ name: String) throws -> [UInt8] {
     let tests = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-    return Array(try Data(contentsOf: tests.appending(path: "Fixtures/redis-\(version).rdb")))
+    return Array(try Data(contentsOf: tests.appending(path: "Fixtures/\(name).rdb")))
 }
 
 func items(of file: [UInt8], pieceBytes: Int = 1 << 16) throws(RDBError) -> [RDBItem] {

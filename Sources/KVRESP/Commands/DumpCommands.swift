@@ -70,7 +70,7 @@ extension RESPConnection {
         detail.convert = { reply, output, isRESP3 in
             do throws(ServiceError) {
                 guard let page = try CollectionPage(reply) else { return output.writeNull(isRESP3: isRESP3) }
-                DumpPayload(page).encoded().withUnsafeBytes { output.writeBulk($0) }
+                output.writePayload(DumpPayload(page))
             } catch {
                 output.writeError(error.respLine)
             }
@@ -123,7 +123,7 @@ extension RESPConnection {
             switch error {
             case .wrongVersionOrChecksum: throw .line("ERR DUMP payload version or checksum are wrong")
             case .badData: throw .line("ERR Bad data format")
-            case .unsupportedType: throw .line("ERR Bad data format: module types are not supported")
+            case .unsupportedType: throw .line("ERR Bad data format: arrays and module types are not supported")
             case .tooLarge: throw .line("ERR the value is over the limit of 16 MiB for RESTORE; use kvctl import")
             }
         }
@@ -133,6 +133,16 @@ extension RESPConnection {
         )
         guard longest <= limit else { throw .line("ERR value of \(longest) bytes is over the limit of \(limit)") }
         return payload
+    }
+}
+
+extension ByteBuffer {
+    fileprivate mutating func writePayload(_ payload: DumpPayload) {
+        let bytes: [UInt8]
+        do { bytes = try payload.encoded() } catch {
+            return writeError("ERR cannot dump: \(error); copy the stream with XRANGE and XADD, or with kvctl export")
+        }
+        bytes.withUnsafeBytes { writeBulk($0) }
     }
 }
 

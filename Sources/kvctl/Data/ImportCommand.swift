@@ -78,6 +78,8 @@ struct ImportCommand: AsyncParsableCommand {
     )
     var stateFile: String?
     @Flag(help: "Resume an interrupted import of the same file or cluster.") var resume = false
+    @Flag(help: "Accept that the source is only one node of a Redis Cluster, or the base of an append-only folder.")
+    var partialSource = false
     @OptionGroup(title: "Running servers") var server: ServerSourceOptions
     @OptionGroup(title: "Another cluster") var cluster: ClusterSource
     @Argument(help: ArgumentHelp("Import this file; - means standard input.", valueName: "file")) var path: String?
@@ -138,6 +140,10 @@ struct ImportCommand: AsyncParsableCommand {
                 let remedy = "save it again with redis-cli --rdb, or pass --format if it is a text file"
                 throw CtlFailure(.error, "bad_record", "\(file) is empty or does not start like an RDB file; \(remedy)")
             }
+            guard format != nil || ![".aof", ".aof.manifest"].contains(where: { file.hasSuffix($0) }) else {
+                let problem = "\(file) is one of Redis's append-only files, which cannot be imported"
+                throw CtlFailure(.error, "bad_record", "\(problem); \(MissingPart.appendOnlyRemedy)")
+            }
             var options = ImportOptions(try specification(source))
             options.inFlightMax = inFlight
             options.requestTimeout = global.timeout.duration
@@ -192,6 +198,7 @@ struct ImportCommand: AsyncParsableCommand {
         text += figure("rate", "\(Int(summary.recordsPerSecond))/s over \((summary.seconds * 10).rounded() / 10) s")
         text += figure("longest gap", "\(Int(summary.longestGapMilliseconds.rounded())) ms between acknowledgements")
         write(text)
+        for warning in summary.warnings ?? [] { write("kvctl: warning: \(warning)\n", to: .standardError) }
         guard !summary.isComplete else { return }
         var why = summary.stopped.map { "kvctl: the import stopped: \($0)\n" } ?? ""
         if summary.unacknowledged > 0 {
@@ -215,8 +222,11 @@ final class FileSource: ByteSource {
     private let ahead = Mutex<[[UInt8]]>([])
     /// How many bytes it has, where that is known.
     let size: UInt64?
+    /// Nil for standard input.
+    let path: String?
 
     init(path: String?) throws {
+        self.path = path
         guard let path else {
             file = .standardInput
             size = nil
@@ -235,6 +245,12 @@ final class FileSource: ByteSource {
     func read() throws -> [UInt8] {
         if let piece = ahead.withLock({ $0.isEmpty ? nil : $0.removeFirst() }) { return piece }
         return try file.read(atMost: Self.pieceBytes)
+    }
+
+    /// Makes `read` start again, which works if `size` is known.
+    func rewind() throws {
+        ahead.withLock { $0 = [] }
+        try file.seek(offset: 0, from: .start)
     }
 
     /// Whether `read` would return without waiting; gives a pipe 100 ms.

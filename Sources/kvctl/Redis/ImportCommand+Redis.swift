@@ -15,7 +15,7 @@ extension ImportCommand {
         _ = try await session.client.execute([Array("PING".utf8)], isRead: true)
         let client = KVClient(patientConfiguration(session))
         let writer = KeyWriter(client, inFlightMax: inFlight)
-        let (address, follows) = (try server.redisAddress(), server.follow)
+        let (address, follows, isPartial) = (try server.redisAddress(), server.follow, partialSource)
         let (keyFormat, timeout) = (global.keyFormat, global.timeout.duration)
 
         let (summary, failure): (KeyImportSummary, CtlFailure?) = await withCheckedContinuation { continuation in
@@ -23,10 +23,11 @@ extension ImportCommand {
                 let start = ContinuousClock.now
                 let job = RedisImport(writer, keyFormat: keyFormat, signals: StopSignals(), fileBytes: file?.size)
                 job.onlyDatabase = address?.database
+                job.expectsPartialSource = isPartial
                 let failure = job.signals.counting { () -> CtlFailure? in
                     defer { job.end() }
                     do {
-                        if let file { try job.load(file) }
+                        if let file { try RDBFileImport(file, job: job).run() }
                         if let address { try RedisReplica(address, timeout: timeout, job: job).run(follows: follows) }
                         return nil
                     } catch {

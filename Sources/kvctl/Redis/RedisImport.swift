@@ -1,7 +1,6 @@
 import KVBase
 import KVClient
 import KVRedisFormat
-import SystemPackage
 
 /// Takes the items of an RDB file or of DUMP payloads to the cluster, and keeps account of them.
 ///
@@ -19,6 +18,8 @@ final class RedisImport {
 
     /// If set, the other databases are skipped without a report.
     var onlyDatabase: Database?
+    /// Whether the operator knows that the source has only a part of the data.
+    var expectsPartialSource = false
     /// Whether the snapshot is done; from then on, the first signal asks to catch up instead of stopping.
     var isFollowing = false
     /// The position in the file and the text that the progress line shows.
@@ -68,9 +69,13 @@ final class RedisImport {
         if leftOut.add(name, because: reason) { tell("leaving out \(name): \(reason)") }
     }
 
+    func report(_ missing: [MissingPart]) {
+        for part in missing where !expectsPartialSource { leaveOut(part.name, because: part.reason) }
+    }
+
     /// Starts the writes for all items of a reader; `settle` waits for them.
     func load(_ reader: inout RDBReader) throws {
-        while let item = try Self.next(&reader) {
+        while let item = try reader.next(outcome: "the imported keys are incomplete and may be wrong") {
             position = reader.offset
             switch item {
             case .part(var part):
@@ -78,6 +83,10 @@ final class RedisImport {
                 part.key.name = key
                 try store(part)
             case .moduleValue(let key, let type): try leaveOut(key, because: "the module type \(type) is not supported")
+            case .array(let key): try leaveOut(key, because: "the array type is not supported")
+            case .attachment(let key, let attachment):
+                guard let key = storedKey(key.name, in: key.database, reports: false) else { break }
+                leaveOut("a detail of \(shown(key))", because: Self.reason(attachment))
             case .tooLarge(let key): try leaveOut(key, because: "a string or an element is over 16 MiB")
             case .moduleData(let type): leaveOut(type, because: "the data of modules is not supported")
             case .functionLibrary(let name): leaveOut(shownText(Array(name.utf8)), because: LeftOut.functions)
@@ -86,16 +95,10 @@ final class RedisImport {
         }
     }
 
-    private static func next(_ reader: inout RDBReader) throws -> RDBItem? {
-        do { return try reader.next() } catch {
-            if case .unreadable(let cause) = error { throw cause }
-            let remedy =
-                switch error {
-                case .unsupportedVersion, .unsupported: "save it again with Redis 7.4 or older"
-                case .wrongChecksum, .damaged: "keys that were already stored may be wrong, so import an intact copy"
-                default: "check it with redis-check-rdb, or save it again"
-                }
-            throw CtlFailure(.error, "bad_rdb", "cannot read Redis's data: \(error); \(remedy)")
+    private static func reason(_ attachment: RDBAttachment) -> String {
+        switch attachment {
+        case .moduleMetadata: "the metadata that modules attach to a key is not supported"
+        case .idempotencyIDs: "a stream is imported without the idempotency ids of XADD IDMP"
         }
     }
 
@@ -153,31 +156,19 @@ final class RedisImport {
         recordRefusals()
         line.end()
     }
+}
 
-    /// Imports a whole file.
-    func load(_ file: FileSource) throws {
-        func read() throws -> [UInt8] {
-            // A pipe that pauses must not keep the import from stopping.
-            while !file.isReadable() { try tick() }
-            return try file.read()
-        }
-        var reader = RDBReader(read)
-        try load(&reader)
-        try settle()
-        // `redis-cli --rdb -` leaves the mark that ends a transfer.
-        var rest = Array(reader.unread)
-        while rest.count <= RedisReplica.endMarkBytes, case let piece = try read(), !piece.isEmpty {
-            rest += piece
-        }
-        let isEndMark = rest.count == RedisReplica.endMarkBytes && rest.allSatisfy { Self.hexDigits.contains($0) }
-        guard rest.isEmpty || isEndMark else {
-            throw CtlFailure(
-                .error,
-                "bad_rdb",
-                "the file continues after its snapshot, as an append-only file does; import a file that SAVE wrote"
-            )
+extension RDBReader {
+    /// The next item; `outcome` tells the operator what a failure means for the cluster.
+    mutating func next(outcome: String) throws -> RDBItem? {
+        do { return try next() } catch {
+            if case .unreadable(let cause) = error { throw cause }
+            let remedy =
+                switch error {
+                case .unsupported: "If redis-check-rdb accepts the data, save it without that, or use a newer kvctl"
+                default: "Import an intact copy, or save the data again"
+                }
+            throw CtlFailure(.error, "bad_rdb", "cannot read Redis's data: \(error); \(outcome). \(remedy)")
         }
     }
-
-    private static let hexDigits = Array("0123456789abcdef".utf8)
 }

@@ -106,7 +106,7 @@ final class RedisKeyReader {
             throw link.unexpected("an unexpected reply to EXEC")
         }
         let line = try link.readLine()
-        guard line.first == "$", var left = UInt64(line.dropFirst()) else {
+        guard line.first == "$", let count = UInt64(line.dropFirst()) else {
             let reply = try link.accepted(link.readValue(after: line), "DUMP")
             guard reply == .null else { throw link.unexpected("an unexpected reply to DUMP") }
             if let stored = job.storedKey(key, in: database) { try job.delete(stored) }
@@ -114,14 +114,28 @@ final class RedisKeyReader {
         }
         // Before Redis 7.0, a key can expire between two commands of a transaction, but it cannot appear.
         let expiresAt = time < 0 ? 0 : max(1, UInt64(time) + UInt64(hasAbsoluteExpiry ? 0 : askedAt))
-        var reader = RDBReader(payloadOf: RedisKey(key, database: database, expiresAt: expiresAt)) { [link] in
+        try loadPayload(of: RedisKey(key, database: database, expiresAt: expiresAt), byteCount: count, job)
+    }
+
+    private func loadPayload(of key: RedisKey, byteCount: UInt64, _ job: RedisImport) throws {
+        let spool = Spool()
+        var (check, left) = (PayloadCheck(), byteCount)
+        while left > 0 {
             let piece = try link.readPiece(atMost: left)
             left -= UInt64(piece.count)
-            return Array(piece)
+            check.add(piece)
+            try spool.append(piece)
+            try job.tick()
         }
-        try job.load(&reader)
-        // The payload's footer, and the end of the line.
-        try link.skip(left)
+        // The end of the line.
         try link.skip(2)
+        guard let version = check.version else {
+            throw link.unexpected("a wrong checksum in the DUMP of \(job.shown(key.name))")
+        }
+        var reader = RDBReader(payloadOf: key, version: version, spool.read)
+        try job.load(&reader)
+        guard reader.offset == check.valueBytes else {
+            throw link.unexpected("a DUMP of \(job.shown(key.name)) that does not end with its value")
+        }
     }
 }

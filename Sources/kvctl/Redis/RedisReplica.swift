@@ -31,14 +31,19 @@ final class RedisReplica {
     func run(follows: Bool) throws {
         // Fail now instead of after a long snapshot. The connection is not kept, because Redis may close idle ones.
         if follows { try RedisKeyReader(connect()).checkPermissions() }
+        let missing = try MissingPart.ask(stream)
+        job.report(missing ?? [])
         try requestSnapshot(follows: follows)
-        try loadSnapshot()
+        let origin = try loadSnapshot()
+        if missing == nil, origin.isClusterNode { job.report([.unknownMasters]) }
         if follows { try follow() }
     }
 
     private func requestSnapshot(follows: Bool) throws {
         // Older servers refuse these options, and work without them.
         _ = try stream.ask("REPLCONF capa eof")
+        // Without this, Valkey writes an old format, and gives up at the first hash with an expiring field.
+        _ = try stream.ask("REPLCONF version 9.0.0")
         if !follows { _ = try stream.ask("REPLCONF rdb-only 1") }
         job.note = ", waiting for the snapshot"
         let words = (try stream.require("PSYNC ? -1").bytes ?? []).split(separator: UInt8(ascii: " "))
@@ -57,7 +62,7 @@ final class RedisReplica {
         }
     }
 
-    private func loadSnapshot() throws {
+    private func loadSnapshot() throws -> RDBOrigin {
         let head = try stream.readLine()
         let endMark = head.hasPrefix("$EOF:") ? Array(head.utf8.dropFirst(5)) : nil
         guard head.first == "$", var left = endMark == nil ? UInt64(head.dropFirst()) : UInt64.max else {
@@ -75,6 +80,7 @@ final class RedisReplica {
         let isAtEnd = try endMark.map { try stream.readBytes($0.count) == $0 } ?? (left == 0 && reader.unread.isEmpty)
         guard isAtEnd else { throw stream.unexpected("more bytes after the end of its snapshot") }
         try job.settle()
+        return reader.origin
     }
 
     private func follow() throws {

@@ -27,6 +27,8 @@ enum ReplicatedCommand: Equatable {
         case "FUNCTION": self = .leftOut(reason: LeftOut.functions)
         // Old versions of Redis replicate scripts instead of their effects, and a script can select any database.
         case "FLUSHALL", "EVAL", "EVALSHA": self = .changesUnknownKeys
+        case "SFLUSH", "TRIMSLOTS": self = .changesUnknownKeys
+        case "CLUSTER" where words.count > 1 && Self.text(words[1]) == "FLUSHSLOT": self = .changesUnknownKeys
         case "FLUSHDB": self = .replaces(databases: [database])
         case "SWAPDB": self = .replaces(databases: [number(1) ?? 0, number(2) ?? 0])
         case "MOVE":

@@ -1,0 +1,42 @@
+import KVClient
+
+/// Data that belongs with the source of an import, but is not in it.
+struct MissingPart: Equatable {
+    let name: String
+    let reason: String
+
+    static let unknownMasters = clusterPart("the slots of any other masters")
+
+    static let appendOnlyRemedy = "start a Redis server on the append-only files, and import it with --from"
+
+    static let laterChanges = MissingPart(
+        name: "the changes in the incremental files",
+        reason: "the file is only the base of an append-only folder (\(appendOnlyRemedy))"
+    )
+
+    private static func clusterPart(_ name: String) -> MissingPart {
+        let remedy = "import each master with --partial-source"
+        return MissingPart(name: name, reason: "the source is only one node of a Redis Cluster (\(remedy))")
+    }
+
+    /// The parts of its cluster that a server lacks; nil if it does not tell.
+    static func ask(_ link: RedisLink) throws -> [MissingPart]? {
+        if case .bulk(let nodes) = try link.ask("CLUSTER NODES") {
+            return otherMasters(nodes: String(decoding: nodes, as: UTF8.self))
+        }
+        // HELLO needs no permission.
+        guard case .array(let fields) = try link.ask("HELLO 2") else { return nil }
+        let mode = fields.drop { $0.bytes != Array("mode".utf8) }.dropFirst().first
+        return mode?.bytes == Array("cluster".utf8) ? [unknownMasters] : []
+    }
+
+    /// The masters with slots in a reply to CLUSTER NODES, except the server itself and its own master.
+    static func otherMasters(nodes: String) -> [MissingPart] {
+        // A line has: id, address, flags, the master's id, four more words, ranges of slots.
+        let lines = nodes.split(whereSeparator: \.isNewline).map { $0.split(separator: " ") }.filter { $0.count >= 8 }
+        let own = lines.first { $0[2].split(separator: ",").contains("myself") }.map { [$0[0], $0[3]] } ?? []
+        return lines.filter { $0.count > 8 && !own.contains($0[0]) }.map { words in
+            clusterPart("the slots of \(shownText(Array(words[1].prefix { $0 != "@" }.utf8)))")
+        }
+    }
+}

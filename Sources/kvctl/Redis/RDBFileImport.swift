@@ -1,0 +1,73 @@
+import Glibc
+import KVRedisFormat
+import SystemPackage
+
+/// Imports an RDB file in two passes, so that nothing is stored from a file that cannot be read to its end.
+struct RDBFileImport {
+    private static let hexDigits = Array("0123456789abcdef".utf8)
+
+    private let file: FileSource
+    private let job: RedisImport
+    /// The copy of a pipe, which cannot be read again.
+    private let spool: Spool?
+
+    init(_ file: FileSource, job: RedisImport) {
+        (self.file, self.job) = (file, job)
+        spool = file.size == nil ? Spool() : nil
+    }
+
+    func run() throws {
+        job.note = ", verifying the file"
+        let origin = try verify()
+        job.note = ""
+        if origin.isClusterNode { job.report([.unknownMasters]) }
+        if file.path.flatMap(Self.hasLaterChanges) ?? origin.isAppendOnlyBase { job.report([.laterChanges]) }
+        if spool == nil { try file.rewind() }
+        var reader = RDBReader { try spool?.read() ?? file.read() }
+        try job.load(&reader)
+        try job.settle()
+    }
+
+    private func verify() throws -> RDBOrigin {
+        var reader = RDBReader(readFirstTime)
+        while try reader.next(outcome: "nothing was imported") != nil {}
+        // `redis-cli --rdb -` leaves the mark that ends a transfer.
+        var rest = Array(reader.unread)
+        while rest.count <= RedisReplica.endMarkBytes, case let piece = try readFirstTime(), !piece.isEmpty {
+            rest += piece
+        }
+        let isEndMark = rest.count == RedisReplica.endMarkBytes && rest.allSatisfy { Self.hexDigits.contains($0) }
+        guard rest.isEmpty || isEndMark else {
+            let problem = "the file continues after its snapshot, as an append-only file does, so nothing was imported"
+            throw CtlFailure(.error, "bad_rdb", "\(problem); \(MissingPart.appendOnlyRemedy)")
+        }
+        return reader.origin
+    }
+
+    private func readFirstTime() throws -> [UInt8] {
+        // A pipe that pauses must not keep the import from stopping.
+        repeat { try job.tick() } while !file.isReadable()
+        let piece = try file.read()
+        try spool?.append(piece[...])
+        job.position += UInt64(piece.count)
+        return piece
+    }
+
+    /// Whether an append-only folder has more data than this base file; nil if no manifest next to it lists the file.
+    static func hasLaterChanges(after path: String) -> Bool? {
+        guard let name = FilePath(path).lastComponent?.string else { return nil }
+        let folder = FilePath(path).removingLastComponent()
+        // The base is PREFIX.NUMBER.base.rdb, or PREFIX after an upgrade from Redis 6.
+        let prefix = name.split(separator: ".").dropLast(name.hasSuffix(".base.rdb") ? 3 : 0).joined(separator: ".")
+        guard let manifest = try? readText(folder.appending(prefix + ".manifest").string) else { return nil }
+        // A line reads: file NAME seq NUMBER type LETTER.
+        let names = manifest.split(whereSeparator: \.isNewline).filter { !$0.hasPrefix("#") }.compactMap { line in
+            line.split(separator: " ").drop { $0 != "file" }.dropFirst().first.map { String($0) }
+        }
+        guard names.contains(name) else { return nil }
+        return names.contains { other in
+            var status = stat()
+            return other != name && (stat(folder.appending(other).string, &status) != 0 || status.st_size > 0)
+        }
+    }
+}

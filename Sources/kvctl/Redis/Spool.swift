@@ -1,0 +1,51 @@
+import FoundationEssentials
+import Glibc
+import KVClient
+import SystemPackage
+
+/// Keeps input that arrives only once, so that it can be verified first and decoded afterwards.
+///
+/// Long input goes to a temporary file without a name, which disappears however the process ends.
+final class Spool {
+    private static let pieceBytes = 256 << 10
+
+    private let memoryBytesMax: Int
+    private var file: FileDescriptor?
+    private var fileBytes: Int64 = 0
+    /// The bytes that follow those in the file.
+    private var memory: [UInt8] = []
+
+    init(memoryBytesMax: Int = 16 << 20) { self.memoryBytesMax = memoryBytesMax }
+
+    deinit { try? file?.close() }
+
+    func append(_ piece: ArraySlice<UInt8>) throws {
+        memory += piece
+        guard memory.count > memoryBytesMax else { return }
+        let folder = ProcessInfo.processInfo.environment["TMPDIR"] ?? "/tmp"
+        do {
+            if file == nil { file = try Self.createFile(in: folder) }
+            // This leaves the file's position at the start, for `read`.
+            try file?.writeAll(toAbsoluteOffset: fileBytes, memory)
+        } catch {
+            let problem = "cannot keep the input in \(folder) until it is verified: \(error)"
+            throw CtlFailure(.error, "file", "\(problem); set $TMPDIR to a folder with room for it")
+        }
+        fileBytes += Int64(memory.count)
+        memory.removeAll(keepingCapacity: true)
+    }
+
+    /// The next piece, or none at the end; nothing may be appended afterwards.
+    func read() throws -> [UInt8] {
+        if let piece = try file?.read(atMost: Self.pieceBytes), !piece.isEmpty { return piece }
+        return exchange(&memory, with: [])
+    }
+
+    private static func createFile(in folder: String) throws -> FileDescriptor {
+        var path = Array("\(folder)/kvctl-XXXXXX".utf8CString)
+        let descriptor = mkstemp(&path)
+        guard descriptor >= 0 else { throw Errno(rawValue: errno) }
+        unlink(path)
+        return FileDescriptor(rawValue: descriptor)
+    }
+}
