@@ -293,7 +293,7 @@ package final class ClientSession: KeyValueService {
 
     package var requestLimits: RequestLimits { service.requestLimits }
     package var featureLevel: UInt8 { service.featureLevel }
-    package func mayJoin(_ slots: [Slot]) -> Bool { service.mayJoin(slots) }
+    package var shardLayout: ShardLayout { service.shardLayout }
 
     package func block(
         _ request: BlockingRequest,

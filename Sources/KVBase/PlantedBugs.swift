@@ -101,6 +101,17 @@ package struct PlantedBugs: OptionSet, Sendable {
     /// A round of the lane is proposed although another leader has reigned since it began.
     package static let proposesLaneInLaterTerm = PlantedBugs(rawValue: 1 << 35)
 
+    // MARK: Joined requests
+
+    /// A transaction is split by slot although one part can fail alone.
+    package static let chainsWhatMayFail = PlantedBugs(rawValue: 1 << 50)
+    /// Joined writes follow others in an entry that may have no room left for them.
+    package static let joinsFullEntry = PlantedBugs(rawValue: 1 << 51)
+    /// Each of several joined writes waits for a leader until a deadline of its own.
+    package static let partsWaitApart = PlantedBugs(rawValue: 1 << 52)
+    /// Joined reads are served one by one.
+    package static let readsKeysApart = PlantedBugs(rawValue: 1 << 53)
+
     // MARK: Blocking commands
 
     /// An element is taken for a blocked client without a claim.

@@ -36,9 +36,9 @@ package final class Node: KeyValueService, @unchecked Sendable {
     var peers: Peers
     var parked: ParkedRequests
     var gate = FeatureGate()
-    /// The cluster's feature level, and its shard map if it has several data groups, for other threads.
+    /// The cluster's feature level and the layout of its shards, for other threads.
     let clusterLevel = Atomic<UInt8>(0)
-    let dividedMap = Mutex<ShardMap?>(nil)
+    let sharedLayout = Mutex(ShardLayout())
     /// Whether the change stream is on, for other threads.
     let isKeepingChanges = Atomic(false)
     var waits = Waits()

@@ -57,8 +57,8 @@ package protocol KeyValueService: ChangeService {
     /// The cluster's feature level as this node knows it.
     var featureLevel: UInt8 { get }
 
-    /// Whether transactions on these slots may join each other; otherwise they need the lane to be atomic.
-    func mayJoin(_ slots: [Slot]) -> Bool
+    /// The shards and groups of the slots, as this node knows them.
+    var shardLayout: ShardLayout { get }
 
     /// Serves a command as soon as one of its keys has something for it; of several clients, the one that came first is served.
     ///
@@ -72,7 +72,7 @@ package protocol KeyValueService: ChangeService {
 extension KeyValueService {
     package var messageHub: MessageHub? { nil }
     package var featureLevel: UInt8 { FeatureLevel.applications }
-    package func mayJoin(_ slots: [Slot]) -> Bool { true }
+    package var shardLayout: ShardLayout { ShardLayout() }
 
     /// Whether all members are known to understand collections; until then, no key holds one.
     package var hasCollections: Bool { featureLevel >= FeatureLevel.collections }

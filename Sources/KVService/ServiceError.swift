@@ -84,6 +84,12 @@ package struct ServiceError: Error, Equatable, Sendable {
         self.slot = slot
     }
 
+    /// This error for a request that changes nothing, and whose outcome therefore cannot be unknown.
+    package var withoutEffect: ServiceError {
+        guard code == .unknownOutcome else { return self }
+        return ServiceError(.timeout, "the read was not confirmed in time, and nothing was changed; try again")
+    }
+
     /// Whether the same request may be sent again without harm and may then succeed.
     package var isRetryable: Bool {
         switch code {

@@ -96,6 +96,7 @@ extension EndToEnd {
                 let unlisted = try client.ask("EVAL", "return redis.call('KEYS', '*')", "0").description
                 #expect(unlisted.contains("in several groups"))
                 let refusal = try client.ask("RENAME", "d", "a").description
+                #expect(refusal.contains("CROSSSLOT "))
                 #expect(refusal.contains("'d' is in group 1 and 'a' is in group 2") && refusal.contains("{tag}"))
                 #expect(try client.ask("RPUSH", "{a}list", "moved") == .number(1))
                 #expect(try waiter.answer() == .list([.text("{a}list"), .text("moved")]))

@@ -36,6 +36,7 @@ package final class FakeService: KeyValueService {
         var requests = 0
         var writes = 0
         var batches = 0
+        var lastItems: [RequestBatch.Item] = []
         var isReady = true
         var changes = FakeChanges()
         /// By session, what each sequence was answered.
@@ -61,7 +62,22 @@ package final class FakeService: KeyValueService {
         scanPositions = ScanPositions(node: NodeID(1), capacity: scanPositionsMax, random: 0)
     }
 
+    /// Sixteen shards, in the groups of `divide`.
+    package var shardLayout: ShardLayout {
+        let groups = state.withLock { $0.leaders.count }
+        var layout = ShardLayout()
+        layout.isDivided = groups > 1
+        layout.locate = { slot in
+            let number = Int(slot.rawValue)
+            return (ShardID(UInt32(number / 1_024)), GroupID(UInt32(1 + number * groups / Slot.count)))
+        }
+        return layout
+    }
+
     // MARK: The test's side
+
+    /// The requests of the last batch.
+    package var lastItems: [RequestBatch.Item] { state.withLock { $0.lastItems } }
 
     /// The clock, in milliseconds since 1970.
     package var now: UInt64 { state.withLock { $0.now } }
@@ -131,6 +147,7 @@ package final class FakeService: KeyValueService {
         let items = batch.items
         let replies = state.withLock { state -> [Held] in
             state.batches += 1
+            state.lastItems = items
             state.requests += items.count
             state.writes += items.count { $0.isWrite }
             let made = items.map { item in

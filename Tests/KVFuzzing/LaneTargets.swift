@@ -47,7 +47,9 @@ enum LaneTargets {
         batch.claimLast(stamp)
         batch.settle(stamp, as: Reply(.absent), in: Slot(rawValue: 1), tag: 0)
         batch.clear(.all, Slot(rawValue: 1), tag: 0)
-        return batch.items.map { Array(batch.bytes[Int($0.offset)...].prefix(Int($0.length))) }
+        for key: UInt8 in [1, 2] { [key].withUnsafeBytes { batch.get($0, tag: 0) } }
+        let view = batch.groupView(of: batch.items.suffix(2))
+        return batch.items.map { Array(batch.bytes[Int($0.offset)...].prefix(Int($0.length))) } + [view.bytes]
     }
 
     private static func rowSeeds() -> [[UInt8]] {

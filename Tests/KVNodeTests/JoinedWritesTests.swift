@@ -80,6 +80,30 @@ import Testing
         let slots = items.map(\.slot)
         items.joinByGroup { slot in GroupID(slots.firstIndex(of: slot).map { UInt32($0 % 2) } ?? 9) }
         #expect(items.map(\.joinsPrevious) == [false, false, false, true, false])
+        #expect(items.map(\.tag) == [0, 2, 1, 3, 4])
+    }
+
+    @Test func `are sent again only when a former leader has returned all of them`() throws {
+        var proxies = OutgoingProxies(countMax: 9, firstID: 1)
+        for item in Self.batch.items {
+            Self.batch.withRequest(item) { bytes in
+                let request = RoutedRequest(bytes: bytes, item: item, shard: ShardID(0), epoch: Epoch(1))
+                let origin = Origin(sink: Nobody(), tag: item.tag, deadline: 9)
+                proxies.add(
+                    request,
+                    origin: origin,
+                    target: NodeID(2),
+                    group: GroupID(1),
+                    joinsPrevious: item.joinsPrevious
+                )
+            }
+        }
+        let id = try #require(proxies.takeFilled { _ in NodeID(2) }.first).1.id
+        let taken = [[0, 1, 2], [3, 4]].map { (message: [UInt64]) in
+            for position in message { proxies.noteReturned(id, position) }
+            return proxies.takeReturned(id).map(\.origin.tag)
+        }
+        #expect(taken == [[0], [1, 2, 3, 4]])
     }
 
     @Test func `can be read where the first of a message joined one that went elsewhere`() throws {

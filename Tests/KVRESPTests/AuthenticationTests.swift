@@ -153,8 +153,13 @@ private final class HeldHasher: PasswordHashing {
         ] {
             #expect(try send(line) == denied, "\(line)")
         }
-        // What was allowed of MGET was read, and nothing else.
-        #expect(harness.service.counts.requests == 1)
+        #expect(harness.service.counts.requests == 0)
+    }
+
+    @Test func `a script cannot keep the permitted half of an MSET`() throws {
+        _ = try send("AUTH app appappapp")
+        #expect(try send("EVAL redis.pcall('MSET','app1',1,'other',1) 2 app1 app2") == "$-1\r\n")
+        #expect(try send("EXISTS app1") == ":0\r\n")
     }
 
     @Test func `a transaction with one key of another is refused whole`() throws {

@@ -272,6 +272,9 @@ import Testing
         for command in [
             ["GET", "k"], ["MGET", "a", "b"], ["MSET", "a", "1"], ["DBSIZE"], ["SCAN", "0"], ["KEYS", "*"],
         ] {
+            let isCertain = code == .unknownOutcome && command[0].hasSuffix("GET")
+            let line =
+                isCertain ? "TRYAGAIN the read was not confirmed in time, and nothing was changed; try again" : line
             #expect(try harness.send(encode(command)) == "-\(line)\r\n", "\(command)")
         }
     }

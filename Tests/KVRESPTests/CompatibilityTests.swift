@@ -117,7 +117,6 @@ private let expected: Set<String> = [
     /// How the rows that say *differs* differ: commands, and how the last answer begins.
     static let differences: [String: [(words: String, answer: String)]] = [
         "CLIENT": [("CLIENT LIST TYPE master", "$0"), ("CLIENT TRACKING ON REDIRECT 99", "-ERR ")],
-        "DEL": [("DEL a b c", ":0")],
         "INCRBYFLOAT": [
             ("INCRBYFLOAT f 1e21", "-ERR value is not a valid float: decimal numbers below 10^21"),
             ("INCRBYFLOAT f 2e21", "-ERR value is not a valid float: decimal numbers below 10^21"),

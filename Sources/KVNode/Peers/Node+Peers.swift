@@ -89,6 +89,7 @@ extension Node: PeerReceiver {
 
     package func peerConnected(_ hello: PeerHello) {
         peers.noteConnected(hello)
+        shareLayout()
         compareClocks()
         log.info("peer connected", metadata: ["peer": "\(hello.node)"])
         formIfComplete()
@@ -103,6 +104,7 @@ extension Node: PeerReceiver {
         guard peers.noteDisconnected(node) else { return }
         clocks.forget(node)
         log.info("peer disconnected", metadata: ["peer": "\(node)", "closedByPeer": "\(closedByPeer)"])
+        shareLayout()
         failProxies(to: node)
         noteClaims(LeaderClaims(), of: node)
         updateMessageLink(to: node)

@@ -32,7 +32,7 @@ extension Node {
 
     func noteFeatureLevel() {
         clusterLevel.store(UInt8(clamping: controller.state.featureLevel), ordering: .relaxed)
-        dividedMap.withLock { $0 = controller.state.hasFurtherGroups ? controller.state.shardMap : nil }
+        shareLayout()
     }
 
     /// Whether the batch was kept, or handled here.

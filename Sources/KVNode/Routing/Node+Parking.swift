@@ -14,7 +14,17 @@ extension Node {
     ) -> Bool {
         let shard = shardMap.shard(of: item.slot)
         let group = shardMap.owner(of: shard).group
+        // Joined requests must give up together, or a leader that appears between their deadlines gets only some.
+        let isJoined = item.joinsPrevious && !settings.plantedBugs.contains(.partsWaitApart)
+        let until = isJoined ? parked.deadlineOfLast(cause, sentWith: origin) ?? until : until
         return parked.add(bytes, item: item, origin: origin, shard: shard, group: group, for: cause, until: until)
+    }
+
+    /// Whether a request must queue behind others that wait for a shard.
+    ///
+    /// With one data group, all shards share that queue, so that it cannot separate joined requests.
+    func hasQueue(_ shard: ShardID) -> Bool {
+        controller.state.hasFurtherGroups ? parked.holds(shard) : parked.count(.shard) > 0
     }
 
     /// Empties a queue for a retry.
@@ -91,7 +101,7 @@ extension Node {
             bytes.withUnsafeBytes { bytes in
                 if until <= now {
                     origin.fail(noLeaderError(of: group))
-                } else if remote.isPlaced, parked.holds(shard) {
+                } else if remote.isPlaced, hasQueue(shard) {
                     hold(bytes, item: item, origin: origin)
                 } else if hasDestination(item, in: group) {
                     route(bytes, item: item, origin: origin, isRetry: true)
@@ -161,7 +171,7 @@ extension Node {
             let owner = shardMap.owner(of: shard)
             request.bytes.withUnsafeBytes { bytes in
                 let isHere = groups[owner.group]?.isLeader == true
-                if parked.holds(shard) || (groups[owner.group] == nil && !remote.isPlaced)
+                if hasQueue(shard) || (groups[owner.group] == nil && !remote.isPlaced)
                     || (isHere && isHeld(shard, owner.epoch, owner.group))
                 {
                     hold(bytes, item: request.item, origin: request.origin, until: request.until)

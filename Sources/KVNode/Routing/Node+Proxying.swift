@@ -84,6 +84,9 @@ extension Node {
                     answered(replies.id, position, reply)
                 }
             }
+            for (origin, item) in proxies.takeReturned(replies.id) {
+                proxies.bytes(replies.id, item).withUnsafeBytes { wait($0, item: item, origin: origin) }
+            }
             if remote.isPlaced, parked.count(.leader) + parked.count(.shard) > parkedCount {
                 refuser = proxies.destination(of: replies.id)
             }
@@ -100,11 +103,12 @@ extension Node {
     }
 
     private func answered(_ id: UInt64, _ position: UInt64, _ reply: borrowing Reply) {
-        guard let (origin, item) = proxies.answer(id, position) else { return }
         if reply.error?.code == .notLeader || reply.error?.code == .unavailable {
             // Refused before anything was done, as it leads no more or is about to stop: safe to try again, writes too.
-            proxies.bytes(id, item).withUnsafeBytes { wait($0, item: item, origin: origin) }
-        } else if reply.error?.code == .tooLarge && item.operation == .get
+            return proxies.noteReturned(id, position)
+        }
+        guard let (origin, item) = proxies.answer(id, position) else { return }
+        if reply.error?.code == .tooLarge && item.operation == .get
             || reply.error?.code == .unknownOutcome && !item.isWrite && clock.monotonicNanoseconds < origin.deadline
         {
             // The answers to all that was sent together were too long for one message: the rest is asked for again. So is a view whose leader

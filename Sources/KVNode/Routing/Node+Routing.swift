@@ -1,4 +1,4 @@
-package import KVBase
+import KVBase
 import KVReplication
 package import KVService
 
@@ -24,9 +24,24 @@ extension Node {
         )
     }
 
-    package func mayJoin(_ slots: [Slot]) -> Bool {
-        guard let map = dividedMap.withLock({ $0 }) else { return true }
-        return slots.allSatisfy { map.shard(of: $0) == map.shard(of: slots[0]) }
+    package var shardLayout: ShardLayout { sharedLayout.withLock { $0 } }
+
+    /// Updates `shardLayout` after a change of group 0's state or of the connected peers.
+    func shareLayout() {
+        var layout = ShardLayout()
+        layout.locate = { [map = controller.state.shardMap ?? shardMap] slot in
+            (map.shard(of: slot), map.owner(of: map.shard(of: slot)).group)
+        }
+        layout.isDivided = controller.state.hasFurtherGroups
+        layout.hasLane = connected.values.allSatisfy { $0.featureLevel >= FeatureLevel.applications }
+        layout.plantedBugs = settings.plantedBugs
+        sharedLayout.withLock { $0 = layout }
+    }
+
+    /// Routes the runs of joined reads and returns the rest of the batch; nil if there are none.
+    private func routingJoinedReads(_ batch: RequestBatch, to sink: any ReplySink) -> RequestBatch? {
+        let deadline = clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds
+        return batch.withoutJoinedReads { JoinedReads.route($0, of: batch, to: sink, deadline: deadline, at: self) }
     }
 
     private func route(_ batch: borrowing RequestBatch, to sink: any ReplySink) {
@@ -35,6 +50,7 @@ extension Node {
     }
 
     func routePastGate(_ batch: borrowing RequestBatch, to sink: any ReplySink) {
+        if batch.joins, let rest = routingJoinedReads(copy batch, to: sink) { return routePastGate(rest, to: sink) }
         if let rest = batch.withoutOutgrown({ sink.complete($0, .failed(RequestBatch.outgrownError(bytes: $1))) }) {
             return routePastGate(rest, to: sink)
         }
@@ -90,6 +106,7 @@ extension Node {
             let first = shardMap.slots(of: ShardID(UInt32(number))).lowerBound
             request.add(to: &batch, Slot(rawValue: UInt16(first)), tag: UInt64(number))
         }
+        if request.clears { batch.joinLast(shardMap.shardCount) }
         route(batch, to: ShardReplies(count: shardMap.shardCount, completion))
     }
 
@@ -162,7 +179,7 @@ extension Node {
         } else if let leader = remoteLeader(of: id, group), leader != settings.node {
             facts.leader = isConnected(leader) ? .connected(leader) : .disconnected(leader)
         }
-        facts.hasShardQueue = parked.count(.shard) > 0 && parked.holds(request.shard)
+        facts.hasShardQueue = parked.count(.shard) > 0 && hasQueue(request.shard)
         facts.hasLeaderQueue = parked.count(.leader) > 0 && (!remote.isPlaced || parked.awaitsLeader(of: id))
         facts.wouldOvertakeWrites = proxies.hasOutdatedWrites && item.isWrite && proxies.isBehind(origin.sink)
         return facts
@@ -187,16 +204,26 @@ extension Node {
 
 extension [RequestBatch.Item] {
     /// The first slot of each run of atomic requests that spans several slots.
+    ///
+    /// DEL and FLUSHALL are left out: nearly every program uses them, and they keep working in several groups.
     var firstSlotsOfMultiSlotRuns: [Slot] {
-        chains { run in self[run].contains { $0.slot != self[run.lowerBound].slot } }.map { self[$0.lowerBound].slot }
+        chains { run in
+            let first = self[run.lowerBound]
+            return (first.operation == .put || first.operation == .transaction)
+                && self[run].contains { $0.slot != first.slot }
+        }.map { self[$0.lowerBound].slot }
     }
 
-    /// Splits runs of atomic requests by group: the first request for each group starts a new run.
+    /// Splits runs of atomic requests into one run for each group.
+    ///
+    /// A group's requests become neighbours, because queues let a joined request share the fate of the one before.
     mutating func joinByGroup(_ group: (Slot) -> GroupID) {
-        var met: Set<GroupID> = []
-        for index in indices {
-            if !self[index].joinsPrevious { met.removeAll(keepingCapacity: true) }
-            if met.insert(group(self[index].slot)).inserted { self[index].joinsPrevious = false }
+        for run in chains(where: { _ in true }) {
+            let sorted = self[run].map { (item: $0, group: group($0.slot)) }.sorted { $0.group < $1.group }
+            for (offset, next) in sorted.enumerated() {
+                self[run.lowerBound + offset] = next.item
+                self[run.lowerBound + offset].joinsPrevious = offset > 0 && sorted[offset - 1].group == next.group
+            }
         }
     }
 }

@@ -13,6 +13,8 @@ struct OutgoingProxies {
         let deadline: UInt64
         /// Whether its writes may come back although the target still leads the group.
         var mayBeRefused = false
+        /// The positions of the requests that came back undone, and that still count as unanswered.
+        var returned: Set<Int> = []
     }
 
     /// Being filled in this turn, one for each leader and group.
@@ -40,7 +42,7 @@ struct OutgoingProxies {
     /// The size of the requests in all batches that are kept.
     private var byteCount = 0
     private let bytesMax: Int
-    private var tookLast = false
+    private var tookLast = true
 
     /// Batches under way to a node that leads their group no more.
     private var outdated: Set<UInt64> = []
@@ -170,6 +172,22 @@ struct OutgoingProxies {
         let item = sent.values[index].requests.items[Int(position)]
         if item.isWrite, outdated.contains(id) { noteOutdated(origin.sink, by: -1) }
         return (origin, item)
+    }
+
+    /// Notes that the target has done nothing with a request.
+    mutating func noteReturned(_ id: UInt64, _ position: UInt64) { sent[id]?.returned.insert(Int(clamping: position)) }
+
+    /// Takes the returned requests that may be sent again, in their order.
+    ///
+    /// The answers to joined requests can fill several messages. None is sent again before all are answered.
+    mutating func takeReturned(_ id: UInt64) -> [(origin: Origin, item: RequestBatch.Item)] {
+        guard sent[id]?.returned.isEmpty == false, let batch = sent[id] else { return [] }
+        let openRuns = batch.requests.items.chains { run in
+            run.contains { batch.origins[$0] != nil && !batch.returned.contains($0) }
+        }
+        let ready = batch.returned.subtracting(openRuns.joined())
+        sent[id]?.returned.subtract(ready)
+        return ready.sorted().compactMap { answer(id, UInt64($0)) }
     }
 
     /// Forgets a batch where all of it is answered.

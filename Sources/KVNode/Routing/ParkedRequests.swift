@@ -59,6 +59,12 @@ struct ParkedRequests {
         return true
     }
 
+    /// When a queue's last request gives up, if it came in the same batch as that of `origin`.
+    mutating func deadlineOfLast(_ cause: Cause, sentWith origin: Origin) -> UInt64? {
+        guard let last = withQueue(cause, { $0.last }) else { return nil }
+        return last.origin.sink === origin.sink && last.origin.deadline == origin.deadline ? last.until : nil
+    }
+
     /// Empties a queue, and returns its requests oldest first.
     mutating func takeAll(_ cause: Cause) -> Deque<WaitingRequests.Request> {
         if cause == .shard { heldShards = [] }

@@ -11,7 +11,8 @@ struct WaitingRequests {
     private let countMax: Int
     private let bytesMax: Int
     private var byteCount = 0
-    private var tookLast = false
+    /// True at first, because a joined request can come alone if only its shard is moving.
+    private var tookLast = true
 
     init(countMax: Int, bytesMax: Int = .max) {
         self.countMax = countMax
@@ -19,6 +20,7 @@ struct WaitingRequests {
     }
 
     var count: Int { requests.count }
+    var last: Request? { requests.last }
 
     /// Adds a request; returns false if the queue is full.
     ///
@@ -32,7 +34,7 @@ struct WaitingRequests {
     }
 
     mutating func takeAll() -> Deque<Request> {
-        defer { (requests, byteCount) = ([], 0) }
+        defer { (requests, byteCount, tookLast) = ([], 0, true) }
         return requests
     }
 

@@ -52,6 +52,9 @@ extension RESPConnection {
             seed: command.needsSeed ? .random(in: .min ... .max) : 0,
             packedElementsMax: shared.packing.elementsMax(for: command)
         ) { arguments[$0 + 1] }
+        if capture == nil, command.changesNothing(count: arguments.count - 1, { arguments[$0 + 1] }) {
+            pending[tag >> 20].isLoggedRead = true
+        }
         if spans {
             spanSlots()
         } else if capture == nil, !command.isWrite, !command.isQuick {

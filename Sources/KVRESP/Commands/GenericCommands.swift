@@ -203,6 +203,7 @@ extension RESPConnection {
         }
         let tag = expect(parts: parts, .sum, .write)
         for part in 0..<parts { batch.delete(arguments[part + 1], tag: tag + UInt64(part)) }
+        batch.joinLast(parts)
     }
 
     fileprivate func exists(_ arguments: Arguments) throws(RESPError) {
@@ -214,6 +215,7 @@ extension RESPConnection {
         }
         let tag = expect(parts: parts, .sum, .read)
         for part in 0..<parts { batch.head(arguments[part + 1], tag: tag + UInt64(part), consistency: consistency) }
+        batch.joinLast(parts)
     }
 
     /// TYPE, TTL, PTTL, EXPIRETIME, PEXPIRETIME: what the service knows of a key without its value.

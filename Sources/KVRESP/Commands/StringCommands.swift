@@ -1,3 +1,4 @@
+import KVAccess
 import KVBase
 import KVService
 
@@ -202,6 +203,7 @@ extension RESPConnection {
         try requireOneSlotIfRedirecting(arguments)
         let tag = expect(parts: parts, .values, .read)
         for part in 0..<parts { batch.get(arguments[part + 1], tag: tag + UInt64(part), consistency: consistency) }
+        batch.joinLast(parts)
     }
 
     func setMany(_ arguments: Arguments) throws(RESPError) {
@@ -209,6 +211,10 @@ extension RESPConnection {
         let parts = (arguments.count - 1) / 2
         for part in 0..<parts { _ = try key(arguments, 2 * part + 1) }
         try requireOneSlotIfRedirecting(arguments, step: 2)
+        // A script's requests are authorized one by one, and `redis.pcall` would keep those that pass.
+        guard capture?.isSingle != true || (0..<parts).allSatisfy({ service.mayWrite(arguments[2 * $0 + 1]) }) else {
+            throw .line(ClientSession.deniedError.respLine)
+        }
         let tag = expect(parts: parts, .allOK, .write)
         for part in 0..<parts {
             batch.put(

@@ -4,8 +4,8 @@ import NIOCore
 
 // Commands between MULTI and EXEC are queued. EXEC runs them into a `Capture` and submits one request, which becomes
 // one log entry. The entry applies atomically, or not at all if a watched key has changed. If its parts for several slots
-// depend on each other, the leader's lane decides them first. A transaction that only reads one slot needs no log entry,
-// unless earlier writes of the connection are in flight.
+// depend on each other or could fail alone, the leader's lane decides them first. A transaction that only reads one
+// slot needs no log entry, unless earlier writes of the connection are in flight.
 
 extension CommandGroup {
     /// Commands that make several commands atomic.
@@ -55,6 +55,7 @@ extension RESPConnection {
     fileprivate func multi(_ arguments: Arguments) throws(RESPError) {
         guard queue == nil else { throw .line("ERR MULTI calls can not be nested") }
         queue = CommandQueue()
+        if !shared.settings.isRedirecting { queue?.group = TransactionGroup(service.shardLayout, watching: watch) }
         replyOK()
     }
 
@@ -142,6 +143,11 @@ extension RESPConnection {
         guard !entry.flags.contains(.alone) || isSurvey(index) else {
             queue?.isRefused = true
             return replyError("ERR '\(command.name)' is not supported in a transaction")
+        }
+        if queue?.group != nil {
+            for key in (try? keyIndices(command, arguments)) ?? [] {
+                if let refusal = queue?.group?.admit(arguments[key]) { return reject(index, refusal.respLine) }
+            }
         }
         let bytes = (queue?.byteCount ?? 0) + CommandQueue.size(arguments)
         guard bytes <= shared.settings.queuedBytesMax,

@@ -24,6 +24,8 @@ struct CommandQueue {
     private(set) var byteCount = 0
     /// Whether a command was refused on arrival, which makes EXEC fail.
     var isRefused = false
+    /// Nil if any keys may be used together.
+    var group: TransactionGroup?
     /// Whether no queued command can write.
     private(set) var onlyReads = true
 

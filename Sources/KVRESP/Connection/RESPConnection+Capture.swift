@@ -69,7 +69,9 @@ extension RESPConnection {
             throw hasOneSlot
                 ? .line("EXECABORT a session cannot hold scripts, MSETNX or keys of several slots") : .crossSlot
         }
-        if !hasOneSlot, isSimple, capture.checks == 0, service.mayJoin(items.map { batch.items[$0].slot }) {
+        capture.changesNothing = stamp == nil && batch.onlyReads(from: first)
+        let layout = !hasOneSlot && isSimple && capture.checks == 0 ? service.shardLayout : nil
+        if let layout, batch.mayChain(from: first, in: layout) {
             let tag = expect(parts: batch.chainLength(from: first), .chain, .write)
             pending[tag >> 20].aggregate?.capture = capture
             return batch.joinAsChain(from: first, tag: tag)
@@ -77,10 +79,15 @@ extension RESPConnection {
         let detail = Aggregate(parts: 1, keepsValues: false)
         detail.capture = capture
         guard hasOneSlot, isSimple else {
-            batch.joinAcrossSlots(from: first, tag: expect(.transaction, .write, detail))
+            let tag = expect(.transaction, .write, detail)
+            if layout?.hasLane == true {
+                batch.joinInLane(from: first, tag: tag)
+            } else {
+                batch.joinAcrossSlots(from: first, tag: tag)
+            }
             return sendLastAlone()
         }
-        let isView = mayBeView && batch.onlyReads(from: first)
+        let isView = mayBeView && capture.changesNothing
         let tag = expect(.transaction, isView ? .read : .write, detail)
         // All slots are equal, so they can be joined.
         _ = batch.joinAsTransaction(from: first, flags: isView ? .allOrNothing : [], tag: tag)

@@ -168,6 +168,9 @@ extension RESPConnection {
         if reply.outcome == .failed, let moved = moved(reply.error) {
             return receive(tag, .failed(moved))
         }
+        if reply.outcome == .failed, let error = reply.error, error.code == .unknownOutcome, slot.changesNothing {
+            return receive(tag, .failed(error.withoutEffect))
+        }
         settle(slot.access)
         if reply.outcome == .failed { shared.reject(reply.error) }
         if reply.outcome == .failed, reply.error?.code == .overloaded, sendsMuch { rest() }

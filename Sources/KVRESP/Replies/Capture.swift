@@ -23,6 +23,8 @@ final class Capture {
     var checks = 0
     /// Whether the reply is the only command's and no array.
     var isSingle = false
+    /// Whether all requests only read, even if they go through the log.
+    var changesNothing = false
     /// Run once the commands have taken effect.
     var actions: [@Sendable () -> Void] = []
     /// Whether a reply that says so has been written.

@@ -104,6 +104,8 @@ struct PendingReply {
     /// Whether CLIENT REPLY has turned its reply off.
     var isSilent = false
     var isDone = false
+    /// Whether it is sent as a write although it only reads.
+    var isLoggedRead = false
     /// The command's index in the table.
     var command: CommandTable.Index
     /// When its bytes were read, in the loop's nanoseconds.
@@ -114,6 +116,8 @@ struct PendingReply {
     var aggregate: Aggregate?
     /// Where to ask for the further parts, if the reply turns out to be long; nil if it cannot be.
     var source: (slot: Slot, consistency: Consistency)?
+
+    var changesNothing: Bool { access == .read || isLoggedRead || aggregate?.capture?.changesNothing == true }
 }
 
 /// The unanswered commands of a connection in their order: a ring, so that a reply finds its place by number.

@@ -98,7 +98,7 @@ extension ByteBuffer {
         if shape == .chain { return writeChain(aggregate, isRESP3: isRESP3, now: now) }
         if let line = aggregate.errorLine {
             return writeError(
-                aggregate.writes > 0 ? "UNKNOWN the command was only partly applied: \(line)" : line
+                aggregate.isPartlyApplied ? "UNKNOWN the command was only partly applied: \(line)" : line
             )
         }
         switch shape {
@@ -121,7 +121,7 @@ extension ByteBuffer {
     /// Writes the replies to the parts of a transaction as one.
     private mutating func writeChain(_ aggregate: Aggregate, isRESP3: Bool, now: @Sendable () -> UInt64) {
         if let line = aggregate.errorLine {
-            let isPartial = aggregate.sum > 0
+            let isPartial = aggregate.isPartlyApplied
             return writeError(isPartial ? "UNKNOWN the transaction was only partly applied: \(line)" : line)
         }
         guard let capture = aggregate.capture else { return writeError("ERR internal: a transaction without commands") }
@@ -158,6 +158,11 @@ private func references(_ value: UnsafeRawBufferPointer) -> Int64 {
 }
 
 extension Aggregate {
+    /// Whether some parts have written while others are known to have failed.
+    fileprivate var isPartlyApplied: Bool {
+        writes > 0 && capture?.changesNothing != true && errorLine?.hasPrefix("UNKNOWN") == false
+    }
+
     /// The bytes in the range, as GETRANGE counts.
     func slice(of value: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
         let count = Int64(value.count)

@@ -8,7 +8,7 @@ import Synchronization
 
 /// One EVAL or FCALL that is under way.
 ///
-/// 1. The keys that it names are read. Others of their slot that it turns out to use are taken for absent.
+/// 1. The keys that it names are read from one snapshot. Others of their slot that it turns out to use are taken for absent.
 /// 2. The script runs to its end on what was read: `redis.call` changes a `KeyView`, and nothing is sent.
 /// 3. Its changes become one transaction, which takes effect only if every key is still as it was read. Otherwise it begins
 ///    again at 1, and nobody has seen anything of the earlier try.
@@ -100,11 +100,13 @@ final class ScriptCall: @unchecked Sendable {
         _ next: @escaping @Sendable ([OwnedReply]) -> Void
     ) {
         batch.redirects = isRouted && connection.shared.settings.isRedirecting
+        let changesNothing = order.isReadOnly || !batch.items.contains(where: \.isWrite)
         connection.gather(batch, from: connection.service) { [self] result in
             switch result {
             case .success(let replies): next(replies)
             case .failure(let error) where error.code == .wrongType && isInGate: moveToLeader(of: keys[0])
-            case .failure(let error): fail((connection.moved(error) ?? error).respLine)
+            case .failure(let error):
+                fail((connection.moved(error) ?? (changesNothing ? error.withoutEffect : error)).respLine)
             }
         }
     }
@@ -119,6 +121,8 @@ final class ScriptCall: @unchecked Sendable {
     private func read(_ keys: [[UInt8]]) {
         var batch = RequestBatch()
         for (index, key) in keys.enumerated() { key.withUnsafeBytes { batch.get($0, tag: UInt64(index)) } }
+        // A run that fails is not validated, so it must have seen a state that existed.
+        batch.joinLast(keys.count)
         submit(batch) { [self, empty = emptyView()] replies in
             var view = empty
             for (key, reply) in zip(keys, replies) { view.learn(key, reply) }
@@ -164,6 +168,7 @@ final class ScriptCall: @unchecked Sendable {
         var batch = RequestBatch()
         guard let count = view.commit(to: &batch) else { return succeed() }
         guard count <= Limits.valueBytesMax else {
+            if view.hasGuessed { return read(view.keys) }
             return fail("ERR a script may write at most \(Limits.valueBytesMax) bytes of keys and values")
         }
         // All slots are equal, so they can be joined.

@@ -49,6 +49,7 @@ extension ServiceError {
         case .unavailable: "LOADING \(message)"
         case .corruption: "ERR stored data is damaged: \(message)"
         case .cursorExpired: "ERR cursor expired, start again at 0"
+        case .badRequest where isApart: "CROSSSLOT \(message)"
         case .badRequest where Self.ownPrefixes.contains(where: message.hasPrefix): message
         case .badRequest, .tooLarge, .notFound, .conflict: "ERR \(message)"
         case .compacted: "COMPACTED \(message)"

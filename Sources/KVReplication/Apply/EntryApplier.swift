@@ -102,6 +102,12 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
             for machine in touched { machine.announce(to: &prefetch) }
             prefetch.run()
         }
+        // Reads go on during a stall, and must not see the entry in only some of its shards.
+        var next = writtenCount + 1
+        while next < touched.count {
+            guard touched[next].store.makeRoom(for: touched[next].batch) else { return .stalled }
+            next += 1
+        }
         while writtenCount < touched.count {
             do {
                 try touched[writtenCount].commit()

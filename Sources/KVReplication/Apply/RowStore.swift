@@ -35,6 +35,9 @@ package protocol RowStore: AnyObject, Sendable {
     /// - Throws: `memtablesFull` where it can be tried again; anything else is final.
     func write(_ batch: borrowing WriteBatch, mark: TabletMark) throws(StorageError)
 
+    /// Makes room for a batch; returns false if `write` would throw `memtablesFull`.
+    func makeRoom(for batch: borrowing WriteBatch) -> Bool
+
     /// Says that `batch` will be written next, so that `prefetch` can bring what that looks at into the cache.
     func announce(_ batch: borrowing WriteBatch, to prefetch: inout WritePrefetch)
 

@@ -98,7 +98,7 @@ package final class GroupReplica: @unchecked Sendable {
             cut: LogCut(index: store.state.cutIndex, term: store.state.cutTerm),
             memoryBytesMax: settings.logBytesInMemoryMax
         )
-        proposals = Proposals(entryBytesMax: settings.entryBytesMax)
+        proposals = Proposals(entryBytesMax: settings.entryBytesMax, plantedBugs: settings.plantedBugs)
         standings = ReplicaStandings(silenceNanoseconds: settings.silenceNanoseconds)
     }
 

@@ -90,6 +90,16 @@ extension CollectionCommand {
         }
     }
 
+    /// Whether it is a write that only reads with these arguments.
+    package func changesNothing(count: Int, _ argument: (Int) -> UnsafeRawBufferPointer) -> Bool {
+        switch self {
+        case .sort: SortKeys(count: count, argument).destination == nil
+        case .bitfield:
+            !(0..<count).dropFirst().contains { isWord(argument($0), "SET") || isWord(argument($0), "INCRBY") }
+        default: false
+        }
+    }
+
     /// Whether it only removes elements, so that a full disk still accepts it.
     package var isRemoval: Bool {
         switch self {

@@ -154,7 +154,8 @@ extension Request {
             }
             count += 1
         }
-        guard (1...SessionLimits.transactionRequestsMax).contains(count) else {
+        guard count > 0, count <= SessionLimits.transactionRequestsMax || (origin == .spanning && areKeyReads(bytes))
+        else {
             throw .invalid(offset: start, what: "\(count) requests in a transaction")
         }
     }

@@ -22,6 +22,27 @@ extension RequestBatch {
         makeLastSpanSlots()
     }
 
+    /// Like `joinAcrossSlots`, for requests of one slot each.
+    ///
+    /// The lane logs those as they are, so the feature level need not rise.
+    /// - Precondition: `ShardLayout.hasLane`.
+    package mutating func joinInLane(from first: Int, tag: UInt64) {
+        join(from: first, in: items[first].slot, flags: [], tag: tag)
+        wrapLast(.across, tag: nil) { _ in }
+    }
+
+    /// One request that answers these gets and heads from one state of their group.
+    package func groupView(of reads: ArraySlice<Item>) -> RequestBatch {
+        let (first, body) = (reads[reads.startIndex], transactionBody(reads))
+        var view = RequestBatch()
+        view.redirects = first.redirects
+        view.add(.transaction, .allOrNothing, .empty, first.slot, tag: 0) { $0 += body }
+        view.wrapLast(.across, tag: nil) { _ in }
+        view.items[0].isWrite = false
+        view.items[0].consistency = first.consistency
+        return view
+    }
+
     /// Takes the last request out, as a batch of its own.
     package mutating func takeLast() -> RequestBatch {
         var last = RequestBatch()
@@ -55,6 +76,24 @@ extension RequestBatch {
 }
 
 extension Request {
+    /// The gets and heads of a request that `groupView` made, each with its length before it; nil for any other request.
+    package var readsOfGroupView: UnsafeRawBufferPointer? {
+        guard case .across(let bytes) = body, let inner = try? Request(bytes, from: .logged),
+            case .transaction(let reads) = inner.body, inner.flags.contains(.allOrNothing)
+        else { return nil }
+        return Self.areKeyReads(reads) ? reads : nil
+    }
+
+    /// Whether the requests of a transaction are all gets and heads.
+    static func areKeyReads(_ requests: UnsafeRawBufferPointer) -> Bool {
+        var reader = ByteReader(requests)
+        while !reader.isAtEnd {
+            let operation = (try? reader.readLengthPrefixed())?.first
+            guard operation == Operation.get.rawValue || operation == Operation.head.rawValue else { return false }
+        }
+        return true
+    }
+
     /// Reads the request inside `across`; a transaction there may hold one further level of such requests.
     static func readAcross(
         _ reader: inout ByteReader,

@@ -141,7 +141,7 @@ extension RequestBatch {
     }
 
     /// The requests as a transaction holds them.
-    private func transactionBody(_ items: ArraySlice<Item>) -> [UInt8] {
+    func transactionBody(_ items: ArraySlice<Item>) -> [UInt8] {
         var body: [UInt8] = []
         body.reserveCapacity(items.reduce(0) { $0 + Int($1.length) + 3 })
         bytes.withUnsafeBytes { bytes in

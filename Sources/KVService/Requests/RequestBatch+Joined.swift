@@ -6,13 +6,40 @@ package import KVBase
 extension RequestBatch {
     /// What a joined request counts beyond its own bytes: what surrounds it in an entry, and in a row.
     private static let joinedOverheadBytes = 64
+    /// A removal writes no row header.
+    private static let removalOverheadBytes = 20
+
+    /// Makes the last `count` requests atomic within each group.
+    ///
+    /// - Precondition: they are all gets and heads, all puts, all deletes or all clears. Other requests can fail alone.
+    package mutating func joinLast(_ count: Int) {
+        guard count > 1 else { return }
+        for index in items.indices.suffix(count - 1) { items[index].joinsPrevious = true }
+        joins = true
+    }
+
+    /// Lends the bytes of one request.
+    package func withRequest<Result>(_ item: Item, _ body: (UnsafeRawBufferPointer) -> Result) -> Result {
+        let range = Int(item.offset)..<Int(item.offset) + Int(item.length)
+        return bytes.withUnsafeBytes { body(UnsafeRawBufferPointer(rebasing: $0[range])) }
+    }
+
+    /// Takes out the runs of joined reads, and hands each to `take`.
+    ///
+    /// - Returns: the rest in the same order; nil if there are none.
+    package func withoutJoinedReads(_ take: (ArraySlice<Item>) -> Void) -> RequestBatch? {
+        without({ !items[$0.lowerBound].isWrite }, take: { if !$0.isEmpty { take(items[$0]) } })
+    }
 
     /// Takes out the requests that join each other and are too long together; `refuse` hears of each, and of how many bytes they are.
     ///
     /// - Returns: the rest in the same order; nil where nothing was taken out.
     package func withoutOutgrown(_ refuse: (_ tag: UInt64, _ bytes: Int) -> Void) -> RequestBatch? {
         func size(_ chain: Range<Int>) -> Int {
-            items[chain].reduce(0) { $0 + Int($1.length) + Self.joinedOverheadBytes }
+            items[chain].reduce(0) { sum, item in
+                sum + Int(item.length)
+                    + (item.operation == .delete ? Self.removalOverheadBytes : Self.joinedOverheadBytes)
+            }
         }
         return without(
             { size($0) > Limits.batchBytesMax },

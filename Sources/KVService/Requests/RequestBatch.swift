@@ -31,6 +31,8 @@ package struct RequestBatch: Sendable {
         /// How fresh a read must be; writes ignore it.
         package var consistency: Consistency
         /// Whether it must stand in the same log entry as the one before (MSET): all take effect at once or none.
+        ///
+        /// Joined gets and heads see one state of their group (MGET).
         package var joinsPrevious: Bool
         /// Whether a node that does not lead the shard is to say who does instead of sending the request on.
         package var redirects = false
@@ -168,7 +170,7 @@ package struct RequestBatch: Sendable {
             tag: tag,
             slot: decoded.slot,
             operation: decoded.operation,
-            isWrite: decoded.operation.isWrite && !decoded.isView,
+            isWrite: decoded.operation.isWrite && !decoded.isView && decoded.readsOfGroupView == nil,
             consistency: consistency,
             joinsPrevious: joinsPrevious
         )

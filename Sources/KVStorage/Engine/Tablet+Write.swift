@@ -41,6 +41,16 @@ extension Tablet {
         sealIfFull()
     }
 
+    /// Makes room for a batch; returns false if `write` would throw `memtablesFull`, and leaves other errors to `write`.
+    package func makeRoom(for batch: borrowing WriteBatch) -> Bool {
+        let bytes = batch.withStaged { $0.memtableBytes }
+        guard !active.fits(bytes: bytes) else { return true }
+        do throws(StorageError) { try prepare(memtableBytes: bytes) } catch {
+            if case .memtablesFull = error { return false }
+        }
+        return true
+    }
+
     // The steps of a write: checkLength, prepare, apply, sealIfFull. A writer that logs several batches with one sync calls them itself.
 
     /// - Throws: `batchTooLong`.

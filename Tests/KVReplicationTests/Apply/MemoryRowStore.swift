@@ -17,6 +17,7 @@ final class MemoryRowStore: RowStore {
         var warmsOnRead = false
         var failure: StorageError?
         var writeFailure: StorageError?
+        var isFull = false
         var writes = 0
         var reads = 0
         var diskReads = 0
@@ -56,9 +57,12 @@ final class MemoryRowStore: RowStore {
         return presence
     }
 
+    func makeRoom(for batch: borrowing WriteBatch) -> Bool { state.withLock { !$0.isFull } }
+
     func write(_ batch: borrowing WriteBatch, mark: TabletMark) throws(StorageError) {
         let bytes = batch.bytes
         let failure = state.withLock { state -> StorageError? in
+            if state.isFull { return .memtablesFull }
             if let failure = state.writeFailure {
                 state.writeFailure = nil
                 return failure

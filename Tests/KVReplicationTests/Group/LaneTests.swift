@@ -1,5 +1,6 @@
 import KVBase
 import KVCollections
+import KVRaft
 import KVService
 import Testing
 
@@ -68,6 +69,19 @@ private final class LaneBench {
 @Suite struct `the lane` {
     private let lane = LaneBench()
     private let many = (0..<300).map { "m\($0)" }.joined(separator: " ")
+
+    @Test func `no shard shows an entry while another has no room for it`() throws {
+        try lane.call(.sadd, "{a}from m")
+        let payload = lane.decide { $0.across(.smove, "{a}from {b}to m") }.payload
+        let entry = Entry(index: 2, term: 3, kind: .commands, time: 1_000, checksum: 0, payload: payload)
+        let before = lane.stores.map(\.rows)
+        for store in lane.stores {
+            store.change { $0.isFull = true }
+            _ = try lane.bench.applier.apply(entry, wantsReplies: true)
+            #expect(lane.stores.map(\.rows) == before)
+            store.change { $0.isFull = false }
+        }
+    }
 
     @Test func `a shard that recovers from further back repeats its part without the other shard`() throws {
         try lane.call(.sadd, "{a}set \(many)")

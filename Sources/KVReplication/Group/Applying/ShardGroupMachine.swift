@@ -96,6 +96,11 @@ package final class ShardGroupMachine: GroupStateMachine {
     /// Whether requests that were routed by `epoch` are served here now.
     package func serves(_ shard: ShardID, _ epoch: Epoch) -> Bool { applier[shard]?.serves(epoch) ?? false }
 
+    /// Nil unless the shard is served here under this epoch.
+    func reader(of shard: ShardID, _ epoch: Epoch) -> ShardReader<Tablet>? {
+        applier[shard].flatMap { $0.serves(epoch) ? $0.reader : nil }
+    }
+
     package var loggedTime: UInt64 { applier.loggedTime }
 
     /// Has the versions of all shards continue from a moment in microseconds since 1970, as of an entry without commands.

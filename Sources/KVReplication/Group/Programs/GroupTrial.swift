@@ -156,11 +156,7 @@ final class GroupTrial<Store: RowStore> {
             key.isEmpty ? "a key" : "'\(String(decoding: Database.name(of: key).prefix(128), as: UTF8.self))'"
         }
         let other = first?.key == Array(key) ? "the request's first key" : shown(first?.key ?? [])
-        return ServiceError(
-            .badRequest,
-            "\(other) is in group \(group) and \(shown(Array(key))) is in group \(owner), so they cannot be used atomically:"
-                + " give them a common {tag}, which keeps keys together"
-        )
+        return .apart(other, in: group, shown(Array(key)), in: owner)
     }
 
     // MARK: Requests

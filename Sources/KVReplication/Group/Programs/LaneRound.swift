@@ -11,6 +11,7 @@ final class LaneRound<Store: RowStore>: @unchecked Sendable {
         let answer: Result<OwnedReply, ServiceError>
         let afterCommit: [@Sendable () -> Void]
         let spansSlots: Bool
+        var changesNothing = false
 
         /// Whether one of its shards is moving; nothing was done, and the request must be routed again.
         var isMoving: Bool { if case .failure(let error) = answer { error.code == .moving } else { false } }
@@ -37,9 +38,13 @@ final class LaneRound<Store: RowStore>: @unchecked Sendable {
         let end = clock.monotonicNanoseconds + Self.nanosecondsMax
         for program in programs {
             let job = LaneJob(trial, runner, millisecondsAhead: millisecondsAhead)
+            let writeCount = trial.writes.count
             let answer = program.bytes.withUnsafeBytes(job.run)
             if trial.needsAppliedState { return }
             outcomes.append(Outcome(answer: answer, afterCommit: job.afterCommit, spansSlots: trial.spansSlots))
+            // An earlier attempt of a claim may have taken an element.
+            outcomes[outcomes.count - 1].changesNothing =
+                trial.writes.count == writeCount && program.item.operation != .claim
             if trial.writtenBytes >= Self.bytesMax || clock.monotonicNanoseconds >= end { return }
         }
     }
@@ -51,7 +56,7 @@ final class LaneRound<Store: RowStore>: @unchecked Sendable {
         var filled = Proposals.Filling()
         for (program, outcome) in zip(programs, outcomes) where !outcome.isMoving {
             filled.entry.appendAdvanceTime(shard: program.shard, epoch: program.epoch)
-            let sink = HeldAnswer(origin: program.origin, answer: outcome.answer, afterCommit: outcome.afterCommit)
+            let sink = HeldAnswer(origin: program.origin, outcome)
             filled.origins.append(Origin(sink: sink, tag: 0, deadline: program.origin.deadline))
         }
         for write in trial.writes { filled.entry.append(write.request, shard: write.shard, epoch: write.epoch) }
@@ -66,12 +71,15 @@ private final class HeldAnswer: ReplySink {
     private let origin: Origin
     private let answer: Result<OwnedReply, ServiceError>
     private let afterCommit: [@Sendable () -> Void]
+    private let changesNothing: Bool
 
-    init(origin: Origin, answer: Result<OwnedReply, ServiceError>, afterCommit: [@Sendable () -> Void]) {
-        (self.origin, self.answer, self.afterCommit) = (origin, answer, afterCommit)
+    init<Store>(origin: Origin, _ outcome: LaneRound<Store>.Outcome) {
+        (self.origin, answer, afterCommit) = (origin, outcome.answer, outcome.afterCommit)
+        changesNothing = outcome.changesNothing
     }
 
     func complete(_ tag: UInt64, _ reply: borrowing Reply) {
+        if changesNothing, let error = reply.error { return origin.fail(error.withoutEffect) }
         guard reply.outcome == .done else { return origin.complete(reply) }
         switch answer {
         case .failure(let error): origin.fail(error)

@@ -62,6 +62,7 @@ extension GroupReplica {
         }
         let now = request.item.hasWaitedForTime ? nil : now
         var bytes = 0
+        guard request.item.operation != .across else { return serveView(request, origin: origin, now: now) }
         let shift = momentShift
         do {
             var isMoving = false
@@ -126,6 +127,9 @@ extension GroupReplica {
 
     /// Answers with the next part of a long reply, from the moment of its first part.
     private func readOn(_ request: RoutedRequest, origin: Origin) {
+        if case .readOn(let number) = try? Request(request.bytes).body, number < 0 {
+            return continueView(at: number, for: HeldRequest(request, origin))
+        }
         guard case .readOn(let number) = try? Request(request.bytes).body, let rest = longReplies.take(number) else {
             return origin.fail(LongReplies.lost)
         }

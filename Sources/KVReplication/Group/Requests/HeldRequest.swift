@@ -19,15 +19,10 @@ struct HeldRequest: Sendable {
 
     /// The request to submit once the time is logged.
     ///
-    /// A view of many keys goes through the log. As a plain read it could find another key expired, and wait again.
-    /// Reads of collections may be too long for the log, so they go by the time that was logged for them.
+    /// A read of many keys or fields could find another one expired, and wait again. It goes by the time that was logged for it.
     var judged: HeldRequest {
         var judged = self
-        if item.usesCollections {
-            judged.item.hasWaitedForTime = true
-        } else if item.operation == .transaction {
-            judged.item.isWrite = true
-        }
+        judged.item.hasWaitedForTime = item.operation != .get && item.operation != .head
         return judged
     }
 

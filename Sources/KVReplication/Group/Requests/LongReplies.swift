@@ -20,6 +20,7 @@ struct LongReplies {
         "the rest of a long reply is gone, because its leader changed or the client paused for too long"
     )
 
+    var views = OpenViews<GroupView>()
     private var open: [Int64: (rest: Rest, until: UInt64)] = [:]
 
     /// If too many replies are open, the one that has waited longest is dropped: its client has most likely gone.
@@ -33,6 +34,7 @@ struct LongReplies {
     mutating func take(_ number: Int64) -> Rest? { open.removeValue(forKey: number)?.rest }
 
     mutating func expire(at now: UInt64) {
+        views.expire(at: now)
         if open.values.contains(where: { $0.until <= now }) { open = open.filter { $0.value.until > now } }
     }
 }

@@ -13,6 +13,8 @@ struct Proposals {
         var bytes = 0
         /// How many of them are transactions, each of which may be answered with sixteen mebibytes.
         var transactions = 0
+        /// Whether it has joined requests that a shard could refuse for lack of room.
+        var mayOverflow = false
 
         @inline(__always)
         func isFull(at bytesMax: Int) -> Bool { entry.size >= bytesMax || transactions >= transactionsMax }
@@ -24,6 +26,36 @@ struct Proposals {
             origins.append(origin)
             bytes += request.bytes.count
             if request.item.operation.isCompound, Request.isTransaction(request.bytes) { transactions += 1 }
+        }
+
+        /// The same requests, with a new entry for each run of joined requests that might not fit behind the others.
+        func divided() -> [Filling] {
+            entry.payload.withUnsafeBytes { payload in
+                var (reader, requests) = (EntryReader(payload), [RoutedRequest]())
+                while let command = try? reader.next() {
+                    let (bytes, item) = (command.request(in: payload), items[Int(command.ordinal)])
+                    requests.append(RoutedRequest(bytes: bytes, item: item, shard: command.shard, epoch: command.epoch))
+                }
+                var (entries, load, start) = ([Filling()], EntryLoad(), 0)
+                func fits(_ run: Range<Int>) -> Bool {
+                    run.count
+                        == requests[run].count { routed in
+                            guard let request = try? Request(routed.bytes, from: .logged) else { return false }
+                            return load.add(request, to: routed.shard)
+                        }
+                }
+                while start < items.count {
+                    let run = start..<(items[(start + 1)...].firstIndex { !$0.joinsPrevious } ?? items.count)
+                    if !fits(run), run.count > 1, start > 0 {
+                        entries.append(Filling())
+                        load = EntryLoad()
+                        _ = fits(run)
+                    }
+                    for index in run { entries[entries.count - 1].add(requests[index], origin: origins[index]) }
+                    start = run.upperBound
+                }
+                return entries
+            }
         }
 
         /// Calls `body` with each request as it was added.
@@ -56,12 +88,14 @@ struct Proposals {
     /// The bytes of all that is filling or waiting.
     private(set) var bytes = 0
     private let entryBytesMax: Int
+    private let plantedBugs: PlantedBugs
     /// The size of the last entry; the next one starts with that much room, instead of growing step by step.
     private var lastEntry = (count: 0, bytes: 0)
     /// How many transactions an entry takes.
     private static let transactionsMax = 16
 
-    init(entryBytesMax: Int) {
+    init(entryBytesMax: Int, plantedBugs: PlantedBugs = []) {
+        self.plantedBugs = plantedBugs
         self.entryBytesMax = entryBytesMax
     }
 
@@ -75,6 +109,7 @@ struct Proposals {
         }
         // In one access: each looks whether the entry is shared.
         filling[filling.count - 1].add(request, origin: origin)
+        if request.item.joinsPrevious, request.item.operation != .put { filling[filling.count - 1].mayOverflow = true }
         bytes += request.bytes.count
     }
 
@@ -90,7 +125,9 @@ struct Proposals {
     mutating func takeFilled() -> Filling? {
         guard let filled = filling.popFirst() else { return nil }
         lastEntry = (filled.items.count, filled.entry.size)
-        return filled
+        guard filled.mayOverflow, !plantedBugs.contains(.joinsFullEntry) else { return filled }
+        filling.prepend(contentsOf: filled.divided())
+        return filling.popFirst()
     }
 
     /// An entry is in the log and its callers wait for (index, term).

@@ -1,0 +1,114 @@
+import KVBase
+import KVReplication
+import KVService
+
+/// Joined reads of one group, such as those of an MGET, on their way as a single request: a `GroupView`.
+///
+/// No queue, retry or change of leader can separate them. Each read still gets a reply of its own.
+///
+/// SENDABLE: touched on the home scheduler only.
+final class JoinedReads: ReplySink, @unchecked Sendable {
+    /// Nodes that support only lower feature levels would log a group view, or could not decode it.
+    private static let supportedLevelMin = min(7, PeerProtocol.featureLevel)
+    /// The pause before reads are divided again, if two nodes disagree about the owner of a shard.
+    private static let retryNanoseconds: UInt64 = 5_000_000
+
+    private weak var node: Node?
+    /// Holds the bytes of `reads`.
+    private let batch: RequestBatch
+    private let reads: ArraySlice<RequestBatch.Item>
+    private let sink: any ReplySink
+    private let deadline: UInt64
+    private var unanswered: ArraySlice<RequestBatch.Item>
+
+    /// Routes one run of a batch, with one request for each group.
+    static func route(
+        _ run: ArraySlice<RequestBatch.Item>,
+        of batch: RequestBatch,
+        to sink: any ReplySink,
+        deadline: UInt64,
+        at node: Node
+    ) {
+        var reads = Array(run)
+        if node.connected.values.contains(where: { $0.featureLevel < supportedLevelMin })
+            || node.settings.plantedBugs.contains(.readsKeysApart)
+        {
+            for index in reads.indices { reads[index].joinsPrevious = false }
+        } else if node.controller.state.hasFurtherGroups {
+            reads.joinByGroup { node.shardMap.owner(of: node.shardMap.shard(of: $0)).group }
+        }
+        var rest = reads[...]
+        while let first = rest.first {
+            let end = rest.dropFirst().firstIndex { !$0.joinsPrevious } ?? rest.endIndex
+            if end == rest.startIndex + 1 {
+                send(first, of: batch, to: sink, deadline: deadline, at: node)
+            } else {
+                JoinedReads(rest[..<end], batch, sink, deadline, node).begin(at: node)
+            }
+            rest = rest[end...]
+        }
+    }
+
+    private static func send(
+        _ item: RequestBatch.Item,
+        of batch: RequestBatch,
+        to sink: any ReplySink,
+        deadline: UInt64,
+        at node: Node
+    ) {
+        let origin = Origin(sink: sink, tag: item.tag, deadline: deadline, arrival: node.remote.takeArrivals(1))
+        batch.withRequest(item) { node.route($0, item: item, origin: origin) }
+        node.turnEnd.ask()
+    }
+
+    private init(
+        _ reads: ArraySlice<RequestBatch.Item>,
+        _ batch: RequestBatch,
+        _ sink: any ReplySink,
+        _ deadline: UInt64,
+        _ node: Node
+    ) {
+        (self.reads, unanswered, self.batch, self.sink, self.deadline) = (reads, reads, batch, sink, deadline)
+        self.node = node
+    }
+
+    private func begin(at node: Node) {
+        let view = batch.groupView(of: reads)
+        guard view.bytes.count <= Limits.batchBytesMax else {
+            let text = "the keys of one read are over the limit of \(Limits.batchBytesMax) bytes: read fewer at a time"
+            return fail(ServiceError(.tooLarge, text))
+        }
+        Self.send(view.items[0], of: view, to: self, deadline: deadline, at: node)
+    }
+
+    func complete(_ tag: UInt64, _ reply: borrowing Reply) {
+        if let error = reply.error { return error.isApart ? divideAgain() : fail(error) }
+        let before = unanswered.count
+        let decoded: Void? = try? ReplyFormat.decode(reply.value ?? .empty) { _, answer in
+            if let read = unanswered.popFirst() { sink.complete(read.tag, answer) }
+        }
+        guard let next = unanswered.first else { return }
+        guard decoded != nil, unanswered.count < before, reply.integer != 0, let node else {
+            return fail(ServiceError(.internalError, "the answer to a read of several keys is incomplete"))
+        }
+        var request = RequestBatch()
+        request.readOn(reply.integer, next.slot, tag: 0, consistency: next.consistency)
+        let deadline = node.clock.monotonicNanoseconds + node.settings.group.requestTimeoutNanoseconds
+        Self.send(request.items[0], of: request, to: self, deadline: deadline, at: node)
+    }
+
+    private func divideAgain() {
+        let moved = ServiceError(.moving, "a shard has moved to another group during the read; try again")
+        guard let node, node.clock.monotonicNanoseconds < deadline, unanswered.count == reads.count else {
+            return fail(moved)
+        }
+        _ = node.home.schedule(afterNanoseconds: Self.retryNanoseconds) { [self] in
+            guard let node = self.node else { return fail(moved) }
+            Self.route(reads, of: batch, to: sink, deadline: deadline, at: node)
+        }
+    }
+
+    private func fail(_ error: ServiceError) {
+        while let read = unanswered.popFirst() { sink.complete(read.tag, .failed(error.withoutEffect)) }
+    }
+}

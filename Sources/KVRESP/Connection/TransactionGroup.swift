@@ -1,0 +1,31 @@
+import KVBase
+import KVService
+
+/// The group of a transaction's first key, to which all its other keys must belong.
+///
+/// Some clients hide the error of an EXEC, so a command is refused as soon as it is known to be apart. The leader checks again.
+struct TransactionGroup {
+    private let layout: ShardLayout
+    private var first: (name: String, group: GroupID)?
+    /// Set if the watched keys are already apart.
+    private var watchRefusal: ServiceError?
+
+    /// Nil if one group has all keys.
+    init?(_ layout: ShardLayout, watching watch: WatchedKeys) {
+        guard layout.isDivided else { return nil }
+        self.layout = layout
+        for (key, _) in watch.keys where watchRefusal == nil {
+            watchRefusal = key.withUnsafeBytes { admit($0) }
+        }
+    }
+
+    /// Returns the refusal of a key that the transaction cannot use.
+    mutating func admit(_ key: UnsafeRawBufferPointer) -> ServiceError? {
+        let group = layout.locate(Slot(key: key)).group
+        guard watchRefusal == nil, group != first?.group else { return watchRefusal }
+        let name = "'\(String(decoding: Database.name(of: key).prefix(128), as: UTF8.self))'"
+        if let first { return .apart(first.name, in: first.group, name, in: group) }
+        first = (name, group)
+        return nil
+    }
+}

@@ -1,0 +1,86 @@
+import KVBase
+import KVService
+
+// Serves a `GroupView`: from memory if it is small, and otherwise from a snapshot on a worker, part by part.
+
+extension GroupReplica {
+    /// Returns how many bytes of replies were built now.
+    func serveView(_ request: RoutedRequest, origin: Origin, now: UInt64?) -> Int {
+        guard let shards = machine as? ShardGroupMachine, let locate = observer?.shardLocator else {
+            origin.fail(ServiceError(.unavailable, "the leader is still starting"))
+            return 0
+        }
+        var part = GroupView.Part()
+        do {
+            var view = try GroupView(request.bytes, of: id, shards, locate)
+            switch try view.readInMemory(into: &part, now: now) {
+            case .answered: send(part, next: 0, to: origin)
+            case .needsTime: expiryReads.append(HeldRequest(request, origin))
+            case .needsDisk:
+                view.pin()
+                readOnWorker(part, of: view, keptAs: nil, for: HeldRequest(request, origin), now: now)
+            }
+        } catch let error as ServiceError where error.code == .moving {
+            observer?.shardMoves(request.bytes, item: request.item, origin: origin)
+        } catch {
+            origin.fail(error as? ServiceError ?? ServiceError(.corruption, "a key cannot be read: \(error)"))
+        }
+        return part.replies.count
+    }
+
+    /// Answers with a further part of a view.
+    func continueView(at number: Int64, for request: HeldRequest) {
+        guard let (id, view, position) = longReplies.views.find(number), position < view.count else {
+            return request.origin.fail(Self.viewIsGone)
+        }
+        readOnWorker(GroupView.Part(next: position), of: view, keptAs: id, for: request, now: nil)
+    }
+
+    private static let viewIsGone = ServiceError(
+        .timeout,
+        "a long read was interrupted, because its leader changed or a shard moved; try again"
+    )
+
+    private func readOnWorker(
+        _ begun: GroupView.Part,
+        of view: GroupView,
+        keptAs id: Int64?,
+        for request: HeldRequest,
+        now: UInt64?
+    ) {
+        let origin = request.origin
+        host.answerGate.submit(to: view.hasManyReads ? host.scanners : host.readers, home: host.home) {
+            let part = Result { try view.read(continuing: begun, now: now) }
+            return (answer: part, bytes: (try? part.get())?.replies.count ?? 0)
+        } deliver: { [weak self] (part: Result<GroupView.Part?, any Error>) in
+            guard let self, let shards = machine as? ShardGroupMachine else { return origin.fail(Self.viewIsGone) }
+            defer { host.turnEnd.ask() }
+            guard view.isServed(by: shards) else {
+                guard id == nil else { return origin.fail(Self.viewIsGone) }
+                return request.withRequest { self.observer?.shardMoves($0.bytes, item: $0.item, origin: origin) }
+            }
+            switch part {
+            case .failure(let error): origin.fail(ServiceError(.corruption, "a key cannot be read: \(error)"))
+            case .success(nil): expiryReads.append(request)
+            case .success(let part?): send(part, of: view, keptAs: id, to: origin)
+            }
+        }
+    }
+
+    /// Sends a part, and keeps the view if more follow.
+    private func send(_ part: GroupView.Part, of view: GroupView, keptAs id: Int64?, to origin: Origin) {
+        let (isLast, now) = (part.next == view.count, host.clock.monotonicNanoseconds)
+        if let id { longReplies.views.notePart(of: id, isLast: isLast, now: now) }
+        guard !isLast else { return send(part, next: 0, to: origin) }
+        guard
+            let id = id ?? longReplies.views.keep(view, bytes: view.byteCount, random: host.randomness.next(), now: now)
+        else { return origin.fail(ServiceError(.overloaded, "too many long reads are open; try again")) }
+        send(part, next: id + Int64(part.next), to: origin)
+    }
+
+    private func send(_ part: GroupView.Part, next number: Int64, to origin: Origin) {
+        part.replies.withUnsafeBytes {
+            momentShift.complete(origin, Reply(.done, integer: number, value: $0), isOfTransaction: true)
+        }
+    }
+}

@@ -1,0 +1,126 @@
+import KVBase
+import KVService
+import KVStorage
+
+/// Gets and heads in several shards of a group, answered from one state of that group and without a log entry.
+struct GroupView: Sendable {
+    /// The encoded replies to consecutive reads.
+    struct Part: Sendable {
+        /// The position of the first read that has no reply yet.
+        var next = 0
+        var replies: [UInt8] = []
+    }
+
+    /// Where one read stands in `bytes`.
+    private struct Read {
+        let range: Range<Int>
+        let shard: ShardID
+    }
+
+    /// A longer answer is sent in several parts.
+    static let partBytesMax = 4 << 20
+    /// The home scheduler leaves longer answers and more reads to a worker.
+    private static let homeBytesMax = 256 << 10
+    private static let homeReadsMax = 2_048
+
+    private let bytes: [UInt8]
+    private var reads: [Read] = []
+    private var shards: [ShardID: (reader: ShardReader<Tablet>, epoch: Epoch)] = [:]
+    private let loggedTime: UInt64
+
+    /// Until `pin` is called, the view is valid only while nothing is applied.
+    ///
+    /// - Throws: if a key belongs to another group, or its shard is moving.
+    init(
+        _ request: UnsafeRawBufferPointer,
+        of group: GroupID,
+        _ machine: ShardGroupMachine,
+        _ locate: ShardLocator
+    ) throws(ServiceError) {
+        guard let encoded = (try? Request(request, from: .logged))?.readsOfGroupView else { throw Self.undecodable }
+        (bytes, loggedTime) = (Array(encoded), machine.loggedTime)
+        var reader = ByteReader(encoded)
+        while !reader.isAtEnd {
+            guard let read = try? reader.readLengthPrefixed(), let slot = try? Request(read, from: .logged).slot else {
+                throw Self.undecodable
+            }
+            let (shard, owner, epoch) = locate(slot)
+            guard owner == group else { throw .apart("a key", in: group, "another key", in: owner) }
+            reads.append(Read(range: reader.offset - read.count..<reader.offset, shard: shard))
+            guard shards.index(forKey: shard) == nil else { continue }
+            guard let rows = machine.reader(of: shard, epoch) else {
+                throw ServiceError(.moving, "shard \(shard) is moving or has moved; try again")
+            }
+            shards[shard] = (rows, epoch)
+        }
+    }
+
+    private static var undecodable: ServiceError { ServiceError(.badRequest, "the reads cannot be decoded") }
+
+    var count: Int { reads.count }
+    var hasManyReads: Bool { count > Self.homeReadsMax }
+    /// The approximate memory that the view takes.
+    var byteCount: Int { bytes.count + count * MemoryLayout<Read>.stride + shards.count * 128 }
+
+    /// Keeps the present state readable, on any thread.
+    mutating func pin() {
+        for index in shards.indices {
+            let moment = shards.values[index].reader.store.snapshot()
+            shards.values[index].reader.moment = moment
+        }
+    }
+
+    /// False if a shard has been frozen since; its rows may then be gone.
+    func isServed(by machine: ShardGroupMachine) -> Bool {
+        shards.allSatisfy { machine.serves($0.key, $0.value.epoch) }
+    }
+
+    /// Answers as many reads as the home scheduler can afford; after `needsDisk`, a worker continues the part.
+    func readInMemory(into part: inout Part, now: UInt64?) throws -> ShardReader<Tablet>.Progress {
+        guard !hasManyReads else { return .needsDisk }
+        let progress = try fill(&part, now: now, memoryOnly: true)
+        return progress == .answered && part.next < count ? .needsDisk : progress
+    }
+
+    /// Fills a part on a worker; nil if the time must be logged first.
+    func read(continuing begun: Part, now: UInt64?) throws -> Part? {
+        var part = begun
+        guard try fill(&part, now: now, memoryOnly: false) == .answered else { return nil }
+        guard let now, now > loggedTime else { return part }
+        // Once a part has been sent, it is too late to start again.
+        for read in reads[part.next...] {
+            guard try look(at: read, now: now, memoryOnly: false, { _ in }) == .answered else { return nil }
+        }
+        return part
+    }
+
+    private func fill(_ part: inout Part, now: UInt64?, memoryOnly: Bool) throws -> ShardReader<Tablet>.Progress {
+        let bytesMax = memoryOnly ? Self.homeBytesMax : Self.partBytesMax
+        var isFull = false
+        while part.next < count, !isFull {
+            let progress = try look(at: reads[part.next], now: now, memoryOnly: memoryOnly) { reply in
+                let size = part.replies.count + (reply.value?.count ?? 0)
+                isFull = size > bytesMax && (memoryOnly || !part.replies.isEmpty)
+                guard !isFull else { return }
+                ReplyFormat.append(reply, tag: UInt64(part.next), to: &part.replies)
+                part.next += 1
+            }
+            guard progress == .answered else { return progress }
+        }
+        return .answered
+    }
+
+    private func look(
+        at read: Read,
+        now: UInt64?,
+        memoryOnly: Bool,
+        _ body: (borrowing Reply) -> Void
+    ) throws -> ShardReader<Tablet>.Progress {
+        guard let reader = shards[read.shard]?.reader else { preconditionFailure("each read has its shard") }
+        return try bytes.withUnsafeBytes { bytes in
+            let request = try Request(UnsafeRawBufferPointer(rebasing: bytes[read.range]), from: .logged)
+            let wallTime = now ?? loggedTime
+            return try reader.read(request, loggedTime: loggedTime, wallTime: wallTime, memoryOnly: memoryOnly, body)
+        }
+    }
+}

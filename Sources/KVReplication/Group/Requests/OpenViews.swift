@@ -1,0 +1,40 @@
+/// Group views whose answers have further parts.
+///
+/// A part's number names its view and its first read, so a node can ask again for a part that did not fit into a message.
+/// The numbers are negative, unlike those of `LongReplies`.
+struct OpenViews<View> {
+    static var countMax: Int { 16_384 }
+    static var bytesMax: Int { 64 << 20 }
+    /// How long a view stays after its last part has been read.
+    static var lingerNanoseconds: UInt64 { 2_000_000_000 }
+    /// No request is long enough to hold more reads.
+    private static var positionMask: Int64 { (1 << 24) - 1 }
+
+    private var open: [Int64: (view: View, bytes: Int, until: UInt64)] = [:]
+    private var byteCount = 0
+
+    /// Returns the view's id, to which a position is added to get a part's number; nil if there is no room.
+    mutating func keep(_ view: View, bytes: Int, random: UInt64, now: UInt64) -> Int64? {
+        let id = (Int64(bitPattern: random) | .min) & ~Self.positionMask
+        guard open.count < Self.countMax, byteCount < Self.bytesMax, open[id] == nil else { return nil }
+        open[id] = (view, bytes, now + LongReplies.idleNanosecondsMax)
+        byteCount += bytes
+        return id
+    }
+
+    func find(_ number: Int64) -> (id: Int64, view: View, position: Int)? {
+        let id = number & ~Self.positionMask
+        return open[id].map { (id, $0.view, Int(number & Self.positionMask)) }
+    }
+
+    mutating func notePart(of id: Int64, isLast: Bool, now: UInt64) {
+        open[id]?.until = now + (isLast ? Self.lingerNanoseconds : LongReplies.idleNanosecondsMax)
+    }
+
+    mutating func expire(at now: UInt64) {
+        for (id, kept) in open where kept.until <= now {
+            open[id] = nil
+            byteCount -= kept.bytes
+        }
+    }
+}

@@ -1,0 +1,94 @@
+package import KVBase
+
+/// The most that the requests of one log entry can write to each shard, whatever the keys hold.
+///
+/// A shard refuses a request that does not fit into its part of the entry, and other shards do not learn of that. Joined
+/// requests are therefore atomic only if each is sure to fit. These bounds mirror the limits of `ShardStateMachine`.
+package struct EntryLoad {
+    private struct Shard {
+        var rowBytes = 0
+        /// A single command may use most of the room for collections.
+        var hasChangedCollection = false
+    }
+
+    /// A shard counts this much for each row, besides its key and its bytes.
+    private static let rowOverheadBytes = 24
+    /// Room for a row's header and for a number as text.
+    private static let shortRowBytesMax = 128
+
+    private var shards: [ShardID: Shard] = [:]
+
+    package init() {}
+
+    /// Counts the entry's next request, and returns whether it is sure to fit.
+    package mutating func add(_ request: Request, to shard: ShardID) -> Bool {
+        Self.add(request, to: &shards[shard, default: Shard()])
+    }
+
+    private static func add(_ request: Request, to shard: inout Shard) -> Bool {
+        func addRow(bytes: Int) -> Bool {
+            shard.rowBytes += request.key.count + rowOverheadBytes + bytes
+            return shard.rowBytes <= Limits.batchBytesMax
+        }
+        switch request.body {
+        case .get, .head, .check: return true
+        case .put(let value, _, _):
+            // Values that the entry spells out have a higher limit, which no entry reaches.
+            _ = addRow(bytes: shortRowBytesMax + value.count)
+            return true
+        case .delete: return addRow(bytes: 0)
+        case .increment, .addDecimal: return addRow(bytes: shortRowBytesMax)
+        case .expire, .append, .setRange: return addRow(bytes: shortRowBytesMax + Limits.valueBytesMax)
+        case .collection(let collection):
+            return !collection.command.isWrite || !exchange(&shard.hasChangedCollection, with: true)
+        case .transaction(let bytes):
+            guard let requests = try? Request.requests(ofTransaction: bytes) else { return false }
+            return requests.count { !add($0, to: &shard) } == 0
+        default:
+            shard = Shard(rowBytes: Limits.batchBytesMax, hasChangedCollection: true)
+            return false
+        }
+    }
+}
+
+extension RequestBatch {
+    /// The longest encoded reply that holds a number or an error.
+    private static let shortReplyBytesMax = 512
+
+    /// Whether `joinAsChain` keeps the requests from the item `first` on atomic; otherwise they need the lane.
+    ///
+    /// No link may fail alone: its writes must fit into an entry that the chain begins, and its replies into their limit.
+    package func mayChain(from first: Int, in layout: ShardLayout) -> Bool {
+        let parts = items[first...]
+        if layout.isDivided {
+            let shard = layout.locate(items[first].slot).shard
+            guard parts.allSatisfy({ layout.locate($0.slot).shard == shard }) else { return false }
+        }
+        if onlyReads(from: first) || !layout.hasLane || layout.plantedBugs.contains(.chainsWhatMayFail) { return true }
+        guard parts.count * Self.shortReplyBytesMax <= SessionLimits.transactionReplyBytesMax else { return false }
+        var load = EntryLoad()
+        return parts.allSatisfy { item in
+            withRequest(item) { bytes in
+                guard let request = try? Request(bytes, from: .logged), request.hasShortReply else { return false }
+                return load.add(request, to: layout.locate(item.slot).shard)
+            }
+        }
+    }
+}
+
+extension Request {
+    /// Whether the reply holds no stored value or element.
+    fileprivate var hasShortReply: Bool {
+        guard case .collection(let collection) = body else {
+            return operation != .get && !flags.contains(.returnPrevious)
+        }
+        return switch collection.command {
+        case .hset, .hsetnx, .hmset, .hdel, .hincrby, .hincrbyfloat, .hlen, .hexists, .hstrlen, .lpush, .rpush, .lpushx,
+            .rpushx, .lset, .linsert, .lrem, .ltrim, .llen, .sadd, .srem, .sismember, .scard, .zadd, .zincrby, .zrem,
+            .zremrangebyscore, .zremrangebyrank, .zremrangebylex, .zscore, .zcard, .zcount, .setbit, .getbit, .pfadd,
+            .xadd, .xdel, .xtrim, .xack, .xlen:
+            true
+        default: false
+        }
+    }
+}

@@ -1,0 +1,31 @@
+package import KVBase
+
+/// A node's view of where slots live, from which edges choose how to send requests over several slots.
+package struct ShardLayout: Sendable {
+    package var locate: @Sendable (Slot) -> (shard: ShardID, group: GroupID) = { _ in (ShardID(0), GroupID(1)) }
+    /// Whether there are several data groups, so that any shard can move to another log.
+    package var isDivided = false
+    /// False while a node is connected whose release cannot run requests in the lane.
+    package var hasLane = true
+    package var plantedBugs: PlantedBugs = []
+
+    /// One group with one shard.
+    package init() {}
+}
+
+extension ServiceError {
+    /// Earlier releases end their refusal with the same words.
+    private static let apartAdvice = "give them a common {tag}, which keeps keys together"
+
+    /// The refusal of two keys in different groups; each key is given as the message shall show it.
+    package static func apart(_ key: String, in group: GroupID, _ other: String, in otherGroup: GroupID) -> ServiceError
+    {
+        let places = "\(key) is in group \(group) and \(other) is in group \(otherGroup)"
+        return ServiceError(.badRequest, "\(places), so they cannot be used atomically: \(apartAdvice)")
+    }
+
+    /// Whether a request was refused because its keys do not share a log.
+    package var isApart: Bool {
+        code == .badRequest && (message.hasSuffix(Self.apartAdvice) || self == RequestBatch.dividedError)
+    }
+}

@@ -1,0 +1,63 @@
+import KVBase
+import KVService
+import Testing
+
+@testable import KVRESP
+
+@Suite struct `commands on several keys` {
+    private let harness: RESPHarness
+
+    init() throws { harness = try RESPHarness() }
+
+    /// Sends commands one after the other, and returns their answers.
+    @discardableResult
+    private func send(_ lines: String) throws -> [String] {
+        try lines.split(separator: "; ").map { try harness.send(encode(line: String($0))) }
+    }
+
+    @Test(arguments: ["MGET a b", "EXISTS a b", "TOUCH a b", "DEL a b", "UNLINK a b", "EVAL error() 2 {t}a {t}b"])
+    func `join their requests`(line: String) throws {
+        try send(line)
+        #expect(harness.service.lastItems.map(\.joinsPrevious) == [false, true])
+    }
+
+    @Test(arguments: [
+        ("DECRBY a 10; INCRBY b 10", false), ("SADD a x; LPUSH b job", false), ("GET a; HGETALL b", false),
+        ("HSET a f v; EXPIRE a 9; INCR b; EXPIRE b 9; DEL c", false), ("DECRBY a 10; GET b", true),
+        ("SET a 1; GETSET b 1", true), ("SET a 1; LPOP b", true), ("SET a 1; APPEND b x; APPEND b y", true),
+        ("SET a 1; SADD b x; SADD {b}2 x", true), ("SET a 1; COPY b {b}2", true),
+    ])
+    func `take the lane only if one part of an EXEC could fail alone`(lines: String, needsLane: Bool) throws {
+        #expect(try send("MULTI; \(lines); EXEC").last?.hasPrefix("*") == true)
+        #expect((harness.service.lastItems.map(\.operation) == [.across]) == needsLane)
+        #expect(harness.service.lastItems.allSatisfy { $0.featureLevel < FeatureLevel.applications })
+    }
+
+    @Test(arguments: [
+        "MULTI; SET b 1; PING; SET c 1; SET a 1", "MULTI; RENAME b a", "WATCH b; MULTI; GET a",
+        "WATCH b a; MULTI; GET b", "MULTI; EVAL return 2 b a", "SELECT 1; WATCH b; MULTI; ZUNION 2 c a",
+    ])
+    func `are refused inside MULTI as soon as they are in two groups`(lines: String) throws {
+        harness.service.divide(among: [NodeID(1), NodeID(2)])
+        let answers = try send(lines)
+        #expect(answers.dropLast().allSatisfy { $0.hasPrefix("+") })
+        #expect(answers.last?.hasPrefix("-CROSSSLOT 'b' is in group 1 and 'a' is in group 2") == true)
+        #expect(try send("EXEC")[0].hasPrefix("-EXECABORT"))
+    }
+
+    @Test(arguments: [RequestBatch.dividedError, .apart("'a'", in: GroupID(1), "'b'", in: GroupID(2))])
+    func `pass on the leader's refusal as CROSSSLOT`(error: ServiceError) throws {
+        harness.service.fail(with: error)
+        #expect(try send("RENAME a b; EVAL return 2 a b").allSatisfy { $0.hasPrefix("-CROSSSLOT ") })
+    }
+
+    @Test(arguments: [
+        ("MULTI; GET a; GET b; EXEC", false), ("SUNION a b", false), ("EVAL_RO return 2 a b", false), ("SORT a", false),
+        ("BITFIELD a GET u8 0", false), ("MULTI; GET a; SET b 1; EXEC", true), ("SORT a STORE b", true),
+        ("BITFIELD a SET u8 0 1", true), ("EVAL return 2 a b", true), ("DEL a b", true),
+    ])
+    func `have an unknown outcome only if they may write`(lines: String, mayWrite: Bool) throws {
+        harness.service.fail(with: ServiceError(.unknownOutcome, "no majority confirmed the write"))
+        #expect(try send(lines).last?.hasPrefix(mayWrite ? "-UNKNOWN no majority" : "-TRYAGAIN the read") == true)
+    }
+}
