@@ -71,6 +71,15 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     /// A condition over several shards is decided when the entry is applied, so it can fail when the entry is replayed.
     case decidesConditionsAtApply = "decides-conditions-at-apply"
 
+    /// A transaction is split by slot although one part can fail alone.
+    case chainsWhatMayFail = "chains-what-may-fail"
+    /// Joined writes follow others in an entry that may have no room left for them.
+    case joinsFullEntry = "joins-full-entry"
+    /// Each part of a write waits for a leader until a deadline of its own.
+    case partsWaitApart = "parts-wait-apart"
+    /// The keys of one read are read one by one.
+    case readsKeysApart = "reads-keys-apart"
+
     /// A round of the lane is proposed although another leader has written since it began.
     case proposesLaneInLaterTerm = "proposes-lane-in-later-term"
     /// An element is taken for a blocked client without a claim, so a lost answer loses the element.
@@ -147,6 +156,10 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .collectorOverlooksRename: options.plantWithCollections(.collectorOverlooksRename)
         case .releasesLaneEarly: options.plantWithCollections(.releasesLaneEarly)
         case .decidesConditionsAtApply: options.plantWithCollections(.decidesConditionsAtApply)
+        case .chainsWhatMayFail: options.plantWithAtomicity(.chainsWhatMayFail)
+        case .joinsFullEntry: options.plantWithAtomicity(.joinsFullEntry)
+        case .partsWaitApart: options.plantWithAtomicity(.partsWaitApart)
+        case .readsKeysApart: options.plantWithAtomicity(.readsKeysApart)
         case .proposesLaneInLaterTerm: options.plantWithApplications(.proposesLaneInLaterTerm)
         case .popsWithoutClaim: options.plantWithApplications(.popsWithoutClaim)
         case .retryPopsSecondKey: options.plantWithApplications(.retryPopsSecondKey)
@@ -165,6 +178,11 @@ extension SimulationOptions {
     fileprivate mutating func plantWithPlacement(_ bug: PlantedBugs) {
         bugs.insert(bug)
         faults.insert(.placement)
+    }
+
+    fileprivate mutating func plantWithAtomicity(_ bug: PlantedBugs) {
+        bugs.insert(bug)
+        checksAtomicity = true
     }
 
     fileprivate mutating func plantWithApplications(_ bug: PlantedBugs) {

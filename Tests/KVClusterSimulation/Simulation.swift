@@ -15,6 +15,7 @@ package enum Simulation {
     /// - Throws: `SimulationViolation` with the invariant that did not hold.
     package static func run(seed: UInt64, _ options: SimulationOptions = SimulationOptions()) throws -> SimulationTotals
     {
+        if options.checksAtomicity { return try AtomicityRun(seed: seed, options).run() }
         if options.upgrades { return try CollectionUpgradeRun(seed: seed, options).run() }
         if options.faults.contains(.placement) { return try PlacementRun(seed: seed, options).run() }
         let run = SimulationRun(seed: seed, options)

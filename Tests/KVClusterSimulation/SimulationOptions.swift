@@ -57,6 +57,7 @@ package struct SimulationOptions: Sendable {
 
     /// What `scripts/simulate` is told beside the seed to run the same.
     package var arguments: String {
+        if checksAtomicity { return "--atomicity" + (usesLoops ? " --loops" : "") }
         if upgrades { return "--nodes \(nodes) --upgrade" }
         return faultArguments + (applications ? " --applications" : collections ? " --collections" : "")
             + (changes ? " --changes" : "") + (usesLoops ? " --loops" : "")
@@ -108,6 +109,8 @@ package struct SimulationOptions: Sendable {
     package var changes = false
     /// Whether the run is a `CollectionUpgradeRun`, which has no random faults.
     package var upgrades = false
+    /// Whether the run is an `AtomicityRun`, which makes its own faults.
+    package var checksAtomicity = false
     /// The longest pause of a client between two requests.
     var clientPauseNanosecondsMax = 20_000_000
     /// The longest pause between two of the standard faults.

@@ -136,6 +136,8 @@ package final class SimulatedClock: Clock, @unchecked Sendable {
     }
     /// What the wall clock shows beyond the time since boot, in milliseconds; set it to make the wall clock jump.
     package var wallOffsetMilliseconds: UInt64
+    /// How much time each reading takes, so that time can pass within one turn.
+    package var nanosecondsPerReading: UInt64 = 0
     private var baseWorld: UInt64 = 0
     private var baseShown: UInt64
 
@@ -147,7 +149,8 @@ package final class SimulatedClock: Clock, @unchecked Sendable {
     }
 
     package var monotonicNanoseconds: UInt64 {
-        baseShown + UInt64(Double(world.now - baseWorld) * rate)
+        baseShown += nanosecondsPerReading
+        return baseShown + UInt64(Double(world.now - baseWorld) * rate)
     }
 
     package var wallMilliseconds: UInt64 { wallOffsetMilliseconds &+ monotonicNanoseconds / 1_000_000 }

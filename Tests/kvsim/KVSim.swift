@@ -63,6 +63,9 @@ struct KVSim: ParsableCommand {
     @Flag(help: "Ask for collections while one member is too old for them, then upgrade that member.")
     var upgrade = false
 
+    @Flag(help: "Bring EXEC, MSET, DEL and MGET to the limits at which their parts could be separated.")
+    var atomicity = false
+
     @Flag(help: "Stall log writes for several seconds.")
     var stuckDisk = false
 
@@ -97,12 +100,15 @@ struct KVSim: ParsableCommand {
         if upgrade, hasOtherScenario || placement || applications || changes {
             throw ValidationError("--upgrade runs without faults; leave out the other scenarios")
         }
+        if atomicity, hasOtherScenario || placement || collections || applications || changes || upgrade {
+            throw ValidationError("--atomicity makes its own faults; leave out the other scenarios")
+        }
         guard (1...7).contains(nodes) else { throw ValidationError("--nodes must be from 1 to 7, not \(nodes)") }
         guard operations > 0, seeds > 0 else { throw ValidationError("--operations and --seeds must be at least 1") }
     }
 
     /// Whether the seed's number says which kind a run is of.
-    private var isVaried: Bool { !(hasOtherScenario || placement || upgrade || bug != nil) }
+    private var isVaried: Bool { !(hasOtherScenario || placement || upgrade || atomicity || bug != nil) }
 
     private var hasOtherScenario: Bool { usual || wipe || membership || moves || stuckDisk || leases || disk || kept }
 
@@ -133,6 +139,7 @@ struct KVSim: ParsableCommand {
         options.changes = changes
         options.usesLoops = loops
         options.upgrades = upgrade
+        options.checksAtomicity = atomicity
         if wipe { options.faults.insert(.wipe) }
         if membership { options.faults.insert(.membership) }
         if moves { options.faults.insert(.moves) }
@@ -182,7 +189,8 @@ struct KVSim: ParsableCommand {
         }
         if isVaried { for kind in 0..<UInt64(12) { faults.formUnion(varied(options, by: kind).faults) } }
         let missing =
-            (upgrade ? [] : totals.missing(of: faults)) + (options.collections ? totals.missingOfCollections : [])
+            (upgrade || atomicity ? [] : totals.missing(of: faults))
+            + (options.collections ? totals.missingOfCollections : [])
             + (applications ? totals.missingOfApplications(with: faults) : [])
             + (changes ? totals.missingOfChanges : [])
         if !missing.isEmpty, seeds >= (isVaried || placement ? 240 : 20) {

@@ -85,7 +85,7 @@ final class Caller: ReplySink, @unchecked Sendable {
     }
 
     func judge(_ error: ServiceError, mayBeInvalid: Bool) {
-        if error.code == .badRequest, error.message.hasSuffix("which keeps keys together") { return count(.apart) }
+        if error.isApart { return count(.apart) }
         let isInvalid = error.code == .badRequest || error.code == .wrongType
         guard !error.isExplained(by: cluster.options.faults), !(mayBeInvalid && isInvalid) else { return }
         report("valid requests of applications are served", "\(error)")

@@ -1,0 +1,199 @@
+import KVBase
+import KVNode
+import KVService
+import KVSimulation
+
+/// Brings requests that consist of several parts to the limits at which one part could fail, or be seen, without the others.
+///
+// SENDABLE: the simulator runs in one thread.
+package final class AtomicityRun: @unchecked Sendable {
+    /// The seeds take these in turn.
+    package enum Scenario: Int, CaseIterable, Sendable {
+        /// The replies to one slot of a transaction are too long.
+        case longReplies
+        /// Earlier writes have used up one shard's room in the entry.
+        case fullEntry
+        /// A leader appears while the wait of a write ends.
+        case lateLeader
+        /// Reads need the disk and several turns, while their keys are written, deleted and expire.
+        case concurrentReads
+    }
+
+    private typealias Replies = [Result<OwnedReply, ServiceError>]
+
+    private let calm: CalmCluster
+    private let scenario: Scenario
+    private var replies: [Replies?] = []
+
+    init(seed: UInt64, _ options: SimulationOptions) {
+        let scenario = Scenario.allCases[Int(seed % UInt64(Scenario.allCases.count))]
+        self.scenario = scenario
+        calm = CalmCluster(seed: seed, isStarted: false) {
+            ($0.bugs, $0.logsEvents, $0.usesLoops) = (options.bugs, options.logsEvents, options.usesLoops)
+            // Each replica would hash and flush 16 MiB.
+            if scenario == .fullEntry { $0.nodes = 1 }
+        }
+        for host in calm.cluster.hosts {
+            calm.cluster.configure(host) {
+                ($0.group.entryBytesMax, $0.group.readBytesMax, $0.blockCacheBytes) = (1 << 20, 1_024, 0)
+            }
+            calm.cluster.start(host)
+        }
+    }
+
+    func run() throws -> SimulationTotals {
+        defer { calm.end() }
+        calm.world.run(for: .seconds(3))
+        let leader = try calm.leader(of: GroupID(1)).host
+        let other = calm.cluster.live.first { $0 !== leader } ?? leader
+        switch scenario {
+        case .longReplies: try transferWithLongReplies(at: other)
+        case .fullEntry: try writeBehindLargeWrites(at: leader)
+        case .lateLeader: try writeUntilLeaderAppears(at: other)
+        case .concurrentReads: try readWhileWriting()
+        }
+        return SimulationTotals()
+    }
+
+    // MARK: Scenarios
+
+    private func transferWithLongReplies(at host: SimulatedCluster.Host) throws {
+        _ = try ask(host) { $0.put("{b}large", [UInt8](repeating: 1, count: 128 << 10)) }
+        _ = try ask(host) { batch in
+            batch.increment(["{a}", "{b}"])
+            for _ in 0..<130 { KeyCommand.get("{b}large").append(to: &batch) }
+            batch.exec(from: 0, at: host)
+        }
+        try requireAlike(["{a}", "{b}"], at: host)
+    }
+
+    private func writeBehindLargeWrites(at host: SimulatedCluster.Host) throws {
+        let doomed = ["{a}doomed", "{b}doomed"]
+        _ = try ask(host) { $0.setAll(doomed, to: [1]) }
+        _ = try ask(host) { batch in
+            "{b}large".withBytes { batch.setRange($0, at: UInt64(Limits.valueBytesMax - $0.count), $0, tag: 0) }
+            batch.put("{b}rest", [UInt8](repeating: 1, count: Limits.batchBytesMax - Limits.valueBytesMax))
+            batch.increment(["{a}", "{b}"])
+            batch.exec(from: 2, at: host)
+            batch.deleteAll(doomed)
+        }
+        try requireAlike(["{a}", "{b}"], at: host)
+        try requireAlike(doomed, at: host)
+    }
+
+    private func writeUntilLeaderAppears(at host: SimulatedCluster.Host) throws {
+        for other in calm.cluster.hosts where other !== host {
+            calm.cluster.network.cut(host.id, other.id)
+            calm.cluster.network.cut(other.id, host.id)
+        }
+        calm.world.run(for: .seconds(3))
+        let rounds = (0..<30).map { round in (0..<20).map { "\(round):\($0)" } }
+        for (round, keys) in rounds.enumerated() {
+            if round == 10 { calm.cluster.network.heal() }
+            // Nearly all of the node's time passes between two parts of a write.
+            send(host, nanosecondsPerReading: 20_000_000) { $0.setAll(keys, to: [1]) }
+            calm.world.run(for: .milliseconds(20))
+        }
+        calm.world.run(for: .seconds(3))
+        for keys in rounds { try requireAlike(keys, at: host) }
+    }
+
+    private func readWhileWriting() throws {
+        let (keys, random, hosts) = ((0..<12).map { "key\($0)" }, calm.world.randomness.split(), calm.cluster.live)
+        var reads: [Int] = []
+        for round in UInt8(0)..<80 {
+            send(hosts[random.below(hosts.count)]) { batch in
+                guard random.chance(0.8) else { return batch.deleteAll(keys) }
+                let expiry: Expiry = random.chance(0.3) ? .after(milliseconds: 2) : .none
+                batch.setAll(keys, to: [UInt8](repeating: round, count: 700), expiry)
+            }
+            for host in hosts {
+                reads.append(send(host) { $0.getAll(keys, random.chance(0.3) ? .stale : .linearizable) })
+                calm.world.run(for: .microseconds(random.below(1_500)))
+            }
+        }
+        for read in reads { try requireAlike(try answer(to: read), "a read of several keys sees one state") }
+    }
+
+    // MARK: Requests
+
+    @discardableResult
+    private func send(
+        _ host: SimulatedCluster.Host,
+        nanosecondsPerReading: UInt64 = 0,
+        _ fill: (inout RequestBatch) -> Void
+    ) -> Int {
+        var (filled, batch) = (RequestBatch(), RequestBatch())
+        fill(&filled)
+        for (tag, item) in filled.items.enumerated() {
+            filled.withRequest(item) {
+                batch.append($0, like: item, tag: UInt64(tag), joinsPrevious: item.joinsPrevious)
+            }
+        }
+        let number = replies.count
+        replies.append(nil)
+        host.home?.execute { [self, batch] in
+            host.clock.nanosecondsPerReading = nanosecondsPerReading
+            defer { host.clock.nanosecondsPerReading = 0 }
+            host.node?.submit(batch, to: GatheringSink(count: batch.items.count) { self.replies[number] = $0 })
+        }
+        return number
+    }
+
+    private func answer(to number: Int) throws -> Replies {
+        for _ in 0..<10_000 {
+            if let answer = replies[number] { return answer }
+            calm.world.run(for: .milliseconds(1))
+        }
+        throw SimulationViolation("liveness", "request \(number) has no answer")
+    }
+
+    private func ask(_ host: SimulatedCluster.Host, _ fill: (inout RequestBatch) -> Void) throws -> Replies {
+        try answer(to: send(host, fill))
+    }
+
+    private func requireAlike(_ keys: [String], at host: SimulatedCluster.Host) throws {
+        try requireAlike(try ask(host) { $0.getAll(keys) }, "an atomic request takes effect whole or not at all")
+    }
+
+    private func requireAlike(_ replies: Replies, _ invariant: String) throws {
+        guard let values = try? replies.map({ try $0.get().value?.first }) else {
+            throw SimulationViolation("liveness", "a read fails: \(replies)")
+        }
+        guard Set(values).count == 1 else { throw SimulationViolation(invariant, "\(scenario): \(values)") }
+    }
+}
+
+extension RequestBatch {
+    fileprivate mutating func put(_ key: String, _ value: [UInt8], _ expiry: Expiry = .none) {
+        key.withBytes { key in value.withUnsafeBytes { put(key, $0, tag: 0, expiry: expiry) } }
+    }
+
+    fileprivate mutating func increment(_ keys: [String]) {
+        for key in keys { key.withBytes { increment($0, by: 1, tag: 0) } }
+    }
+
+    fileprivate mutating func setAll(_ keys: [String], to value: [UInt8], _ expiry: Expiry = .none) {
+        for key in keys { put(key, value, expiry) }
+        joinLast(keys.count)
+    }
+
+    fileprivate mutating func deleteAll(_ keys: [String]) {
+        for key in keys { KeyCommand.delete(key).append(to: &self) }
+        joinLast(keys.count)
+    }
+
+    fileprivate mutating func getAll(_ keys: [String], _ consistency: Consistency = .linearizable) {
+        for key in keys { KeyCommand.get(key).append(to: &self, consistency: consistency) }
+        joinLast(keys.count)
+    }
+
+    /// Joins requests as EXEC does.
+    fileprivate mutating func exec(from first: Int, at host: SimulatedCluster.Host) {
+        if let layout = host.node?.shardLayout, mayChain(from: first, in: layout) {
+            joinAsChain(from: first, tag: 0)
+        } else {
+            joinInLane(from: first, tag: 0)
+        }
+    }
+}
