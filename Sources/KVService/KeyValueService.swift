@@ -34,6 +34,9 @@ package protocol KeyValueService: ChangeService {
     /// on any thread.
     func scanPosition(_ cursor: UInt64, completion: @escaping @Sendable (Result<[UInt8], ServiceError>) -> Void)
 
+    /// The cursors that this node keeps itself, for callers that cannot wait for another node.
+    var ownScanPositions: ScanPositions? { get }
+
     /// Sends a request to every shard. `completion` is called once, on any thread: with whether every shard said "done" rather than
     /// "absent", or with the first failure; what was done in other shards stays.
     func submit(_ request: ShardRequest, completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void)
@@ -71,6 +74,7 @@ package protocol KeyValueService: ChangeService {
 
 extension KeyValueService {
     package var messageHub: MessageHub? { nil }
+    package var ownScanPositions: ScanPositions? { nil }
     package var featureLevel: UInt8 { FeatureLevel.applications }
     package var shardLayout: ShardLayout { ShardLayout() }
 

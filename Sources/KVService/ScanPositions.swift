@@ -53,6 +53,9 @@ package final class ScanPositions: Sendable {
         return state.withLock { $0.positions[cursor & Self.numberMask]?.key }
     }
 
+    /// Frees a cursor that `keep` has returned.
+    package func forget(_ cursor: UInt64) { state.withLock { $0.positions[cursor & Self.numberMask] = nil } }
+
     /// Whether a cursor may be of that node.
     package static func isOf(_ cursor: UInt64, _ node: NodeID) -> Bool { cursor >> numberBits == bits(node) }
 

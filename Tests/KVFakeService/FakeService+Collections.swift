@@ -82,9 +82,9 @@ private final class FakeProgramKeys: ProgramKeys {
 
     var time: UInt64 { state.now }
 
-    func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType) -> Void) {
-        for key in state.rows.keys where range.contains(key) {
-            if let row = state.row(of: key[...]) { body(key, row.kind.type) }
+    func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType) -> Bool) {
+        for key in state.rows.keys.sorted(by: { $0.lexicographicallyPrecedes($1) }) where range.contains(key) {
+            if let row = state.row(of: key[...]), !body(key, row.kind.type) { return }
         }
     }
 

@@ -195,6 +195,8 @@ package final class FakeService: KeyValueService {
         completion(state.withLock { $0.scan(request) })
     }
 
+    package var ownScanPositions: ScanPositions? { scanPositions }
+
     package func keepScanPosition(_ key: [UInt8], after previous: UInt64) -> UInt64 {
         scanPositions.keep(key, after: previous)
     }

@@ -13,6 +13,8 @@ extension GroupID {
 }
 
 extension Node {
+    package var ownScanPositions: ScanPositions? { scanPositions }
+
     package func keepScanPosition(_ key: [UInt8], after previous: UInt64) -> UInt64 {
         scanPositions.keep(key, after: previous)
     }

@@ -3,7 +3,9 @@ import KVService
 /// What follows the cursor in SCAN.
 struct ScanOptions: Sendable {
     var pattern: GlobPattern?
-    var limit = 10
+    var count = 10
+    /// The size of a page that passes through an event loop.
+    var limit: Int { min(count, 10_000) }
     /// The types that TYPE allows; none if it names a type that this server lacks.
     var types = ValueType.allCases
 
@@ -14,9 +16,8 @@ struct ScanOptions: Sendable {
             if arguments.matches(index, "MATCH") {
                 pattern = try GlobPattern(argument: Array(arguments[index + 1]))
             } else if arguments.matches(index, "COUNT") {
-                let count = try arguments.integer(index + 1)
+                count = Int(try arguments.integer(index + 1))
                 guard count > 0 else { throw .syntax }
-                limit = Int(min(count, 10_000))
             } else if arguments.matches(index, "TYPE") {
                 types = ValueType(name: arguments.shown(index + 1, bytesMax: 16)).map { [$0] } ?? []
             } else {

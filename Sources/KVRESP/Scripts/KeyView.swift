@@ -19,10 +19,12 @@ protocol ScriptKeys {
     ///
     /// - Throws: a `ScriptInterruption`, or a `DecodingError` if the bytes are not a request.
     mutating func serve(_ request: UnsafeRawBufferPointer, tag: UInt64, _ replies: inout [UInt8]) throws
-    /// Visits the stored keys in a range that the script's user may read.
+    /// Visits the stored keys in a range in ascending order, until `body` declines one by returning false.
+    ///
+    /// A key comes without its type if the script's user may not read it.
     ///
     /// - Throws: a `ScriptInterruption` or a `RESPError`.
-    mutating func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType) -> Void) throws
+    mutating func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType?) -> Bool) throws
 }
 
 /// Keys as a script sees them: as they were read, with what it has made of them since.
@@ -105,7 +107,7 @@ struct KeyView: ScriptKeys {
 
     // MARK: Requests
 
-    func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType) -> Void) throws {
+    func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType?) -> Bool) throws {
         throw ScriptInterruption.needsLeader(range.start)
     }
 

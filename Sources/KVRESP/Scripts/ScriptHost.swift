@@ -33,6 +33,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     private var actions: [@Sendable () -> Void] = []
     private var argumentBytes = 0
     private var reads: ScriptReads?
+    private var listing = ScriptListing()
     private var refusesGrowth: Bool
     /// Why the script was interrupted.
     private var earlyEnd: ScriptOutcome?
@@ -186,7 +187,10 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         attempt = (index, true)
         if reads != nil { for key in connection.keysRead(by: index, arguments) { reads?.add(key) } }
         connection.showToMonitors(fromScript: index, arguments)
-        if listsKeys { return try keys.list(arguments, in: connection.database, to: &output) }
+        if listsKeys {
+            let positions = connection.shared.service.ownScanPositions
+            return try listing.answer(arguments, from: &keys, in: connection.database, positions, to: &output)
+        }
         if let ordered = try keys.orderedSort(index, arguments, in: connection.database) {
             return try ordered.withArguments { try serve(translate(index, $0, isRESP3: isRESP3), isRESP3: isRESP3) }
         }

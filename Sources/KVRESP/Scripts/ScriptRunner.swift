@@ -66,7 +66,7 @@ private struct LeaderKeys: ScriptKeys {
 
     var time: UInt64 { keys.time }
 
-    mutating func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType) -> Void) throws {
+    mutating func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType?) -> Bool) throws {
         guard !isOfOneSlot else { throw ScriptInterruption.crossSlot }
         var (batch, byteCount) = (RequestBatch(), 0)
         defer { handledBytes += byteCount }
@@ -74,9 +74,9 @@ private struct LeaderKeys: ScriptKeys {
             try keys.visitKeys(in: range) { [session] key, type in
                 batch.removeAll()
                 key.withUnsafeBytes { batch.head($0, tag: 0) }
-                guard session?.mayDo(batch) != false else { return }
+                guard session?.mayDo(batch) != false else { return body(key, nil) }
                 byteCount += key.count
-                body(key, type)
+                return body(key, type)
             }
         } catch {
             throw RESPError.line(error.respLine)

@@ -8,8 +8,10 @@ package protocol ProgramKeys: AnyObject {
     /// After a request for a key of another group, or past a limit, all requests fail, and so does the program.
     func serve(_ request: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void)
 
-    /// Visits the stored keys in a range, in no particular order; that works only if one group has all keys.
-    func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType) -> Void) throws(ServiceError)
+    /// Visits the stored keys in a range in ascending order, until `body` declines one by returning false.
+    ///
+    /// That works only if one group has all keys. A visit that resumes the last one can miss keys that were created since.
+    func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType) -> Bool) throws(ServiceError)
 }
 
 /// The end of a program.

@@ -117,6 +117,22 @@ private final class LaneBench {
         #expect(try lane.run { $0.collection(.llen, words("{b}list"), tag: 0) }.expiresAt == 9_000)
     }
 
+    @Test(arguments: [1, 2, 9]) func `keys are listed in order, with the changes of the round`(count: Int) throws {
+        for key in ["1{a}", "2{b}", "4{a}", "5{b}", "6{a}"] { try lane.call(.sadd, "\(key) m") }
+        let trial = lane.makeTrial()
+        for line in ["3{b} m", "5{b} n", "7{a} m"] { _ = lane.decide(on: trial) { $0.across(.sadd, line) } }
+        _ = lane.decide(on: trial) { $0.across(.srem, "4{a} m") }
+        var listed: [[UInt8]] = []
+        for page in 1...7 {
+            try trial.visitKeys(in: KeyRange(start: listed.last.map { $0 + [0] } ?? [], end: nil)) { key, _ in
+                guard listed.count < page * count else { return false }
+                listed.append(key)
+                return true
+            }
+        }
+        #expect(listed == words("1{a} 2{b} 3{b} 5{b} 6{a} 7{a}"))
+    }
+
     private func transfer(_ batch: inout RequestBatch, if condition: Condition) {
         Array("{a}guard".utf8).withUnsafeBytes { batch.check($0, condition, tag: 0) }
         batch.increment("{b}to")

@@ -5,33 +5,36 @@ import KVService
 // KEYS and SCAN inside a script.
 
 extension GroupTrial {
-    /// Passing a row counts as reading this many bytes, which limits a script to about a million rows.
+    /// Passing a row counts as reading this many bytes.
     private static var rowWorkBytes: Int { 256 }
 
-    /// Visits the keys in a range, with the running round's changes, in no particular order.
-    func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType) -> Void) throws(ServiceError) {
-        for slot in try firstSlotsOfShards() {
-            let twin = try twin(for: slot, key: .empty)
-            var changed: Set<[UInt8]> = []
-            for (key, row) in twin.known where row.state == .present || row.state == .absent {
-                let key = Array(key.bytes)
-                changed.insert(key)
-                if twin.isLive(row), range.contains(key) { body(key, row.kind.type) }
-            }
-            do throws(ApplyError) {
-                let upper = range.end.map { [TabletRows.userPrefix] + $0 } ?? [TabletRows.userEnd]
-                var walk = try ShardWalk(twin.reader, lower: [TabletRows.userPrefix] + range.start, upper: upper)
-                while walk.isInside, failure == nil {
-                    let (key, row) = (Array(walk.userKey), try walk.row())
-                    if !changed.contains(key), !row.isExpired(at: twin.staged.loggedTime) { body(key, row.kind.type) }
-                    spend(Self.rowWorkBytes + key.count)
-                    try walk.step()
+    /// Visits the keys in a range in ascending order, with the running round's changes, until `body` declines one.
+    func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType) -> Bool) throws(ServiceError) {
+        do {
+            // A script that reads page after page opens the shards only once.
+            var merge = try pausedListing.take().flatMap { $0.rest == range ? $0.merge : nil } ?? merge(of: range)
+            var last: [UInt8]?
+            while failure == nil, let (key, type) = merge.first {
+                if let type {
+                    guard body(key, type) else {
+                        pausedListing = last.map { (KeyRange(start: $0 + [0], end: range.end), merge) }
+                        return
+                    }
+                    last = key
                 }
-            } catch {
-                fail(ServiceError(.corruption, "the keys cannot be read: \(error)"))
+                spend(Self.rowWorkBytes + key.count)
+                try merge.removeFirst()
             }
+        } catch let refusal as ServiceError {
+            throw refusal
+        } catch {
+            fail(ServiceError(.corruption, "the keys cannot be read: \(error)"))
         }
         if let failure { throw failure }
+    }
+
+    private func merge(of range: KeyRange) throws -> KeyMerge<Store> {
+        try KeyMerge(try firstSlotsOfShards().map { try twin(for: $0, key: .empty) }, range)
     }
 
     /// One slot of each shard; all of them must belong to this group.

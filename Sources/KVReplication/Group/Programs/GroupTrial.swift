@@ -34,6 +34,8 @@ final class GroupTrial<Store: RowStore> {
     /// Whether the running job has used several slots.
     private(set) var spansSlots = false
     private(set) var workBytesLeft = 0
+    /// The running job's last listing, if it stopped before its end.
+    var pausedListing: (rest: KeyRange, merge: KeyMerge<Store>)?
     let group: GroupID
     let locate: ShardLocator
     private let seeds: [ShardID: ShardStateMachine<Store>.Seed]
@@ -92,6 +94,7 @@ final class GroupTrial<Store: RowStore> {
     /// Failures are rare, so nothing is saved for them. The twins are made again from the writes that remain.
     func attempt(_ body: () -> Bool) {
         let before = (count: writes.count, bytes: writtenBytes)
+        defer { pausedListing = nil }
         guard !body() || failure != nil else { return }
         guard failure != nil || writes.count > before.count else { return }
         hasUndone = true

@@ -37,7 +37,7 @@ final class LaneJob<Store: RowStore>: ProgramKeys {
         perform(request, bytes, body)
     }
 
-    func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType) -> Void) throws(ServiceError) {
+    func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType) -> Bool) throws(ServiceError) {
         try trial.visitKeys(in: range, body)
     }
 

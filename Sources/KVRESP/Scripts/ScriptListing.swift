@@ -1,0 +1,89 @@
+import KVBase
+import KVService
+import NIOCore
+
+/// Answers KEYS and SCAN for one run of a script.
+struct ScriptListing {
+    /// How many of a run's own cursors stay valid after their use; a long loop must not push out those of other clients.
+    private static let usedCursorsMax = 2
+
+    /// The unused cursors of this run, each with the cursor from which the run took up that scan.
+    ///
+    /// That earlier cursor stays valid, because the script may fail or run again.
+    private var origins: [UInt64: UInt64] = [:]
+    private var used: [UInt64] = []
+
+    mutating func answer(
+        _ arguments: Arguments,
+        from keys: inout some ScriptKeys,
+        in database: Database,
+        _ positions: ScanPositions?,
+        to output: inout ByteBuffer
+    ) throws {
+        guard arguments.matches(0, "SCAN") else {
+            let pattern = try GlobPattern(argument: Array(arguments[1]))
+            return try keys.page(in: database, matching: pattern).write(to: &output)
+        }
+        guard let cursor = scanCursor(arguments[1]) else { throw RESPError.line("ERR invalid cursor") }
+        guard let positions else { throw RESPError.line("ERR this server keeps no cursors for scripts; use KEYS") }
+        let options = try ScanOptions(arguments)
+        // An unknown cursor starts over, since SCAN may repeat keys. An error would stop a script that stores its cursor for good.
+        let start = positions.find(cursor).map { ScanPosition($0).key } ?? []
+        let page = try keys.page(in: database, matching: options.pattern, options.types, from: start, count: options.count)
+        output.writeArrayHead(2)
+        output.writeBulk(String(advance(cursor, to: page.rest, positions)))
+        page.write(to: &output)
+    }
+
+    /// Returns the cursor for `rest`, or 0 at the end.
+    private mutating func advance(_ cursor: UInt64, to rest: [UInt8]?, _ positions: ScanPositions) -> UInt64 {
+        let origin = origins.removeValue(forKey: cursor) ?? cursor
+        if origin != cursor { used.append(cursor) }
+        if used.count > Self.usedCursorsMax { positions.forget(used.removeFirst()) }
+        guard let rest else { return 0 }
+        let next = positions.keep(rest, after: origin)
+        origins[next] = origin
+        return next
+    }
+}
+
+private struct NamePage {
+    /// In RESP.
+    var names = ByteBuffer()
+    var count = 0
+    /// The name at which the next page begins; nil at the end.
+    var rest: [UInt8]?
+
+    func write(to output: inout ByteBuffer) {
+        output.writeArrayHead(count)
+        output.writeImmutableBuffer(names)
+    }
+}
+
+extension ScriptKeys {
+    /// Looks at up to `count` keys, and returns the names that match.
+    fileprivate mutating func page(
+        in database: Database,
+        matching pattern: GlobPattern?,
+        _ types: [ValueType] = ValueType.allCases,
+        from start: [UInt8] = [],
+        count: Int = .max
+    ) throws -> NamePage {
+        var (page, last, seen) = (NamePage(), start, 0)
+        let unread = KeyRange(start: database.stored(start), end: nil)
+        for range in database.ranges(ofNames: pattern?.prefix ?? []).compactMap(unread.intersection) where page.rest == nil {
+            try visitKeys(in: range) { key, type in
+                guard seen < count else {
+                    page.rest = last + [0]
+                    return false
+                }
+                (last, seen) = (Array(key.dropFirst(database.prefix.count)), seen + 1)
+                guard let type, types.contains(type), pattern?.matches(last) != false else { return true }
+                last.withUnsafeBytes { page.names.writeBulk($0) }
+                page.count += 1
+                return true
+            }
+        }
+        return page
+    }
+}
