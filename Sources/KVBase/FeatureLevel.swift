@@ -6,4 +6,6 @@ package enum FeatureLevel {
     package static let applications: UInt8 = 5
     /// The history of changes.
     package static let changes: UInt8 = 6
+    /// Atomic writes that are logged in parts.
+    package static let largeWrites: UInt8 = 7
 }

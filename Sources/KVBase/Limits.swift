@@ -21,8 +21,10 @@ package enum Limits {
     package static let stagedBytesMax = 3 * batchBytesMax
     /// How many further bytes one entry writes to one tablet for commands on collections, at most.
     package static let stagedCollectionBytesMax = 64 << 20
-    /// The longest batch of one entry for one tablet: both of the above, and the history, which repeats each key of the entry.
-    package static let appliedBytesMax = stagedBytesMax + stagedCollectionBytesMax + 8 * entryBytesMax
+    /// The most bytes that a script or a request over several slots can be configured to write.
+    package static let atomicBytesMax = 512 << 20
+    /// The longest batch of one entry for one tablet: the rows of the largest atomic write, and the history, which repeats its keys.
+    package static let appliedBytesMax = 4 * atomicBytesMax
     /// How many shards a cluster is created with unless told otherwise.
     package static let shardCountDefault = 16
 }

@@ -13,6 +13,7 @@ package struct CommandOutcome {
     package var workBytes = 0
     /// Whether the outcome depends on `CommandContext.secret`.
     package var usesSecret = false
+    package var allowanceUse = Allowance.Use.unused
 }
 
 /// Runs commands on hashes, lists, sets, sorted sets, streams and bits.
@@ -76,6 +77,8 @@ package enum CollectionEngine {
     }
 
     /// Copies a value of any type to a key of any slot.
+    ///
+    /// It gives other rows than `move`, so it is only for changes that are logged as rows.
     package static func copy(
         _ row: KeyRow,
         from source: Bytes,
@@ -84,7 +87,12 @@ package enum CollectionEngine {
         _ context: CommandContext
     ) throws -> CommandOutcome {
         guard !row.kind.isSpread else {
-            return try move(row, from: source, to: destination, keepsSource: true, on: rows, context)
+            var context = context
+            context.recordsEvents = false
+            let workspace = Workspace(rows, context, slot: nil, packedElementsMax: CollectionLimits.packedElementsMax)
+            return try Call(.load, [], workspace).outcome {
+                try StoredCollection(source, row, workspace).copyPages(of: row, to: destination)
+            }
         }
         var outcome = CommandOutcome(result: .success([]), workBytes: row.bytes.count)
         outcome.changes.keys = [(destination, row)]

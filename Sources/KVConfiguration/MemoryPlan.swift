@@ -30,6 +30,10 @@ package struct MemoryPlan: Sendable, Equatable {
     package let uncommittedBytes: Int
     /// The bound of the send queue for each peer.
     package let peerQueueBytes: Int
+    /// The bound of the data that one script or one request over several slots writes.
+    package let atomicBytes: Int
+    /// The bound of one script's memory in Lua.
+    package let scriptBytes: Int
     /// The bound of the requests that were forwarded to leaders, and of those that wait for a leader or a shard.
     package var waitingBytes: Int { limitBytes / 24 }
 
@@ -55,6 +59,9 @@ package struct MemoryPlan: Sendable, Equatable {
         let queueBytes = limit.map { $0 / 12 } ?? .max
         uncommittedBytes = min(configuration.raft.uncommittedBytesMax, queueBytes)
         peerQueueBytes = min(configuration.peerLinks.queueBytesMax, queueBytes)
+        // The data is copied several times on its way. A sixteenth of the smallest limit still holds the longest value.
+        atomicBytes = configuration.limits.atomicBytes ?? min(limitBytes / 16, 128 << 20)
+        scriptBytes = configuration.limits.scriptMemoryBytes ?? max(4 * atomicBytes, 128 << 20)
     }
 
     /// The smallest limit, in whole MiB, that leaves enough for everything else if storage takes `bytes`.

@@ -210,6 +210,16 @@ package struct NodeConfiguration: Sendable, Equatable {
         package var keyBytes = 0
         /// The value of `limits.value_bytes`.
         package var valueBytes = 0
+        /// The value of `limits.atomic_bytes`.
+        package var atomicBytes: Int?
+        /// The value of `limits.atomic_read_bytes`.
+        package var atomicReadBytes: Int?
+        /// The value of `limits.script_memory`.
+        package var scriptMemoryBytes: Int?
+        /// The value of `limits.script_steps`.
+        package var scriptSteps = 0
+        /// The value of `limits.script_time`.
+        package var scriptTime = Duration.zero
         /// The value of `limits.connections`.
         package var connections = 0
         /// The value of `limits.pipeline`.

@@ -343,6 +343,42 @@ enum Schema {
             1...Limits.valueBytesMax,
             "The maximum size of a value."
         ),
+        .optionalBytes(
+            "limits.atomic_bytes",
+            \.limits.atomicBytes,
+            "A sixteenth of memory.limit, and at most 128MiB.",
+            1 << 20...Limits.atomicBytesMax,
+            "The most data that a script or a request over several slots may write, and the longest reply of a "
+                + "command in a script. Such a request needs several times as much memory."
+        ),
+        .optionalBytes(
+            "limits.atomic_read_bytes",
+            \.limits.atomicReadBytes,
+            "32 times limits.atomic_bytes.",
+            1 << 20...1 << 40,
+            "The most data that a script or a request over several slots may read. A row counts each time it is read."
+        ),
+        .optionalBytes(
+            "limits.script_memory",
+            \.limits.scriptMemoryBytes,
+            "Four times limits.atomic_bytes, and at least 128MiB.",
+            1 << 20...2 << 30,
+            "The most memory that Lua may use for one script, including garbage."
+        ),
+        .count(
+            "limits.script_steps",
+            \.limits.scriptSteps,
+            "100000000",
+            1_000...1_000_000_000_000,
+            "The most steps of one script. A Lua instruction is one step, and a command at least 250."
+        ),
+        .duration(
+            "limits.script_time",
+            \.limits.scriptTime,
+            "4s",
+            .milliseconds(10)...(.seconds(600)),
+            "The most processor time of one script. Its group's writes wait meanwhile, so keep request.timeout higher."
+        ),
         .count(
             "limits.connections",
             \.limits.connections,

@@ -87,6 +87,7 @@ package struct RESPSettings: Sendable {
     package var batchRequestsMax = 1_024
     /// How many bytes a batch holds before it is submitted.
     package var batchBytesMax = 1 << 20
+    package var scripts = ScriptSettings()
     /// How many keys KEYS may answer with before it errs and points to SCAN.
     package var keysMax = 1_000_000
     /// How long a client may take to read the error that ends its connection and to end it too.

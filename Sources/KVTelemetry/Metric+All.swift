@@ -32,7 +32,7 @@ extension Metric {
         .shardsMoving, .alarm, .certificateExpiry, .logLinesDroppedTotal, .featureLevel,
         .placementStepsTotal, .placementStepsUnderWay, .placementMovedBytesTotal, .placementUnmetSeconds,
         .placementUnderReplicatedGroups, .multiSlotRequestsTotal,
-        .keys, .dataBytes, .orphanedBytes, .orphansFoundTotal, .leaderScriptsTotal, .blockedClients,
+        .keys, .dataBytes, .orphanedBytes, .orphansFoundTotal, .leaderScriptsTotal, .largeWritePartsTotal, .blockedClients,
         .subscriptions, .messagesPublishedTotal, .messagesDeliveredTotal, .messageQueueBytes, .messageQueueDropsTotal,
         .trackedKeys, .invalidationsTotal,
         .watches, .watchCompactedTotal, .watchEventsTotal, .watchReadsTotal, .watchTailBytes,

@@ -33,6 +33,12 @@ extension Metric {
         labels: [.group],
         help: "Scripts and requests over several slots that this node ran as the group's leader."
     )
+    package static let largeWritePartsTotal = Metric(
+        "kv_large_write_parts_total",
+        .counter,
+        labels: [.group],
+        help: "Parts of up to 256 KiB that this node logged for atomic writes that exceed one log entry."
+    )
     package static let blockedClients = Metric(
         "kv_blocked_clients",
         .gauge,

@@ -141,6 +141,7 @@ final class NodeMetrics: Sendable {
         registry.counter(.raftLeaseReadsTotal, id).set(group.leaseReads)
         registry.counter(.writeStallSecondsTotal, id).set(group.stalledNanoseconds)
         registry.counter(.leaderScriptsTotal, id).set(group.programs)
+        registry.counter(.largeWritePartsTotal, id).set(group.writeParts)
         registry.counter(.orphansFoundTotal, id).set(group.orphans)
         registry.gauge(.groupLoop, id).set(Double(group.loop))
         if let history = group.history {

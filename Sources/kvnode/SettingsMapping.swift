@@ -50,6 +50,8 @@ extension NodeConfiguration {
         settings.waitingBytesMax = memory.waitingBytes
         apply(to: &settings.group)
         settings.group.uncommittedBytesMax = memory.uncommittedBytes
+        settings.group.lane.bytesMax = memory.atomicBytes
+        settings.group.lane.readBytesMax = limits.atomicReadBytes ?? 32 * memory.atomicBytes
         settings.tablet.memtableBytes = storage.memtableBytes
         settings.tablet.memoryBudgetBytes = memory.memtableBytes
         settings.tablet.isCompressed = storage.compression == .zstd
@@ -126,6 +128,10 @@ extension NodeConfiguration {
         settings.outputBytesMax = min(settings.outputBytesMax, buffers.bytesMax)
         settings.unreadBytesMax = min(settings.unreadBytesMax, buffers.bytesMax / 4)
         settings.trackedBytesMax = min(settings.trackedBytesMax, buffers.bytesMax / 2)
+        settings.scripts.stepsMax = limits.scriptSteps
+        settings.scripts.millisecondsMax = Int(limits.scriptTime.wholeNanoseconds / 1_000_000)
+        settings.scripts.memoryBytesMax = memoryPlan.scriptBytes
+        settings.scripts.commandReplyBytesMax = memoryPlan.atomicBytes
         settings.processUsage = { HostProcess.usage }
         settings.idleTimeout = respLimits.idleTimeout
         settings.commandTimeout = respLimits.commandTimeout

@@ -6,7 +6,7 @@ import KVService
 
 /// Requests that hold other requests for the lane or for a claim, and the rows that the lane logs.
 enum LaneTargets {
-    static let all = [FuzzTarget(name: "lane-requests", seeds: { requestSeeds() + rowSeeds() }, run: read)]
+    static let all = [FuzzTarget(name: "lane-requests", seeds: { requestSeeds() + rowSeeds() + [partsSeed] }, run: read)]
 
     private static func read(_ bytes: UnsafeRawBufferPointer) {
         let logged = try? Request(bytes, from: .logged)
@@ -14,6 +14,7 @@ enum LaneTargets {
             try? LoggedRows.forEachKey(in: fields) { consume($0.count) }
             consume(try? LoggedRows(fields, in: Slot(rawValue: 1)).changes.keys.count)
         }
+        if case .runParts(let fields)? = logged?.body { consume(try? LoggedParts(fields, in: Slot(rawValue: 1)).count) }
         var batch = RequestBatch()
         guard (try? batch.append(encoded: bytes, tag: 0, consistency: .linearizable, joinsPrevious: false)) != nil
         else { return }
@@ -50,6 +51,11 @@ enum LaneTargets {
         for key: UInt8 in [1, 2] { [key].withUnsafeBytes { batch.get($0, tag: 0) } }
         let view = batch.groupView(of: batch.items.suffix(2))
         return batch.items.map { Array(batch.bytes[Int($0.offset)...].prefix(Int($0.length))) } + [view.bytes]
+    }
+
+    private static var partsSeed: [UInt8] {
+        let head = PageKey(slot: Slot(rawValue: 1), id: 1 << 63, part: .head)
+        return LoggedParts(head: head, count: 200, secret: 3, stagedBytes: 50 << 20).request
     }
 
     private static func rowSeeds() -> [[UInt8]] {

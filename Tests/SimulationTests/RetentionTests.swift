@@ -118,7 +118,7 @@ extension PlacedCluster {
     }
 
     @Test func `an older member keeps the stream off, and the feature level where it was`() throws {
-        let placed = try PlacedCluster(seed: 4, nodes: 3, spares: 0)
+        let placed = try PlacedCluster(seed: 4, nodes: 3, spares: 0) { $0.featureLevel = 6 }
         let (old, node) = (NodeID(3), NodeID(1))
         func restart(supporting level: UInt32) throws {
             placed.crash(old)

@@ -49,7 +49,7 @@ final class Call {
             try body()
             for collection in edited { try collection.save() }
         } catch let refusal as ServiceError {
-            return CommandOutcome(result: .failure(refusal), workBytes: workspace.workBytes)
+            return CommandOutcome(result: .failure(refusal), workBytes: workspace.workBytes, allowanceUse: workspace.allowance.use)
         }
         var changes = workspace.changes
         if workspace.context.recordsEvents { changes.events = try events(of: changes) }
@@ -58,7 +58,8 @@ final class Call {
             changes: changes,
             rest: rest,
             workBytes: workspace.workBytes,
-            usesSecret: draws.isUsed || changes.idsUsed > 0
+            usesSecret: draws.isUsed || changes.idsUsed > 0,
+            allowanceUse: workspace.allowance.use
         )
     }
 
@@ -159,7 +160,8 @@ final class Call {
 
     /// Counts bytes that are about to be added to the reply towards the command's limits.
     func makeRoom(forReplyOf byteCount: Int) throws {
-        guard result.count + byteCount <= CollectionLimits.replyBytesMax else { throw ServiceError.repliesTooMuch }
+        let total = result.count + byteCount
+        guard total <= CollectionLimits.replyBytesMax || workspace.allowance.admits(total) else { throw ServiceError.repliesTooMuch }
         try workspace.spend(byteCount + 16)
     }
 

@@ -63,6 +63,7 @@ package struct CommandContext: Sendable {
     package var interruptionBytes = Int.max
     /// A listing pauses once its reply has this many bytes; the outcome then holds the rest.
     package var partBytes = Int.max
+    package var allowance = Allowance()
     package var pageLimits = PageLimits()
     /// Whether the outcome shall list its keyspace events.
     package var recordsEvents = false

@@ -27,12 +27,14 @@ final class Workspace {
     private(set) var workBytes = 0
     /// The greatest size that the changed pages have had.
     private(set) var changedBytesPeak = 0
+    var allowance: Allowance
     private let rows: any CollectionRows
     private var heldBytes = 0
 
     init(_ rows: any CollectionRows, _ context: CommandContext, slot: Slot?, packedElementsMax: Int) {
         self.rows = rows
         self.context = context
+        allowance = context.allowance
         self.slot = slot
         self.packedElementsMax = packedElementsMax
     }
@@ -73,7 +75,7 @@ final class Workspace {
     func set(_ key: PageKey, to page: [UInt8]?) throws {
         changes.pages.set(key, to: page)
         changedBytesPeak = max(changedBytesPeak, changes.pages.byteCount)
-        guard changes.pages.byteCount <= Limits.stagedCollectionBytesMax / 4 * 3 else {
+        guard changes.pages.byteCount <= Limits.stagedCollectionBytesMax / 4 * 3 || allowance.admits(rowBytes: changes.pages.byteCount) else {
             throw ServiceError.changesTooMuch
         }
     }
@@ -91,13 +93,14 @@ final class Workspace {
     func spend(_ bytes: Int) throws {
         workBytes += bytes
         guard workBytes <= context.interruptionBytes else { throw Interruption.needsWorker }
-        guard workBytes <= CollectionFormat.workBytesMax else { throw ServiceError.readsTooMuch }
+        // With an allowance, only the interruption bounds the work.
+        guard workBytes <= CollectionFormat.workBytesMax || allowance.admits(0) else { throw ServiceError.readsTooMuch }
     }
 
     /// Counts an element, or a buffer, that stays in memory until the command ends.
     func hold(_ bytes: Int) throws {
         heldBytes += bytes + 64
-        guard heldBytes <= CollectionFormat.heldBytesMax else { throw ServiceError.holdsTooMuch }
+        guard heldBytes <= CollectionFormat.heldBytesMax || allowance.admits(rowBytes: heldBytes) else { throw ServiceError.holdsTooMuch }
         try spend(bytes + 64)
     }
 }

@@ -109,6 +109,14 @@ struct MemberTable {
 
     // MARK: Buckets
 
+    /// The numbers of a spread table's buckets, ascending.
+    var bucketNumbers: some Sequence<UInt64> {
+        sequence(first: 0) { [self] number in
+            let next = bucket(covering: number).upperBound
+            return next < Self.positionEnd ? next : nil
+        }
+    }
+
     private func position(of member: Bytes) -> UInt64 { member.withUnsafeBytes { position(of: $0) } }
 
     private func position(of member: UnsafeRawBufferPointer) -> UInt64 {

@@ -66,6 +66,9 @@ struct LoggedCommand {
             key = rows.changes.keys.first.map { Array($0.key) } ?? []
             otherKeys = rows.changes.keys.dropFirst().map { Array($0.key) }
             details.append(("pages", .number(UInt64(rows.changes.pages.count))))
+        case .runParts(let fields):
+            guard let parts = try? LoggedParts(fields, in: request.slot) else { break }
+            details += [("collection", .number(parts.head.id)), ("parts", .number(parts.count))]
         case .history(let fields):
             if let order = try? HistoryOrder(fields) { note(order) }
         case .clearDatabases(let databases):

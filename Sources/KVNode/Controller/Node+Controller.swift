@@ -24,7 +24,7 @@ extension Node {
         plan.placedReplicas = replicasAtFounding()
         if plan.placedReplicas != nil { plan.featureLevel = max(plan.featureLevel, PlacementPolicy.featureLevel) }
         // Placement already rules out the earlier releases, so later features need not wait for their first use.
-        for level in [FeatureLevel.collections, FeatureLevel.applications].map(UInt32.init)
+        for level in [FeatureLevel.collections, FeatureLevel.applications, FeatureLevel.largeWrites].map(UInt32.init)
         where plan.placedReplicas != nil && unconfirmedFounders(level).isEmpty {
             plan.featureLevel = level
         }

@@ -59,6 +59,7 @@ extension Node {
                 leaseReads: group.leaseReads,
                 stalledNanoseconds: group.stalledTicks * settings.group.tickNanoseconds,
                 programs: group.programsRun,
+                writeParts: group.partsProposed,
                 orphans: group.orphansFound,
                 keyCounts: group.keyCounts,
                 history: group.historyNumbers,

@@ -22,6 +22,8 @@ package struct NodeMeasurements: Sendable {
         package var stalledNanoseconds: UInt64
         /// Scripts that this replica ran as leader.
         package var programs: UInt64
+        /// Parts of large writes that this node proposed.
+        package var writeParts: UInt64
         /// Orphaned collections that it found as leader.
         package var orphans: UInt64
         /// The group's keys by type; nil unless this replica leads and has counted them.

@@ -30,6 +30,12 @@ extension Node {
     /// Lets this node's leaders run programs.
     package func setProgramRunner(_ runner: any ProgramRunner) { onHome { [self] in host.programRunner = runner } }
 
+    package func requestLargeWrites() throws(ServiceError) -> Bool {
+        guard featureLevel < FeatureLevel.largeWrites else { return true }
+        tellController(try rise(to: UInt32(FeatureLevel.largeWrites), for: "atomic writes of this size"))
+        return false
+    }
+
     func noteFeatureLevel() {
         clusterLevel.store(UInt8(clamping: controller.state.featureLevel), ordering: .relaxed)
         shareLayout()

@@ -132,7 +132,7 @@ final class ScriptCall: @unchecked Sendable {
 
     private func run(_ view: KeyView) {
         connection.loop.scripts.run { [self] in
-            let host = ScriptHost(order, connection, view, .brief)
+            let host = ScriptHost(order, connection, view, connection.shared.settings.scripts.brief)
             conclude(host.run(engine, seed: seed), of: host, on: view)
         }
     }
@@ -167,10 +167,7 @@ final class ScriptCall: @unchecked Sendable {
         }
         var batch = RequestBatch()
         guard let count = view.commit(to: &batch) else { return succeed() }
-        guard count <= Limits.valueBytesMax else {
-            if view.hasGuessed { return read(view.keys) }
-            return fail("ERR a script may write at most \(Limits.valueBytesMax) bytes of keys and values")
-        }
+        guard count <= Limits.valueBytesMax else { return moveToLeader(of: keys[0], isLong: true) }
         // All slots are equal, so they can be joined.
         _ = batch.joinAsTransaction(from: 0, flags: .allOrNothing, tag: 0)
         if connection.listening != nil { connection.trackWrites(to: view.keysSet) }
@@ -201,7 +198,7 @@ final class ScriptCall: @unchecked Sendable {
             user: connection.service.principal
         )
         // SENDABLE: only the thread touches the host, until it hands the host back to the event loop.
-        nonisolated(unsafe) let host = ScriptHost(order, translator, view, .cancellable, watched: script)
+        nonisolated(unsafe) let host = ScriptHost(order, translator, view, shared.settings.scripts.cancellable, watched: script)
         let isStarted = busy.runOnThread(script) { [self, engine, seed, view] in
             let outcome = host.run(engine, seed: seed)
             eventLoop.execute { [self] in

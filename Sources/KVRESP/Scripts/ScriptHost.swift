@@ -20,7 +20,8 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     /// The cost of a command, without the bytes that it handles.
     private static var callSteps: Int { 250 }
     /// As many as the leader's limit on steps allows; this bounds a run that has no such limit.
-    private static var actionsMax: Int { ScriptLimits.full.stepsMax / callSteps }
+    private var actionsMax: Int { settings.stepsMax / Self.callSteps }
+    private var settings: ScriptSettings { connection.shared.settings.scripts }
 
     private(set) var keys: Keys
     private(set) var tally = CallTally()
@@ -77,7 +78,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         case .exceeded(.reply, _): return .failure(longReplyLine)
         case .exceeded(let resource, let line):
             isOutOfTime = resource == .time
-            return exhausted(resource.limit(in: limits), line)
+            return exhausted(resource, resource.limit(in: limits), line)
         case .interrupted:
             if let line = watched?.cancellationLine { return .failure(line) }
             guard let earlyEnd else { preconditionFailure("only the host interrupts a script") }
@@ -86,11 +87,22 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     }
 
     private var longReplyLine: String {
-        "ERR a reply in the script exceeds the limit of \(limits.replyBytesMax) bytes; read or return less at a time"
+        "ERR a reply in the script exceeds the limit of \(limits.replyBytesMax) bytes; return less at a time"
     }
 
-    private func exhausted(_ limit: String, _ line: Int) -> ScriptOutcome {
-        .exhausted("ERR the script exceeded the limit of \(limit), so nothing was done; divide its work." + place(line))
+    private func exhausted(_ resource: ScriptResource, _ limit: String, _ line: Int) -> ScriptOutcome {
+        let remedy = settings.name(for: resource, in: limits).map { "raise \($0)" } ?? "name its keys in KEYS"
+        return .exhausted(
+            "ERR the script exceeded the limit of \(limit), so nothing was done; \(remedy), or divide its work." + place(line)
+        )
+    }
+
+    /// Ends a run that the leader would allow a longer reply, and otherwise fails the command.
+    private func refuseLongReply() -> RESPError {
+        let line = "ERR a reply in the script exceeds the limit of \(limits.commandReplyBytesMax) bytes;"
+ + " raise limits.atomic_bytes, or read less at a time"
+        if limits.commandReplyBytesMax < settings.commandReplyBytesMax { earlyEnd = .exhausted(line) }
+        return .line(line)
     }
 
     /// The end of an error's line, as Redis words it.
@@ -119,14 +131,15 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
             return nil
         } catch {
             output.writeError((error as? RESPError)?.text ?? "ERR internal: a command produced an invalid request")
+            if earlyEnd != nil { return nil }
         }
         // The requests and the values that they make are kept until the script ends.
         guard handledBytes <= 2 * limits.bytesMax else {
-            earlyEnd = exhausted("\(2 * limits.bytesMax) bytes in its commands and their replies", 0)
+            earlyEnd = exhausted(.memory, "\(2 * limits.bytesMax) bytes in its commands and their replies", 0)
             return nil
         }
-        guard actions.count <= Self.actionsMax else {
-            earlyEnd = exhausted("\(Self.actionsMax) messages", 0)
+        guard actions.isEmpty || actions.count <= actionsMax else {
+            earlyEnd = exhausted(.steps, "\(actionsMax) messages", 0)
             return nil
         }
         if let attempt { tally.add(attempt.index, isAdmitted: attempt.isAdmitted, reply: output) }
@@ -189,7 +202,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         connection.showToMonitors(fromScript: index, arguments)
         if listsKeys {
             let positions = connection.shared.service.ownScanPositions
-            return try listing.answer(arguments, from: &keys, in: connection.database, positions, to: &output)
+            return try listing.answer(arguments, from: &keys, in: connection.database, positions, bytesMax: limits.bytesMax, to: &output)
         }
         if let ordered = try keys.orderedSort(index, arguments, in: connection.database) {
             return try ordered.withArguments { try serve(translate(index, $0, isRESP3: isRESP3), isRESP3: isRESP3) }
@@ -205,7 +218,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
                 let range = Int(item.offset)..<(Int(item.offset) + Int(item.length))
                 try keys.serve(UnsafeRawBufferPointer(rebasing: bytes[range]), tag: UInt64(tag), &replies)
                 // A command can ask for the same long value many times.
-                guard replies.count <= limits.replyBytesMax else { throw RESPError.line(longReplyLine) }
+                guard replies.count <= limits.commandReplyBytesMax else { throw refuseLongReply() }
             }
         }
         actions += capture.actions

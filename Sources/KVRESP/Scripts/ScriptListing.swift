@@ -18,18 +18,24 @@ struct ScriptListing {
         from keys: inout some ScriptKeys,
         in database: Database,
         _ positions: ScanPositions?,
+        bytesMax: Int,
         to output: inout ByteBuffer
     ) throws {
         guard arguments.matches(0, "SCAN") else {
             let pattern = try GlobPattern(argument: Array(arguments[1]))
-            return try keys.page(in: database, matching: pattern).write(to: &output)
+            let all = try keys.page(in: database, matching: pattern, bytesMax: bytesMax)
+            guard all.rest == nil else {
+                throw RESPError.line("ERR the keys take over \(bytesMax) bytes; use SCAN, or raise limits.script_memory")
+            }
+            return all.write(to: &output)
         }
         guard let cursor = scanCursor(arguments[1]) else { throw RESPError.line("ERR invalid cursor") }
         guard let positions else { throw RESPError.line("ERR this server keeps no cursors for scripts; use KEYS") }
         let options = try ScanOptions(arguments)
         // An unknown cursor starts over, since SCAN may repeat keys. An error would stop a script that stores its cursor for good.
         let start = positions.find(cursor).map { ScanPosition($0).key } ?? []
-        let page = try keys.page(in: database, matching: options.pattern, options.types, from: start, count: options.count)
+        let page = try keys.page(in: database, matching: options.pattern, options.types, from: start, count: options.count,
+bytesMax: bytesMax)
         output.writeArrayHead(2)
         output.writeBulk(String(advance(cursor, to: page.rest, positions)))
         page.write(to: &output)
@@ -67,13 +73,14 @@ extension ScriptKeys {
         matching pattern: GlobPattern?,
         _ types: [ValueType] = ValueType.allCases,
         from start: [UInt8] = [],
-        count: Int = .max
+        count: Int = .max,
+        bytesMax: Int
     ) throws -> NamePage {
         var (page, last, seen) = (NamePage(), start, 0)
         let unread = KeyRange(start: database.stored(start), end: nil)
         for range in database.ranges(ofNames: pattern?.prefix ?? []).compactMap(unread.intersection) where page.rest == nil {
             try visitKeys(in: range) { key, type in
-                guard seen < count else {
+                guard seen < count, page.names.readableBytes < bytesMax else {
                     page.rest = last + [0]
                     return false
                 }

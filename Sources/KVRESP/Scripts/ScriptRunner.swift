@@ -42,7 +42,8 @@ final class ScriptRunner: ProgramRunner {
     private func run(_ program: ScriptProgram, on keys: any ProgramKeys) -> ScriptOutcome {
         let connection = RESPConnection.translator(shared, loop, user: program.user)
         let keys = LeaderKeys(keys, connection.service, program.order)
-        let host = ScriptHost(program.order, connection, keys, program.isBrief ? .brief : .full)
+        let settings = shared.settings.scripts
+        let host = ScriptHost(program.order, connection, keys, program.isBrief ? settings.brief : settings.full)
         defer { shared.count(host.tally) }
         return host.run(scripts.engine, seed: .random(in: .min ... .max))
     }

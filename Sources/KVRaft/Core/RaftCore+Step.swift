@@ -152,7 +152,7 @@ extension RaftCore {
         if role == .leader {
             tickAsLeader()
         } else {
-            electionElapsed += 1
+            if !toleratesSilence || leader == nil { electionElapsed += 1 }
             if promiseTicks > 0 { promiseTicks -= 1 }
             tickForwardedReads()
             if electionElapsed >= electionTimeout, mayCampaign {
@@ -205,7 +205,7 @@ extension RaftCore {
 
     private mutating func tickAsLeader() {
         heartbeatElapsed += 1
-        electionElapsed += 1
+        if !toleratesSilence { electionElapsed += 1 }
         isCommitDue = true
         if electionElapsed >= settings.electionTicks {
             electionElapsed = 0

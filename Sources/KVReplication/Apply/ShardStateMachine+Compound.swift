@@ -55,6 +55,7 @@ extension ShardStateMachine {
         case .collection(let collection):
             collection.forEachKey(first: request.key, note)
             if collection.hasKeyPatterns { collections.readsUnnamedKeys = true }
+        case .runParts: break
         case .collect: collections.readsUnnamedKeys = true
         case .transaction(let bytes):
             for inner in try Request.requests(ofTransaction: bytes) { try noteKeys(of: inner) }
@@ -83,6 +84,7 @@ extension ShardStateMachine {
         case .sweepRecord: return try sweepRecord([TabletRows.internalPrefix] + [UInt8](request.key))
         case .collect(let fields): return try collect(fields, in: request.slot)
         case .rows(let fields): return missing.isEmpty ? try store(fields, in: request.slot) : nil
+        case .runParts: return try leavePartsToWorker()
         case .history(let fields): return try obeyHistoryOrder(fields)
         case .claim(let stamp, let bytes): return try claim(decoded(bytes), stamp)
         case .settle(let stamp, let reply): return try settle(stamp, as: reply)
@@ -459,7 +461,7 @@ extension ShardStateMachine {
     /// Stages a record's row, or its removal; false where the entry is full.
     func write(_ key: [UInt8], _ row: [UInt8]?) -> Bool {
         let size = key.count + (row?.count ?? 0) + 24
-        guard stagedBytes == 0 || stagedBytes + size <= Limits.batchBytesMax else { return false }
+        guard stagedBytes == 0 || stagedBytes + size <= Limits.batchBytesMax || allowance.admits(rowBytes: stagedBytes + size) else { return false }
         stagedBytes += size
         if let row { batch.put(key, row) } else { batch.delete(key) }
         records.updateValue(row, forKey: key)

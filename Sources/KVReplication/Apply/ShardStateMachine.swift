@@ -54,6 +54,10 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     private(set) var missingHeads: Set<[UInt8]> = []
     var fetched = FetchedRows()
     var collections = CollectionStage()
+    /// Only a twin has one: in the lane, and for a write in parts.
+    var allowance = Allowance()
+    /// The chained hash that the lane saw, before the parts of its write were stored.
+    var secretOfParts: UInt64?
     /// Whether the entry in `staged` is prepared, and waits only for other shards.
     private var isReady = false
     /// Whether this is a twin on a worker, which may read the disk and take long.
@@ -395,7 +399,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
             // in the entry always fits, so that of writes that take effect together none fails alone.
             let size = key.count + row.count + 24
             let bytesMax = operation == .put ? Limits.stagedBytesMax : Limits.batchBytesMax
-            guard stagedBytes == 0 || stagedBytes + size <= bytesMax else {
+            guard stagedBytes == 0 || stagedBytes + size <= bytesMax || allowance.admits(rowBytes: stagedBytes + size) else {
                 answer = StagedReply(outcome: .failed)
                 answer.fault = note(Self.entryIsFull(shard))
                 return 0

@@ -50,6 +50,9 @@ package final class GroupHost: @unchecked Sendable {
     /// Runs the programs that clients send to this node's leaders.
     package var programRunner: (any ProgramRunner)?
 
+    /// Pauses the election timers while a large write is applied.
+    var electionGrace = ElectionGrace()
+
     /// Whether blocked clients wait at this node's leaders.
     package var hasWaiters = false
     /// Whether the cluster has ever had a history of changes, so that replicas call `historyChanged`.
@@ -128,6 +131,9 @@ package protocol GroupObserver: AnyObject {
     func shardMoves(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin)
     /// The shard map as it is now, for the lane; nil if there is none.
     var shardLocator: ShardLocator? { get }
+    /// Returns whether the feature level allows writes in parts, and otherwise asks for that level.
+    /// - Throws: why the level cannot rise.
+    func requestLargeWrites() throws(ServiceError) -> Bool
     /// The lane ran this many requests that used keys of several slots.
     func spannedSlots(_ group: GroupReplica, count: Int)
     /// A write to a collection has joined the next entry while clients are blocked; the observer may add writes behind it.
@@ -144,6 +150,7 @@ package protocol GroupObserver: AnyObject {
 
 extension GroupObserver {
     package var shardLocator: ShardLocator? { nil }
+    package func requestLargeWrites() throws(ServiceError) -> Bool { true }
     package func spannedSlots(_ group: GroupReplica, count: Int) {}
     package func collectionWriteQueued(_ bytes: UnsafeRawBufferPointer) {}
     package var eventDemand: EventDemand { [] }

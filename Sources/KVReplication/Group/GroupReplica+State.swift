@@ -42,6 +42,8 @@ extension GroupReplica {
     package var stalledTicks: UInt64 { counters.stalledTicks }
     package var leaseReads: UInt64 { counters.leaseReads }
     package var programsRun: UInt64 { counters.programs }
+    /// How many parts of large writes this replica has proposed.
+    package var partsProposed: UInt64 { counters.parts }
     package var orphansFound: UInt64 { counters.collections }
     package var rebuilds: UInt64 { counters.rebuilds }
     package var electionsBegun: UInt64 { leadership.electionsBegun }

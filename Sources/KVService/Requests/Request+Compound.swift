@@ -54,6 +54,7 @@ extension Request {
         case .settle: return try readSettle(&reader)
         case .clearDatabases: return .clearDatabases(DatabaseSet(rawValue: try reader.readLittleEndian()))
         case .rows: return .rows(try reader.readBytes(reader.remaining))
+        case .runParts: return .runParts(try reader.readBytes(reader.remaining))
         case .history: return .history(try reader.readBytes(reader.remaining))
         case .sweepRecord: return .sweepRecord
         case .shardOrder: return .shardOrder(try readShardOrder(&reader))

@@ -47,6 +47,8 @@ package struct Request {
         case rows(UnsafeRawBufferPointer)
         /// Internal: the fields of an order about the history.
         case history(UnsafeRawBufferPointer)
+        /// The fields of `LoggedParts`.
+        case runParts(UnsafeRawBufferPointer)
     }
 
     /// Where bytes come from, which decides what is believed of them.

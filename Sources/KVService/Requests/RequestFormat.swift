@@ -35,6 +35,7 @@ package import KVBase
 //   collect      u64 id · u8 whole · repeated: u8 part · varint number     internal: removes pages that no key names
 //   rows         see LoggedRows        internal: the changes that a command over several slots made to one slot
 //   history      see HistoryOrder      internal: starts, trims or stops the shard's history of changes
+//   run parts    see LoggedParts       internal: runs the commands that earlier entries have stored in parts
 //
 //   kind         0 freeze · 1 resume, then varint since epoch · 2 release, then varint group ·
 //                3 adopt, then varint group · varint revision · u64 chained hash
@@ -113,6 +114,8 @@ package enum Operation: UInt8, Sendable, CaseIterable {
     case rows = 69
     /// Internal: starts, trims or stops the shard's history of changes.
     case history = 70
+    /// Internal: runs the commands that earlier entries have stored in parts.
+    case runParts = 71
 
     /// Whether it goes through the log.
     package var isWrite: Bool { rawValue >= 16 }

@@ -28,6 +28,8 @@ private final class LaneBench {
     /// The owner of the second shard, by the shard map.
     var owner = (group: GroupID(1), epoch: Epoch(1))
 
+    var limits = LaneLimits()
+
     init() { bench = ApplyBench(stores) }
 
     static func shard(_ slot: Slot) -> ShardID { ShardID(UInt32(slot.rawValue / 8_192)) }
@@ -37,7 +39,7 @@ private final class LaneBench {
         let locate: ShardLocator = { [owner] slot in
             Self.shard(slot) == ShardID(0) ? (ShardID(0), GroupID(1), Epoch(1)) : (ShardID(1), owner.group, owner.epoch)
         }
-        return GroupTrial(GroupID(1), seeds, locate, EntryStamp(index: bench.index + 1, term: 3, time: bench.time))
+        return GroupTrial(GroupID(1), seeds, locate, EntryStamp(index: bench.index + 1, term: 3, time: bench.time), limits: limits)
     }
 
     /// Runs one request in the lane; returns its answer and the payload of its writes, which is not applied yet.
@@ -58,6 +60,20 @@ private final class LaneBench {
         let (answer, payload) = decide(fill)
         try bench.apply(payload)
         return try answer.get()
+    }
+
+    /// Runs a request that needs parts and applies those; returns its answer and the last entry, which is not applied yet.
+    func storeParts(_ fill: (inout RequestBatch) -> Void) throws -> (answer: OwnedReply, payload: [UInt8]) {
+        let trial = makeTrial()
+        let answer = try decide(on: trial, fill).answer.get()
+        try #require(trial.needsParts)
+        var (parted, last) = (trial.takeParts(), EntryBuilder())
+        while let part = parted.nextPart(applied: bench.index) {
+            try bench.apply(part)
+            parted.partProposed()
+        }
+        parted.finish(&last)
+        return (answer, last.take())
     }
 
     @discardableResult
@@ -250,5 +266,76 @@ private final class LaneBench {
             batch.joinAcrossSlots(from: 0, tag: 0)
             #expect(batch.bytes.withUnsafeBytes { (try? Request($0)) != nil } == isValid)
         }
+    }
+}
+
+@Suite struct `large writes in the lane` {
+    private let lane = LaneBench()
+    private let many = (0..<300).map { "m\($0)" }.joined(separator: " ")
+
+    private func rename(_ batch: inout RequestBatch) {
+        batch.rename("{a}key", "{b}key", [])
+        batch.makeLastSpanSlots()
+    }
+
+    @Test func `parts change no key, survive a restart, and leave no rows behind`() throws {
+        try lane.call(.sadd, "{a}key \(many)")
+        (lane.limits.entryBytesMax, lane.limits.partBytes) = (500, 100)
+        let last = try lane.storeParts(rename).payload
+        #expect(try lane.call(.scard, "{a}key") == .integer(300) && lane.call(.scard, "{b}key") == .integer(0))
+        lane.stores[0].flush()
+        try lane.bench.apply(last)
+        let recovered = [lane.stores[0].reopened(), lane.stores[1]]
+        try ApplyBench(recovered).apply(last, at: lane.bench.index)
+        #expect(recovered[0].rows == lane.stores[0].rows && recovered[0].mark == lane.stores[0].mark)
+        #expect(try lane.call(.scard, "{a}key") == .integer(0) && lane.call(.scard, "{b}key") == .integer(300))
+        #expect(Set(lane.stores[0].rows.keys.compactMap { $0.withUnsafeBytes(PageKey.init(rowKey:))?.id }).count == 1)
+    }
+
+    @Test func `the collector finds parts that never ran`() throws {
+        lane.limits.entryBytesMax = 0
+        _ = try lane.storeParts { $0.increment("{b}count") }
+        var collector = Collector()
+        #expect(try collector.round(lane.bench.applier.shards[0].pin()).map(\.pages?.count) == [1])
+    }
+
+    @Test func `replicas pop the members that the lane has answered with`() throws {
+        try lane.call(.sadd, "{a}key \(many)")
+        lane.limits.entryBytesMax = 0
+        let (answer, last) = try lane.storeParts { $0.collection(.spop, words("{a}key 20"), tag: 0) }
+        #expect(try lane.bench.apply(last).first?.reply.value == answer.value)
+    }
+
+    @Test func `short commands may rewrite more than one entry allows, up to the setting`() throws {
+        func grow(_ batch: inout RequestBatch) {
+            for key in 0..<5 { batch.collection(.setbit, words("{a}\(key) 120000000 1"), tag: 0) }
+            batch.joinAcrossSlots(from: 0, tag: 0)
+        }
+        let refusal = #expect(throws: ServiceError.self) { try lane.run(grow) }
+        #expect(refusal?.message.contains("limits.atomic_bytes") == true)
+        lane.limits.bytesMax = 64 << 20
+        try lane.bench.apply(try lane.storeParts(grow).payload)
+        #expect(try lane.call(.getbit, "{a}4 120000000") == .integer(1))
+    }
+
+    @Test(arguments: [CollectionCommand.hset, .zadd, .sadd, .rpush])
+    func `RENAME copies every page, and reads little more`(command: CollectionCommand) throws {
+        let pairs = (0..<400).map { "\($0) \($0)" + String(repeating: "x", count: $0 % 4 * 200) }
+        try lane.call(command, "{a}key " + pairs.joined(separator: " "))
+        lane.limits.readBytesMax = 10_000
+        let refusal = #expect(throws: ServiceError.self) { try lane.run(rename) }
+        #expect(refusal?.message.contains("limits.atomic_read_bytes") == true)
+        lane.limits.readBytesMax = 800_000
+        try lane.run(rename)
+        let (trial, key) = (lane.makeTrial(), Array("{b}key".utf8)[...])
+        let pages = try CollectionEngine.verify(try #require(try trial.row(of: key)), of: key, on: trial)
+        #expect(pages.count == lane.stores[0].rows.count - 1 && pages.count == lane.stores[1].rows.count)
+    }
+
+    @Test func `an entry pauses elections once, and for a bounded time`() {
+        var grace = ElectionGrace()
+        #expect(!grace.lasts(at: 0))
+        for now: UInt64 in [0, 9_000_000_000] { grace.grant(bytes: .max, for: 5, of: GroupID(1), now: now) }
+        #expect(grace.lasts(at: 9_999_999_999) && !grace.lasts(at: 10_000_000_000))
     }
 }

@@ -83,20 +83,32 @@ package struct LoggedRows {
         return distinct.map { slot in
             var events = KeyEvents()
             changes.events.visit { event, key in if Slot(key: key) == slot { events.append(event, key) } }
-            var request: [UInt8] = []
-            request.reserveCapacity(256)
-            request.append(Operation.rows.rawValue)
-            request.append(0)
-            request.append(littleEndian: slot.rawValue)
-            request.append(varint: 0)
-            request.append(varint: changes.idsUsed == 0 ? 0 : revision + changes.idsUsed)
-            request.append(lengthPrefixed: events.bytes)
+            var request = header(slot, lastID: changes.idsUsed == 0 ? 0 : revision + changes.idsUsed, events)
             for (change, home) in zip(changes.keys, slots) where home == slot {
                 append(change.key, change.row, to: &request)
             }
             for change in changes.pages where change.key.slot == slot { append(change.key, change.page, to: &request) }
             return request
         }
+    }
+
+    /// An encoded request that writes one page, and leaves the shard's revision as it is.
+    static func request(writing page: [UInt8], as key: PageKey) -> [UInt8] {
+        var request = header(key.slot, lastID: 0, KeyEvents())
+        append(key, page, to: &request)
+        return request
+    }
+
+    private static func header(_ slot: Slot, lastID: UInt64, _ events: KeyEvents) -> [UInt8] {
+        var request: [UInt8] = []
+        request.reserveCapacity(256)
+        request.append(Operation.rows.rawValue)
+        request.append(0)
+        request.append(littleEndian: slot.rawValue)
+        request.append(varint: 0)
+        request.append(varint: lastID)
+        request.append(lengthPrefixed: events.bytes)
+        return request
     }
 
     private static func append(_ key: Bytes, _ row: KeyRow?, to request: inout [UInt8]) {

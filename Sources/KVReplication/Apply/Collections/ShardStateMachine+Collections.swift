@@ -46,6 +46,7 @@ extension ShardStateMachine {
             return StagedReply(outcome: .absent)
         }
         collections.workBytes += outcome.workBytes
+        allowance.use = max(allowance.use, outcome.allowanceUse)
         if outcome.usesSecret, !outcome.changes.isEmpty { collections.hasUsedHash = true }
         switch outcome.result {
         case .failure(let refusal): return failed(refusal)
@@ -63,7 +64,8 @@ extension ShardStateMachine {
     var commandContext: CommandContext {
         var context = CommandContext(time: staged.loggedTime)
         context.revision = staged.revision
-        context.secret = mark.chainedHash
+        context.secret = secretOfParts ?? mark.chainedHash
+        context.allowance = allowance
         context.recordsEvents = demand.contains(.changes)
         let workBytesMax =
             collections.workBytesMax ?? (isOnWorker ? .max : CollectionStage.homeWorkBytesMax(commands.count))

@@ -90,8 +90,9 @@ extension ShardStateMachine {
 
     /// Returns false if the entry has no room for so many more bytes.
     private func reserve(_ growth: Int) -> Bool {
-        guard collections.byteCount + growth <= Limits.stagedCollectionBytesMax else { return false }
-        collections.byteCount += growth
+        let total = collections.byteCount + growth
+        guard total <= Limits.stagedCollectionBytesMax || allowance.admits(rowBytes: total) else { return false }
+        collections.byteCount = total
         return true
     }
 

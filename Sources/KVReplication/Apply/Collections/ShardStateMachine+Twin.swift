@@ -1,4 +1,5 @@
 import KVBase
+import KVCollections
 import KVService
 
 // A twin runs on a worker and never commits. The real machine adopts its work, or repeats it from the log.
@@ -9,6 +10,7 @@ extension ShardStateMachine {
     {
         precondition(isOnWorker, "only a twin may block")
         do throws(ApplyError) {
+            let payload = try expandingParts(of: payload, at: entry.index)
             let preparation = try payload.withUnsafeBufferPointer { payload throws(ApplyError) in
                 try prepare(entry, payload: UnsafeRawBufferPointer(payload), wantsReplies: wantsReplies)
             }
@@ -48,6 +50,9 @@ extension ShardStateMachine {
     /// How many bytes the trials keep in memory.
     var trialBytes: Int { arena.count + batch.byteCount + collections.byteCount }
 
+    /// The size of the rows, pages and replies of the trials, each counted once.
+    var trialHeldBytes: Int { arena.count + collections.pages.byteCount }
+
     /// How many bytes the trials have read.
     var trialWork: Int { collections.workBytes + arena.count }
 
@@ -57,6 +62,7 @@ extension ShardStateMachine {
     ///
     /// SAFETY: the request's bytes must live as long as the twin.
     func trial(_ request: Request, workEnd: Int, _ body: (borrowing Reply) -> Void) throws(ApplyError) -> Bool? {
+        allowance.use = .unused
         collections.workBytesMax = workEnd - arena.count
         let before = (staged.revision, staged.chainedHash)
         do { try noteKeys(of: request) } catch { throw .unreadableEntry(index: staged.appliedIndex, error) }

@@ -12,7 +12,7 @@ extension GroupReplica {
         applyCommitted(bytesMax: settings.applyBytesMax - exchange(&pipeline.bytesInRounds, with: 0))
         serveReads()
         dropAppliedTrial()
-        if lane.hasWaiting { advanceLane() }
+        if lane.holdsWrites { advanceLane() }
         // The core may now hand over the next page of entries, or leave a joint configuration.
         if core.peek({ $0.hasEffects }) { host.turnEnd.ask() }
     }
@@ -101,6 +101,9 @@ extension GroupReplica {
                 }
             }
             if case .blocked(let load) = outcome {
+                if shards != nil, let bytes = LoggedParts.stagedBytes(ofEntry: entry.payload) {
+                    host.electionGrace.grant(bytes: bytes, for: entry.index, of: id, now: host.clock.monotonicNanoseconds)
+                }
                 block(load)
                 return false
             }

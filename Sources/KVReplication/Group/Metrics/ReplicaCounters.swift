@@ -9,6 +9,8 @@ struct ReplicaCounters: Sendable {
     var leaseReads: UInt64 = 0
     /// Programs that ran in the lane and were logged.
     var programs: UInt64 = 0
+    /// Entries that stored a part of a large write.
+    var parts: UInt64 = 0
     /// Orphaned collections that the collector found.
     var collections: UInt64 = 0
     /// Quarantines that a snapshot ended.

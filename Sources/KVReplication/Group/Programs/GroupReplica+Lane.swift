@@ -7,11 +7,12 @@ import KVStorage
 //
 // A round's entry is proposed only directly after the entry whose state the programs saw, in the same term and with the same
 // time. Raft commits an entry only together with the log before it. So every replica repeats the writes on that very state, and
-// gets the replies that the programs got.
+// gets the replies that the programs got. Only the round's own parts may come in between, which change no key.
 
 extension GroupReplica {
     /// Starts a round once everything in the log is applied, or everything but the last round's entry.
     func advanceLane() {
+        if let round = lane.logging?.round { return logParts(of: round) }
         guard !lane.isRunning, isLeader, !mayBeReplaced, takesWrites, core.log.applied + 1 >= core.lastIndex,
             let shards = machine as? ShardGroupMachine
         else { return }
@@ -31,7 +32,7 @@ extension GroupReplica {
         continued?.continueRound(stamp)
         let round = LaneRound(
             programs,
-            continued ?? GroupTrial(id, shards.seeds, locate, stamp),
+            continued ?? GroupTrial(id, shards.seeds, locate, stamp, limits: settings.lane),
             millisecondsAhead: millisecondsAhead
         )
         host.readers.submit { [weak self, home = host.home, clock = host.clock, runner = host.programRunner] in
@@ -58,13 +59,48 @@ extension GroupReplica {
         program.withRequest { observer?.shardMoves($0.bytes, item: $0.item, origin: program.origin) }
     }
 
-    private func finish(_ round: LaneRound<Tablet>) {
-        defer { host.turnEnd.ask() }
-        let isNext = core.lastIndex + 1 == round.stamp.index || settings.plantedBugs.contains(.releasesLaneEarly)
+    /// Whether the round's next entry would meet the state that its programs saw.
+    private func mayPropose(_ round: LaneRound<Tablet>) -> Bool {
+        let isNext = core.lastIndex + 1 == round.nextIndex || settings.plantedBugs.contains(.releasesLaneEarly)
         let followsState =
             core.term == round.stamp.term ? isNext : settings.plantedBugs.contains(.proposesLaneInLaterTerm)
-        let isValid = isLeader && !mayBeReplaced && takesWrites && followsState
-        let postponed = lane.endRound(unfinished: round.programs.dropFirst(isValid ? round.outcomes.count : 0))
+        return isLeader && !mayBeReplaced && followsState
+    }
+
+    private func renewLogging(of round: LaneRound<Tablet>) {
+        lane.logging = (round, host.clock.monotonicNanoseconds + settings.requestTimeoutNanoseconds)
+        host.turnEnd.ask()
+    }
+
+    /// Proposes the parts that may be in flight now, and after the last one the round's own entry.
+    private func logParts(of round: LaneRound<Tablet>) {
+        guard mayPropose(round) else { return finish(round) }
+        do {
+            guard try observer?.requestLargeWrites() == true, takesWrites else { return }
+        } catch {
+            var others = round.programs
+            others.remove(at: round.outcomes.count - 1).origin.fail(error)
+            return end(round, isValid: false, unfinished: others[...])
+        }
+        while let part = round.parted?.nextPart(applied: core.log.applied) {
+            guard (try? propose(.commands, part, time: max(round.stamp.time, core.log.lastTime))) != nil else { return }
+            round.parted?.partProposed()
+            counters.parts += 1
+            renewLogging(of: round)
+        }
+        // With nothing in flight, the log has room for the last entry.
+        if round.parted?.hasParts == false, core.log.commit == core.lastIndex { finish(round) }
+    }
+
+    private func finish(_ round: LaneRound<Tablet>) {
+        if round.parted?.hasParts == true, mayPropose(round) { return renewLogging(of: round) }
+        let isValid = mayPropose(round) && takesWrites
+        end(round, isValid: isValid, unfinished: round.programs.dropFirst(isValid ? round.outcomes.count : 0))
+    }
+
+    private func end(_ round: LaneRound<Tablet>, isValid: Bool, unfinished: ArraySlice<HeldRequest>) {
+        defer { host.turnEnd.ask() }
+        let postponed = lane.endRound(unfinished: unfinished)
         guard isLeader, !isQuarantined else { return giveBack() }
         if isValid { proposeEntry(of: round) }
         for payload in postponed { proposeUpkeep(payload) }

@@ -49,13 +49,17 @@ extension GroupTrial: CollectionRows {
         context.wallTime = context.time
         context.interruptionBytes = workBytesLeft
         context.recordsEvents = true
+        context.allowance = Allowance(bytes: limits.bytesMax)
         return context
     }
 
     /// Stages the changes of a command, and returns its result.
     private func store(_ outcome: CommandOutcome, _ context: CommandContext) throws -> [UInt8] {
         spend(outcome.workBytes)
+        if outcome.allowanceUse == .exceeded { throw failing(with: limits.tooLarge) }
         let result = try outcome.result.get()
+        let pages = outcome.changes.pages
+        try requireRoom(for: pages.byteCount - pages.count * CollectionFormat.rowOverheadBytes)
         for request in LoggedRows.requests(for: outcome.changes, revision: context.revision) {
             _ = request.withUnsafeBytes { run($0) { _ in } }
         }

@@ -12,12 +12,10 @@ final class GroupTrial<Store: RowStore> {
     /// A request for the round's entry.
     struct Write {
         let request: UnsafeRawBufferPointer
+        let slot: Slot
         let shard: ShardID
         let epoch: Epoch
     }
-
-    /// How many bytes one job's commands may read together.
-    private static var workBytesMax: Int { 256 << 20 }
 
     /// A trial that keeps more bytes is not continued.
     private static var continuedBytesMax: Int { 2 << 20 }
@@ -29,6 +27,8 @@ final class GroupTrial<Store: RowStore> {
     private(set) var hasUndone = false
     private(set) var writes: [Write] = []
     private(set) var writtenBytes = 0
+    /// Whether the writes exceed the limits of one entry.
+    private(set) var needsParts = false
     /// Why the running job cannot take effect.
     private(set) var failure: ServiceError?
     /// Whether the running job has used several slots.
@@ -38,11 +38,14 @@ final class GroupTrial<Store: RowStore> {
     var pausedListing: (rest: KeyRange, merge: KeyMerge<Store>)?
     let group: GroupID
     let locate: ShardLocator
+    let limits: LaneLimits
     private let seeds: [ShardID: ShardStateMachine<Store>.Seed]
     private var twins: [ShardID: ShardStateMachine<Store>] = [:]
     private var copies: [UnsafeMutableRawBufferPointer] = []
     private var copiedBytes = 0
-    private var writtenEnd = 0
+    /// `writtenBytes` before the running job.
+    private var jobStart = 0
+    private var heldBytes = 0
     /// The running job's first key, for the message about keys that are apart.
     private var first: (slot: Slot, key: [UInt8])?
 
@@ -50,8 +53,10 @@ final class GroupTrial<Store: RowStore> {
         _ group: GroupID,
         _ seeds: [ShardID: ShardStateMachine<Store>.Seed],
         _ locate: @escaping ShardLocator,
-        _ stamp: EntryStamp
+        _ stamp: EntryStamp,
+        limits: LaneLimits = LaneLimits()
     ) {
+        self.limits = limits
         (self.group, self.seeds, self.locate, self.stamp) = (group, seeds, locate, stamp)
     }
 
@@ -60,7 +65,7 @@ final class GroupTrial<Store: RowStore> {
     // MARK: Rounds
 
     var canContinue: Bool {
-        !hasUndone && twins.values.reduce(copiedBytes) { $0 + $1.trialBytes } <= Self.continuedBytesMax
+        !hasUndone && !needsParts && twins.values.reduce(copiedBytes) { $0 + $1.trialBytes } <= Self.continuedBytesMax
     }
 
     /// Starts another round, whose entry will directly follow that of the last one.
@@ -78,11 +83,25 @@ final class GroupTrial<Store: RowStore> {
         ServiceError(.unavailable, "the request must wait for earlier writes; try again")
     }
 
+    /// Ends the trial, and turns its writes into parts; the worker frees their memory, so that the home scheduler need not.
+    func takeParts() -> PartedWrite {
+        let stagedBytes = twins.mapValues(\.trialHeldBytes)
+        twins = [:]
+        var parted = PartedWrite(stamp, partBytes: limits.partBytes)
+        let byShard = Dictionary(grouping: exchange(&writes, with: []), by: \.shard)
+        for (shard, writes) in byShard.sorted(by: { $0.key < $1.key }) {
+            guard let mark = seeds[shard]?.mark else { preconditionFailure("a shard without a seed was written") }
+            parted.add(writes.map(\.request), in: writes[0].slot, of: shard, mark, stagedBytes: stagedBytes[shard] ?? 0)
+        }
+        for copy in exchange(&copies, with: []) { copy.deallocate() }
+        return parted
+    }
+
     // MARK: Jobs
 
     /// Starts on a client's request, with limits of its own.
     func beginJob() {
-        (workBytesLeft, writtenEnd) = (Self.workBytesMax, writtenBytes + Limits.batchBytesMax)
+        (workBytesLeft, jobStart, heldBytes) = (limits.readBytesMax, writtenBytes, 0)
         (failure, spansSlots, first) = (nil, false, nil)
     }
 
@@ -93,7 +112,7 @@ final class GroupTrial<Store: RowStore> {
     ///
     /// Failures are rare, so nothing is saved for them. The twins are made again from the writes that remain.
     func attempt(_ body: () -> Bool) {
-        let before = (count: writes.count, bytes: writtenBytes)
+        let before = (count: writes.count, bytes: writtenBytes, needsParts: needsParts)
         defer { pausedListing = nil }
         guard !body() || failure != nil else { return }
         guard failure != nil || writes.count > before.count else { return }
@@ -103,16 +122,17 @@ final class GroupTrial<Store: RowStore> {
         if failure != nil { twins = [:] }
         for write in writes[before.count...] { twins[write.shard] = nil }
         writes.removeLast(writes.count - before.count)
-        writtenBytes = before.bytes
+        (writtenBytes, needsParts) = (before.bytes, before.needsParts)
     }
 
     func spend(_ bytes: Int) {
         workBytesLeft -= bytes
-        if workBytesLeft < 0 { fail(Self.tooMuchWork) }
+        if workBytesLeft < 0 { fail(limits.tooMuchWork) }
     }
 
-    static var tooMuchWork: ServiceError {
-        ServiceError(.tooLarge, "the commands read over \(workBytesMax >> 20) MiB together, so nothing was done")
+    /// Throws if the running job may not write so many more bytes.
+    func requireRoom(for bytes: Int) throws(ServiceError) {
+        if writtenBytes + bytes - jobStart > limits.writtenBytesMax { throw failing(with: limits.tooLarge) }
     }
 
     // MARK: Shards
@@ -132,6 +152,7 @@ final class GroupTrial<Store: RowStore> {
             throw error
         }
         let twin = ShardStateMachine(twinOf: seed)
+        twin.allowance = Allowance(bytes: limits.bytesMax)
         twin.beginTrials(stamp)
         do {
             for write in writes where write.shard == shard {
@@ -149,7 +170,7 @@ final class GroupTrial<Store: RowStore> {
     func failing(with error: any Error) -> ServiceError {
         let reason =
             error is Interruption
-            ? Self.tooMuchWork : error as? ServiceError ?? ServiceError(.corruption, "a key cannot be read: \(error)")
+            ? limits.tooMuchWork : error as? ServiceError ?? ServiceError(.corruption, "a key cannot be read: \(error)")
         fail(reason)
         return reason
     }
@@ -172,16 +193,19 @@ final class GroupTrial<Store: RowStore> {
             let request = try Request(bytes, from: .logged)
             let twin = try twin(for: request.slot, key: request.key)
             let savepoint = isKept ? nil : twin.savepoint()
-            let before = twin.trialWork
+            let (before, held) = (twin.trialWork, twin.trialHeldBytes)
             let isChanged = try twin.trial(request, workEnd: before + workBytesLeft) { reply in
+                if twin.allowance.use == .exceeded { fail(limits.tooLarge) }
                 // The entry is full, so only a part of the job would fit.
                 if let error = reply.error, error.code == .overloaded { fail(error) }
                 body(reply)
             }
-            guard let isChanged else { throw Self.tooMuchWork }
+            guard let isChanged else { throw limits.tooMuchWork }
             if isContinued, twin.collections.hasUsedHash { throw Self.startsOver }
             spend(twin.trialWork - before)
-            if let savepoint { twin.goBack(to: savepoint) } else if isChanged { note(bytes, for: twin) }
+            heldBytes += twin.trialHeldBytes - held
+            if heldBytes > limits.heldBytesMax { fail(limits.tooLarge) }
+            if let savepoint { twin.goBack(to: savepoint) } else if isChanged { note(bytes, in: request.slot, for: twin) }
             return isChanged
         } catch {
             body(.failed(failing(with: error)))
@@ -189,12 +213,11 @@ final class GroupTrial<Store: RowStore> {
         }
     }
 
-    private func note(_ request: UnsafeRawBufferPointer, for twin: ShardStateMachine<Store>) {
-        writes.append(Write(request: request, shard: twin.shard, epoch: twin.mark.epoch))
+    private func note(_ request: UnsafeRawBufferPointer, in slot: Slot, for twin: ShardStateMachine<Store>) {
+        writes.append(Write(request: request, slot: slot, shard: twin.shard, epoch: twin.mark.epoch))
         writtenBytes += request.count + EntryFormat.overheadBytesMax
-        guard writtenBytes > writtenEnd else { return }
-        let advice = spansSlots ? ", or give the keys a common {tag}" : ""
-        fail(ServiceError(.tooLarge, RequestBatch.outgrownError(bytes: writtenBytes).message + advice))
+        if writtenBytes - jobStart > limits.entryBytesMax || twin.allowance.use == .used { needsParts = true }
+        if writtenBytes - jobStart > limits.writtenBytesMax { fail(limits.tooLarge) }
     }
 
     private func keep(_ request: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {

@@ -21,6 +21,8 @@ struct Lane {
     var lastTrial: GroupTrial<Tablet>?
     /// The number of programs in the last round; nil if the next round could not continue it.
     var lastCount: Int?
+    /// The running round while its parts are being logged; it is given up if no part follows by the deadline.
+    var logging: (round: LaneRound<Tablet>, deadline: UInt64)?
 
     var hasWaiting: Bool { !waiting.isEmpty }
     var holdsWrites: Bool { isRunning || hasWaiting }
@@ -60,11 +62,16 @@ struct Lane {
 
     /// Ends the round, puts the programs that did not get to run back in front, and returns the postponed entries.
     mutating func endRound(unfinished: some Collection<HeldRequest>) -> [[UInt8]] {
-        isRunning = false
+        (isRunning, logging) = (false, nil)
         waiting.insert(contentsOf: unfinished, at: 0)
         waitingBytes += unfinished.reduce(0) { $0 + $1.bytes.count }
         defer { postponed = [] }
         return postponed
+    }
+
+    /// Lets the programs of a round whose parts are being logged wait again; parts alone have no effect.
+    mutating func stopLogging() {
+        if let round = logging?.round { postponed = endRound(unfinished: round.programs) }
     }
 
     /// Keeps the entries of one sweep; later sweeps find the same rows again.
@@ -72,6 +79,7 @@ struct Lane {
 
     /// Refuses the programs whose time is up; they have not run.
     mutating func expire(at now: UInt64) {
+        if let logging, logging.deadline <= now { stopLogging() }
         guard let first = waiting.first, first.origin.deadline <= now else { return }
         for program in takeWaiting() {
             if program.origin.deadline > now {

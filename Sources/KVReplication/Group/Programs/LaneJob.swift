@@ -20,7 +20,10 @@ final class LaneJob<Store: RowStore>: ProgramKeys {
         var answer = Result<OwnedReply, ServiceError>.failure(Self.undecodable)
         trial.attempt {
             if let request = try? Request(bytes, from: .logged) { answer = owned { perform(request, bytes, $0) } }
-            return (try? answer.get()) != nil
+            guard let reply = try? answer.get() else { return false }
+            // Only a program can use a reply that no message could carry, and it bounds its own answer.
+            if bytes.first != Operation.program.rawValue, reply.value?.count ?? 0 > Limits.batchBytesMax { trial.fail(Self.replyTooLong) }
+            return true
         }
         return trial.failure.map { .failure($0) } ?? answer
     }
@@ -39,6 +42,10 @@ final class LaneJob<Store: RowStore>: ProgramKeys {
 
     func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType) -> Bool) throws(ServiceError) {
         try trial.visitKeys(in: range, body)
+    }
+
+    private static var replyTooLong: ServiceError {
+        ServiceError(.tooLarge, "the command would have a reply of over 16 MiB, so nothing was done: work on fewer elements at a time")
     }
 
     private static var undecodable: ServiceError {

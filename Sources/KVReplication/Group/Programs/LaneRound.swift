@@ -25,6 +25,8 @@ final class LaneRound<Store: RowStore>: @unchecked Sendable {
     /// The outcomes of the first requests; the others did not run.
     private(set) var outcomes: [Outcome] = []
     let trial: GroupTrial<Store>
+    /// Set if the last request that ran has written too much for one entry.
+    var parted: PartedWrite?
     private let millisecondsAhead: UInt64
 
     init(_ programs: [HeldRequest], _ trial: GroupTrial<Store>, millisecondsAhead: UInt64) {
@@ -32,6 +34,8 @@ final class LaneRound<Store: RowStore>: @unchecked Sendable {
     }
 
     var stamp: EntryStamp { trial.stamp }
+    /// The index that the round's next entry must get.
+    var nextIndex: LogIndex { parted?.nextIndex ?? stamp.index }
 
     /// Runs the first requests, at least one unless the trial is continued; for a worker.
     func run(_ runner: (any ProgramRunner)?, _ clock: some Clock) {
@@ -45,7 +49,8 @@ final class LaneRound<Store: RowStore>: @unchecked Sendable {
             // An earlier attempt of a claim may have taken an element.
             outcomes[outcomes.count - 1].changesNothing =
                 trial.writes.count == writeCount && program.item.operation != .claim
-            if trial.writtenBytes >= Self.bytesMax || clock.monotonicNanoseconds >= end { return }
+            if trial.needsParts { parted = trial.takeParts() }
+            if trial.needsParts || trial.writtenBytes >= Self.bytesMax || clock.monotonicNanoseconds >= end { return }
         }
     }
 
@@ -60,6 +65,7 @@ final class LaneRound<Store: RowStore>: @unchecked Sendable {
             filled.origins.append(Origin(sink: sink, tag: 0, deadline: program.origin.deadline))
         }
         for write in trial.writes { filled.entry.append(write.request, shard: write.shard, epoch: write.epoch) }
+        parted?.finish(&filled.entry)
         return filled
     }
 

@@ -119,6 +119,7 @@ extension GroupReplica {
             proposals.forget(bytes: filled.bytes)
             filled.forEachRequest { bytes, item, origin in observer?.reroute(bytes, item: item, origin: origin) }
         }
+        lane.stopLogging()
         for program in lane.takeWaiting() { reroute(program) }
         for batch in reads.takeUnconfirmed() { returnToRouter(batch) }
         rerouteExpiryReads()

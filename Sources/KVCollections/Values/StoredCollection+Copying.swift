@@ -1,0 +1,39 @@
+import KVBase
+import KVService
+
+extension StoredCollection {
+    /// Copies a spread collection with this row page by page, which reads and writes each page once.
+    func copyPages(of row: KeyRow, to destination: Bytes) throws {
+        let workspace = space.workspace
+        var target = PageSpace(workspace: workspace, of: destination)
+        target.id = workspace.makeID()
+        try workspace.set(target.key(.head), to: Array(destination))
+        // Ascending numbers are the order of the rows, which a tablet reads and writes fastest.
+        var nodes = try treeNodes()
+        for number in table.bucketNumbers {
+            let bucket = try space.bucket(number)
+            guard !bucket.isEmpty else { continue }
+            try target.setBucket(number, to: bucket)
+            if type == .hash { nodes += try bucket.cells().compactMap { try Field(bucket.value(of: $0)).page } }
+        }
+        for number in nodes.sorted() { try target.setNode(number, to: space.node(number)) }
+        var copy = row
+        withUnsafeBytes(of: target.id.littleEndian) { copy.bytes.replaceSubrange(0..<$0.count, with: $0) }
+        workspace.set(destination, to: copy)
+    }
+
+    /// The numbers of the tree's pages; only its branches are read.
+    private func treeNodes() throws -> [UInt64] {
+        var numbers: [UInt64] = []
+        func visit(_ branch: Page, height: Int) throws {
+            for cell in try branch.cells() {
+                let number = try CountedTree.Child(cell, of: branch).number
+                try space.workspace.hold(0)
+                numbers.append(number)
+                if height > 1 { try visit(space.node(number), height: height - 1) }
+            }
+        }
+        if tree.height > 0 { try visit(tree.root, height: tree.height) }
+        return numbers
+    }
+}

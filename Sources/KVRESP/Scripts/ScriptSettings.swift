@@ -1,0 +1,44 @@
+import KVScript
+
+/// The limits of scripts that an operator can set.
+package struct ScriptSettings: Sendable {
+    package var stepsMax = ScriptLimits.full.stepsMax
+    package var millisecondsMax = ScriptLimits.full.millisecondsMax
+    package var memoryBytesMax = ScriptLimits.full.bytesMax
+    /// The longest reply that a command may give to a script at the leader.
+    package var commandReplyBytesMax = ScriptLimits.full.replyBytesMax
+
+    /// The limits of a run at the leader.
+    var full: ScriptLimits {
+        var limits = ScriptLimits.full
+        (limits.stepsMax, limits.millisecondsMax, limits.bytesMax) = (stepsMax, millisecondsMax, memoryBytesMax)
+        limits.commandReplyBytesMax = commandReplyBytesMax
+        return limits
+    }
+
+    /// The limits of a run on an event loop, which the settings can only lower.
+    var brief: ScriptLimits {
+        var limits = ScriptLimits.brief
+        limits.stepsMax = min(limits.stepsMax, stepsMax)
+        limits.millisecondsMax = min(limits.millisecondsMax, millisecondsMax)
+        limits.bytesMax = min(limits.bytesMax, memoryBytesMax)
+        return limits
+    }
+
+    var cancellable: ScriptLimits {
+        var limits = full
+        limits.stepsMax = ScriptLimits.cancellable.stepsMax
+        limits.millisecondsMax = max(ScriptLimits.cancellable.millisecondsMax, millisecondsMax)
+        return limits
+    }
+
+    /// The setting that gives a run with these limits more of a resource; nil if none does.
+    func name(for resource: ScriptResource, in limits: ScriptLimits) -> String? {
+        switch resource {
+        case .steps: limits.stepsMax >= stepsMax ? "limits.script_steps" : nil
+        case .time: limits.millisecondsMax >= millisecondsMax ? "limits.script_time" : nil
+        case .memory: limits.bytesMax >= memoryBytesMax ? "limits.script_memory" : nil
+        case .reply: nil
+        }
+    }
+}

@@ -1,0 +1,36 @@
+import KVBase
+import KVService
+
+/// The limits of one script, or one request over several slots; only the leader's count.
+package struct LaneLimits: Sendable {
+    /// `limits.atomic_bytes`.
+    package var bytesMax = Limits.valueBytesMax
+    /// `limits.atomic_read_bytes`.
+    package var readBytesMax = 256 << 20
+    /// Longer writes are logged in parts of `partBytes`.
+    package var entryBytesMax = Limits.batchBytesMax
+    package var partBytes = 256 << 10
+
+    package init() {}
+
+    /// A value of `bytesMax` still fits with its key.
+    var writtenBytesMax: Int { bytesMax + Limits.batchBytesMax - Limits.valueBytesMax }
+    /// The values and replies that were read, and the rows that were changed.
+    var heldBytesMax: Int { 256 << 20 + 2 * bytesMax }
+
+    var tooLarge: ServiceError {
+        ServiceError(
+            .tooLarge,
+            "the request handles more data than limits.atomic_bytes (\(bytesMax) bytes) allows, so nothing was done:"
+                + " raise that setting, or work on less at a time"
+        )
+    }
+
+    var tooMuchWork: ServiceError {
+        ServiceError(
+            .tooLarge,
+            "the commands read over \(readBytesMax) bytes together, so nothing was done:"
+                + " raise limits.atomic_read_bytes, or work on less at a time"
+        )
+    }
+}
