@@ -379,6 +379,14 @@ enum Schema {
             .milliseconds(10)...(.seconds(600)),
             "The most processor time of one script. Its group's writes wait meanwhile, so keep request.timeout higher."
         ),
+        .bytes(
+            "limits.loaded_script_bytes",
+            \.limits.loadedScriptBytes,
+            "32MiB",
+            1 << 10...256 << 20,
+            "The total size of the scripts that SCRIPT LOAD keeps until SCRIPT FLUSH. Each counts 256 bytes more than "
+                + "its text."
+        ),
         .count(
             "limits.connections",
             \.limits.connections,

@@ -101,6 +101,9 @@ final class RESPShared: Sendable {
     let oversight: Oversight
     let scripts = ScriptCache()
     let scriptGate = ScriptGate()
+    let loadedScripts = Mutex(LoadedScripts())
+    /// Orders the changes to the stored scripts.
+    let scriptStoreGate = ScriptGate()
     /// Scripts that were ended at a limit.
     let scriptOverruns: Counter
     let dataLimitRefusals: Counter

@@ -128,6 +128,7 @@ extension NodeConfiguration {
         settings.outputBytesMax = min(settings.outputBytesMax, buffers.bytesMax)
         settings.unreadBytesMax = min(settings.unreadBytesMax, buffers.bytesMax / 4)
         settings.trackedBytesMax = min(settings.trackedBytesMax, buffers.bytesMax / 2)
+        settings.scripts.loadedBytesMax = limits.loadedScriptBytes
         settings.scripts.stepsMax = limits.scriptSteps
         settings.scripts.millisecondsMax = Int(limits.scriptTime.wholeNanoseconds / 1_000_000)
         settings.scripts.memoryBytesMax = memoryPlan.scriptBytes

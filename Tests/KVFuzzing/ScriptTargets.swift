@@ -10,7 +10,17 @@ enum ScriptTargets {
         FuzzTarget(name: "script-data", seeds: { data }, run: decode),
         FuzzTarget(name: "function-payload", seeds: { payloads }, run: restore),
         FuzzTarget(name: "script-reads", seeds: { [ScriptReads([[1], [2, 3]]).prepended(to: [0x5f])] }, run: split),
+        FuzzTarget(name: "stored-scripts", seeds: { stored }, run: readStored),
     ]
+
+    private static var stored: [[UInt8]] {
+        [ScriptSummary(flushedAt: 1, size: 300).encoded, ScriptBucket(flushedAt: 1, sources: ["ab": [1, 2]]).encoded]
+    }
+
+    private static func readStored(_ bytes: UnsafeRawBufferPointer) {
+        consume(try? ScriptSummary(bytes).encoded)
+        consume(try? ScriptBucket(bytes).encoded)
+    }
 
     private static func split(_ bytes: UnsafeRawBufferPointer) {
         guard let (reads, reply) = try? ScriptReads.split(Array(bytes)), let reads else { return }

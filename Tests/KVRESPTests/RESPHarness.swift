@@ -20,11 +20,13 @@ final class RESPHarness {
         limits: RequestLimits = RequestLimits(),
         authenticator: Authenticator? = nil,
         scanPositionsMax: Int = 4_096,
+        sharing other: RESPHarness? = nil,
         _ change: (inout RESPSettings) -> Void = { _ in }
     ) throws {
-        let service = FakeService(limits: limits, scanPositionsMax: scanPositionsMax)
+        let service = other?.service ?? FakeService(limits: limits, scanPositionsMax: scanPositionsMax)
         self.service = service
         var settings = RESPSettings(node: NodeID(1), softwareVersion: "0.1.0") { service.now }
+        settings.scripts.leaseMilliseconds = 0
         change(&settings)
         server = RESPServer(
             service: service,

@@ -158,6 +158,11 @@ extension RESPConnection {
         }
         queue?.append(index, arguments, mayWrite: entry.flags.contains(.write) || entry.flags.contains(.publishes))
         if command.flags.contains(.script), command.name.hasPrefix("fcall") { refreshCatalogForTransaction() }
+        if entry.flags.contains(.script) || entry.flags.contains(.container),
+            prepareScripts(forQueued: command.name, arguments)
+        {
+            return
+        }
         reply { output, _ in output.writeSimple("QUEUED") }
     }
 }

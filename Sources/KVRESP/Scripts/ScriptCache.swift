@@ -32,13 +32,23 @@ final class CachedScript: Sendable {
 
 /// The scripts that clients of a listener sent, by their digests: EVALSHA names one instead of sending it.
 ///
-/// Bounded: the oldest go. A client that finds its script gone sends it again, as after a restart of Redis.
+/// Bounded: the least recently used go. The scripts of SCRIPT LOAD are in `LoadedScripts`, where they stay.
 final class ScriptCache: Sendable {
+    private struct Entry {
+        let script: CachedScript
+        var lastUse: UInt64
+        /// When a client last sent the source, in milliseconds since 1970.
+        var sentAt: UInt64
+    }
+
     private struct State {
-        var scripts: [String: CachedScript] = [:]
-        /// The digests, oldest first.
-        var order: [String] = []
+        var scripts: [String: Entry] = [:]
+        var uses: UInt64 = 0
         var byteCount = 0
+
+        mutating func remove(_ digest: String) {
+            byteCount -= scripts.removeValue(forKey: digest)?.script.source.count ?? 0
+        }
     }
 
     let engine = ScriptEngine(redisVersion: redisVersion)
@@ -63,35 +73,56 @@ final class ScriptCache: Sendable {
     }
 
     /// The script of a digest.
-    func find(_ digest: String) -> CachedScript? { state.withLock { $0.scripts[digest] } }
+    func find(_ digest: String, sentAt: UInt64? = nil) -> CachedScript? {
+        state.withLock { state in
+            guard let index = state.scripts.index(forKey: digest) else { return nil }
+            state.uses += 1
+            state.scripts.values[index].lastUse = state.uses
+            if let sentAt { state.scripts.values[index].sentAt = sentAt }
+            return state.scripts.values[index].script
+        }
+    }
 
-    var count: Int { state.withLock { $0.scripts.count } }
+    var digests: [String] { state.withLock { Array($0.scripts.keys) } }
 
     /// Checks the syntax of a script and keeps it, unless it is known.
-    func compile(_ source: [UInt8]) throws(RESPError) -> CachedScript {
-        if source.count <= CachedScript.bytesMax, let known = find(Self.digest(source)) { return known }
+    func compile(_ source: [UInt8], sentAt: UInt64 = 0) throws(RESPError) -> CachedScript {
+        if source.count <= CachedScript.bytesMax, let known = find(Self.digest(source), sentAt: sentAt) { return known }
+        let script = try check(source)
+        keep(script, sentAt: sentAt)
+        return script
+    }
+
+    /// Checks the syntax of a script without keeping it.
+    func check(_ source: [UInt8]) throws(RESPError) -> CachedScript {
         let script = try CachedScript(source)
         let job = ScriptJob(script.code, .compile)
         switch engine.run(job) {
         case .malformed(let reason): throw .line("ERR Error compiling script (new function): \(reason)")
         case .exceeded(let resource, _):
             throw .line("ERR compiling the script exceeded the limit of \(resource.limit(in: job.limits)); simplify it")
-        default: keep(script)
+        default: return script
         }
-        return script
     }
 
-    func keep(_ script: CachedScript) {
-        let digest = script.digest
+    func keep(_ script: CachedScript, sentAt: UInt64 = 0) {
         state.withLock { state in
-            guard state.scripts[digest] == nil else { return }
-            state.scripts[digest] = script
-            state.order.append(digest)
+            guard state.scripts[script.digest] == nil else { return }
+            state.uses += 1
+            state.scripts[script.digest] = Entry(script: script, lastUse: state.uses, sentAt: sentAt)
             state.byteCount += script.source.count
-            while state.order.count > scriptsMax || state.byteCount > bytesMax {
-                let oldest = state.scripts.removeValue(forKey: state.order.removeFirst())
-                state.byteCount -= oldest?.source.count ?? 0
+            while state.scripts.count > scriptsMax || state.byteCount > bytesMax,
+                let oldest = state.scripts.values.min(by: { $0.lastUse < $1.lastUse })
+            {
+                state.remove(oldest.script.digest)
             }
+        }
+    }
+
+    /// Follows a SCRIPT FLUSH that this listener has learned of late.
+    func removeAll(sentBefore time: UInt64) {
+        state.withLock { state in
+            for (digest, entry) in state.scripts where entry.sentAt < time { state.remove(digest) }
         }
     }
 

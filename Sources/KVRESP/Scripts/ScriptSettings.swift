@@ -7,6 +7,9 @@ package struct ScriptSettings: Sendable {
     package var memoryBytesMax = ScriptLimits.full.bytesMax
     /// The longest reply that a command may give to a script at the leader.
     package var commandReplyBytesMax = ScriptLimits.full.replyBytesMax
+    package var loadedBytesMax = 32 << 20
+    /// How long a listener uses its scripts without looking for a SCRIPT FLUSH, which therefore waits this long.
+    package var leaseMilliseconds: Int64 = 100
 
     /// The limits of a run at the leader.
     var full: ScriptLimits {

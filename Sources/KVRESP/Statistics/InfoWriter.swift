@@ -73,7 +73,7 @@ struct InfoWriter: Sendable {
             let data = [("data_bytes", status.storage.dataBytes), ("maxmemory", shared.oversight.dataLimit.bytesMax)]
             let sizes = (usage ?? []) + engines + data
             return sizes.map { ($0, String($1)) } + sizes.map { ("\($0)_human", human(bytes: $1)) }
-                + [("number_of_cached_scripts", String(shared.scripts.count))]
+                + [("number_of_cached_scripts", String(shared.scriptCount))]
                 + [
                     ("maxmemory_policy", "noeviction"),
                     ("lazyfreed_objects", String(shared.oversight.lazyFreeing.freedCount)),

@@ -1,0 +1,48 @@
+import NIOCore
+import Synchronization
+
+/// A listener's copies of the loaded scripts that its clients have used.
+struct LoadedScripts {
+    private(set) var scripts: [String: CachedScript] = [:]
+    private(set) var size = 0
+    /// The last SCRIPT FLUSH that the listener knows of.
+    private(set) var flushedAt: UInt64 = 0
+    /// Until then, no later SCRIPT FLUSH can have been answered.
+    var leaseEnd = NIODeadline.distantPast
+
+    /// Takes in a summary, whose read began while `flushedAt` was `before`; returns whether it shows a new flush.
+    ///
+    /// An earlier time is a late reply if another read has overtaken it. Otherwise the cluster has gone back to older data.
+    mutating func learn(flushedAt time: UInt64, before: UInt64) -> Bool {
+        guard time > flushedAt || (time < flushedAt && before == flushedAt) else { return false }
+        removeAll()
+        flushedAt = time
+        return true
+    }
+
+    /// Keeps a script that was stored after the flush at `time`, unless another flush has followed.
+    mutating func keep(_ script: CachedScript, storedAfter time: UInt64) {
+        guard time == flushedAt, scripts[script.digest] == nil else { return }
+        scripts[script.digest] = script
+        size += script.loadedSize
+    }
+
+    mutating func removeAll() { (scripts, size) = ([:], 0) }
+}
+
+extension RESPShared {
+    /// A script that this listener has in memory.
+    func script(_ digest: String) -> CachedScript? {
+        loadedScripts.withLock { $0.scripts[digest] } ?? scripts.find(digest)
+    }
+
+    var scriptCount: Int {
+        let sent = scripts.digests
+        return loadedScripts.withLock { loaded in loaded.scripts.count + sent.count { loaded.scripts[$0] == nil } }
+    }
+
+    func forgetScripts() {
+        scripts.removeAll()
+        loadedScripts.withLock { $0.removeAll() }
+    }
+}

@@ -1,0 +1,83 @@
+import KVBase
+
+// The keys in which the cluster keeps the scripts of SCRIPT LOAD. docs/formats/collections.md
+//
+//   summary   u8 format 1 · varint flushed at · varint size
+//   bucket    u8 format 1 · varint flushed at · repeated: varint length · digest · varint length · source
+//
+// They are strings, because FLUSHALL removes the pages of all collections.
+
+private let format: UInt8 = 1
+
+private func header(_ flushedAt: UInt64) -> [UInt8] {
+    var bytes = [format]
+    bytes.append(varint: flushedAt)
+    return bytes
+}
+
+private func readHeader(_ reader: inout ByteReader) throws(DecodingError) -> UInt64 {
+    guard try reader.readByte() == format else { throw .invalid(offset: 0, what: "an unknown format") }
+    return try reader.readVarint()
+}
+
+/// Describes all stored scripts; every change rewrites it.
+struct ScriptSummary: Sendable {
+    static let key = Database.system.stored("{scripts}".utf8)
+
+    /// The time of the last SCRIPT FLUSH in milliseconds since 1970; each has a later one.
+    var flushedAt: UInt64 = 0
+    /// The sum of `CachedScript.loadedSize`.
+    var size = 0
+
+    var encoded: [UInt8] {
+        var bytes = header(flushedAt)
+        bytes.append(varint: UInt64(size))
+        return bytes
+    }
+}
+
+extension ScriptSummary {
+    init(_ bytes: UnsafeRawBufferPointer) throws {
+        var reader = ByteReader(bytes)
+        self.init(flushedAt: try readHeader(&reader), size: Int(clamping: try reader.readVarint()))
+    }
+}
+
+/// The stored scripts whose digests begin with the same byte; a fixed set of keys can be flushed in one transaction.
+struct ScriptBucket: Sendable {
+    /// The bucket counts only if the summary has the same time.
+    var flushedAt: UInt64 = 0
+    var sources: [String: [UInt8]] = [:]
+
+    /// Nil if the text is not a digest.
+    static func number(of digest: String) -> UInt8? {
+        digest.utf8.count == 40 ? UInt8(digest.prefix(2), radix: 16) : nil
+    }
+
+    static func key(_ number: UInt8) -> [UInt8] { ScriptSummary.key + String(number).utf8 }
+
+    var encoded: [UInt8] {
+        var bytes = header(flushedAt)
+        for (digest, source) in sources {
+            bytes.append(lengthPrefixed: Array(digest.utf8))
+            bytes.append(lengthPrefixed: source)
+        }
+        return bytes
+    }
+}
+
+extension ScriptBucket {
+    init(_ bytes: UnsafeRawBufferPointer) throws {
+        var reader = ByteReader(bytes)
+        self.init(flushedAt: try readHeader(&reader))
+        while !reader.isAtEnd {
+            let digest = String(decoding: try reader.readLengthPrefixed(), as: UTF8.self)
+            sources[digest] = Array(try reader.readLengthPrefixed())
+        }
+    }
+}
+
+extension CachedScript {
+    /// How much the script counts toward `limits.loaded_script_bytes`.
+    var loadedSize: Int { source.count + 256 }
+}
