@@ -349,7 +349,7 @@ enum Schema {
             "A sixteenth of memory.limit, and at most 128MiB.",
             1 << 20...Limits.atomicBytesMax,
             "The most data that a script or a request over several slots may write, and the longest reply of a "
-                + "command in a script. Such a request needs several times as much memory."
+                + "script or its commands. Such a request needs several times as much memory."
         ),
         .optionalBytes(
             "limits.atomic_read_bytes",

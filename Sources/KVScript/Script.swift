@@ -48,8 +48,6 @@ package struct ScriptLimits: Sendable {
     /// Includes garbage that is not collected yet.
     package var bytesMax = 128 << 20
     package var replyBytesMax = 16 << 20
-    /// The longest reply of a command; the delegate enforces it.
-    package var commandReplyBytesMax = 16 << 20
 
     /// For an event loop, which must get back to its heartbeats.
     package static let brief = ScriptLimits(stepsMax: 2_000_000, millisecondsMax: 250)

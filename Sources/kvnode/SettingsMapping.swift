@@ -132,7 +132,7 @@ extension NodeConfiguration {
         settings.scripts.stepsMax = limits.scriptSteps
         settings.scripts.millisecondsMax = Int(limits.scriptTime.wholeNanoseconds / 1_000_000)
         settings.scripts.memoryBytesMax = memoryPlan.scriptBytes
-        settings.scripts.commandReplyBytesMax = memoryPlan.atomicBytes
+        settings.scripts.replyBytesMax = memoryPlan.atomicBytes
         settings.processUsage = { HostProcess.usage }
         settings.idleTimeout = respLimits.idleTimeout
         settings.commandTimeout = respLimits.commandTimeout

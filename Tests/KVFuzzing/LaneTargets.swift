@@ -6,7 +6,9 @@ import KVService
 
 /// Requests that hold other requests for the lane or for a claim, and the rows that the lane logs.
 enum LaneTargets {
-    static let all = [FuzzTarget(name: "lane-requests", seeds: { requestSeeds() + rowSeeds() + [partsSeed] }, run: read)]
+    static let all = [
+        FuzzTarget(name: "lane-requests", seeds: { requestSeeds() + rowSeeds() + [partsSeed] }, run: read)
+    ]
 
     private static func read(_ bytes: UnsafeRawBufferPointer) {
         let logged = try? Request(bytes, from: .logged)

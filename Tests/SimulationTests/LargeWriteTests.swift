@@ -4,6 +4,7 @@ import KVController
 import KVNode
 import KVReplication
 import KVService
+import KVTestSets
 import Testing
 
 @Suite struct `writes in parts` {
@@ -57,7 +58,7 @@ import Testing
         #expect(try ["a", "b"].map { try placed.get($0, at: leader, .stale) } == [nil, Self.value])
     }
 
-    @Test func `clients see one history if most rounds need parts`() throws {
+    @Test(.thorough) func `clients see one history if most rounds need parts`() throws {
         let placed = try PlacedCluster(seed: 2, nodes: 3, spares: 0, usesApplications: true) {
             ($0.group.lane.entryBytesMax, $0.group.lane.partBytes) = (60, 40)
         }

@@ -49,7 +49,11 @@ final class Call {
             try body()
             for collection in edited { try collection.save() }
         } catch let refusal as ServiceError {
-            return CommandOutcome(result: .failure(refusal), workBytes: workspace.workBytes, allowanceUse: workspace.allowance.use)
+            return CommandOutcome(
+                result: .failure(refusal),
+                workBytes: workspace.workBytes,
+                allowanceUse: workspace.allowance.use
+            )
         }
         var changes = workspace.changes
         if workspace.context.recordsEvents { changes.events = try events(of: changes) }
@@ -161,7 +165,9 @@ final class Call {
     /// Counts bytes that are about to be added to the reply towards the command's limits.
     func makeRoom(forReplyOf byteCount: Int) throws {
         let total = result.count + byteCount
-        guard total <= CollectionLimits.replyBytesMax || workspace.allowance.admits(total) else { throw ServiceError.repliesTooMuch }
+        guard total <= CollectionLimits.replyBytesMax || workspace.allowance.admits(total) else {
+            throw ServiceError.repliesTooMuch
+        }
         try workspace.spend(byteCount + 16)
     }
 

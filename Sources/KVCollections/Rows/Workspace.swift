@@ -75,7 +75,10 @@ final class Workspace {
     func set(_ key: PageKey, to page: [UInt8]?) throws {
         changes.pages.set(key, to: page)
         changedBytesPeak = max(changedBytesPeak, changes.pages.byteCount)
-        guard changes.pages.byteCount <= Limits.stagedCollectionBytesMax / 4 * 3 || allowance.admits(rowBytes: changes.pages.byteCount) else {
+        guard
+            changes.pages.byteCount <= Limits.stagedCollectionBytesMax / 4 * 3
+                || allowance.admits(rowBytes: changes.pages.byteCount)
+        else {
             throw ServiceError.changesTooMuch
         }
     }
@@ -100,7 +103,9 @@ final class Workspace {
     /// Counts an element, or a buffer, that stays in memory until the command ends.
     func hold(_ bytes: Int) throws {
         heldBytes += bytes + 64
-        guard heldBytes <= CollectionFormat.heldBytesMax || allowance.admits(rowBytes: heldBytes) else { throw ServiceError.holdsTooMuch }
+        guard heldBytes <= CollectionFormat.heldBytesMax || allowance.admits(rowBytes: heldBytes) else {
+            throw ServiceError.holdsTooMuch
+        }
         try spend(bytes + 64)
     }
 }

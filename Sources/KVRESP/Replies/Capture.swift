@@ -143,7 +143,8 @@ private struct PartWriter {
         } else if part.shape == .sum || part.shape == .values || part.shape == .allOK {
             let aggregate =
                 aggregate ?? Aggregate(parts: part.requests, keepsValues: part.shape == .values)
-            aggregate.take(part: taken, reply, bytesMax: SessionLimits.transactionReplyBytesMax)
+            // The transaction or the script has bounded these replies already.
+            aggregate.take(part: taken, reply, bytesMax: .max)
             taken += 1
             self.aggregate = aggregate
             guard aggregate.remaining == 0 else { return }

@@ -34,6 +34,7 @@ final class ScriptCall: @unchecked Sendable {
     private let keys: [[UInt8]]
     private let slot: Slot?
     private var tries = 0
+    private var longAnswer: [UInt8] = []
     private var isInGate = false
     private var hasHadThread = false
     /// The commands of the latest run at this node; runs that are repeated must not count.
@@ -198,7 +199,13 @@ final class ScriptCall: @unchecked Sendable {
             user: connection.service.principal
         )
         // SENDABLE: only the thread touches the host, until it hands the host back to the event loop.
-        nonisolated(unsafe) let host = ScriptHost(order, translator, view, shared.settings.scripts.cancellable, watched: script)
+        nonisolated(unsafe) let host = ScriptHost(
+            order,
+            translator,
+            view,
+            shared.settings.scripts.cancellable,
+            watched: script
+        )
         let isStarted = busy.runOnThread(script) { [self, engine, seed, view] in
             let outcome = host.run(engine, seed: seed)
             eventLoop.execute { [self] in
@@ -253,8 +260,27 @@ final class ScriptCall: @unchecked Sendable {
         }
         if watch == nil { _ = beginWatch() }
         submit(batch, isRouted: !keys.isEmpty || !key.isEmpty) { [self] replies in
+            guard replies[0].integer == 0 else {
+                longAnswer.reserveCapacity(min(Int(clamping: replies[0].version), Limits.atomicBytesMax))
+                return readOn(replies[0].integer, Slot(key: key))
+            }
             let answer = replies[0].value ?? []
             if answer.isEmpty, !hasSource { sendToLeader(of: key, withSource: true) } else { end(answer) }
+        }
+    }
+
+    /// Fetches the next part of an answer that was too long for one message.
+    private func readOn(_ number: Int64, _ slot: Slot) {
+        guard number != 0 else { return end(exchange(&longAnswer, with: [])) }
+        var batch = RequestBatch()
+        batch.readOn(number, slot, tag: 0, consistency: .linearizable)
+        connection.gather(batch, from: connection.service) { [self] result in
+            switch result {
+            case .success(let replies):
+                longAnswer += replies[0].value ?? []
+                readOn(replies[0].integer, slot)
+            case .failure(let error): fail("ERR the script took effect, but its reply was lost: \(error.message)")
+            }
         }
     }
 }

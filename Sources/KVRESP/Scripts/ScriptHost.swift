@@ -75,7 +75,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         case .failed(let error, let line):
             tally.passOnError(error.utf8)
             return .failure(error + place(line))
-        case .exceeded(.reply, _): return .failure(longReplyLine)
+        case .exceeded(.reply, _): return endAtLongReply ?? .failure(longReplyLine)
         case .exceeded(let resource, let line):
             isOutOfTime = resource == .time
             return exhausted(resource, resource.limit(in: limits), line)
@@ -87,22 +87,21 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     }
 
     private var longReplyLine: String {
-        "ERR a reply in the script exceeds the limit of \(limits.replyBytesMax) bytes; return less at a time"
+        "ERR a reply in the script exceeds the limit of \(limits.replyBytesMax) bytes;"
+            + " raise limits.atomic_bytes, or read or return less at a time"
+    }
+
+    /// The end of a run that the leader would allow longer replies; nil for any other run.
+    private var endAtLongReply: ScriptOutcome? {
+        limits.replyBytesMax < settings.replyBytesMax ? .exhausted(longReplyLine) : nil
     }
 
     private func exhausted(_ resource: ScriptResource, _ limit: String, _ line: Int) -> ScriptOutcome {
         let remedy = settings.name(for: resource, in: limits).map { "raise \($0)" } ?? "name its keys in KEYS"
         return .exhausted(
-            "ERR the script exceeded the limit of \(limit), so nothing was done; \(remedy), or divide its work." + place(line)
+            "ERR the script exceeded the limit of \(limit), so nothing was done; \(remedy), or divide its work."
+                + place(line)
         )
-    }
-
-    /// Ends a run that the leader would allow a longer reply, and otherwise fails the command.
-    private func refuseLongReply() -> RESPError {
-        let line = "ERR a reply in the script exceeds the limit of \(limits.commandReplyBytesMax) bytes;"
- + " raise limits.atomic_bytes, or read less at a time"
-        if limits.commandReplyBytesMax < settings.commandReplyBytesMax { earlyEnd = .exhausted(line) }
-        return .line(line)
     }
 
     /// The end of an error's line, as Redis words it.
@@ -202,7 +201,14 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         connection.showToMonitors(fromScript: index, arguments)
         if listsKeys {
             let positions = connection.shared.service.ownScanPositions
-            return try listing.answer(arguments, from: &keys, in: connection.database, positions, bytesMax: limits.bytesMax, to: &output)
+            return try listing.answer(
+                arguments,
+                from: &keys,
+                in: connection.database,
+                positions,
+                bytesMax: limits.bytesMax,
+                to: &output
+            )
         }
         if let ordered = try keys.orderedSort(index, arguments, in: connection.database) {
             return try ordered.withArguments { try serve(translate(index, $0, isRESP3: isRESP3), isRESP3: isRESP3) }
@@ -218,7 +224,10 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
                 let range = Int(item.offset)..<(Int(item.offset) + Int(item.length))
                 try keys.serve(UnsafeRawBufferPointer(rebasing: bytes[range]), tag: UInt64(tag), &replies)
                 // A command can ask for the same long value many times.
-                guard replies.count <= limits.commandReplyBytesMax else { throw refuseLongReply() }
+                guard replies.count <= limits.replyBytesMax else {
+                    earlyEnd = endAtLongReply
+                    throw RESPError.line(longReplyLine)
+                }
             }
         }
         actions += capture.actions

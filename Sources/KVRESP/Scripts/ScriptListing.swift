@@ -25,7 +25,9 @@ struct ScriptListing {
             let pattern = try GlobPattern(argument: Array(arguments[1]))
             let all = try keys.page(in: database, matching: pattern, bytesMax: bytesMax)
             guard all.rest == nil else {
-                throw RESPError.line("ERR the keys take over \(bytesMax) bytes; use SCAN, or raise limits.script_memory")
+                throw RESPError.line(
+                    "ERR the keys take over \(bytesMax) bytes; use SCAN, or raise limits.script_memory"
+                )
             }
             return all.write(to: &output)
         }
@@ -34,8 +36,14 @@ struct ScriptListing {
         let options = try ScanOptions(arguments)
         // An unknown cursor starts over, since SCAN may repeat keys. An error would stop a script that stores its cursor for good.
         let start = positions.find(cursor).map { ScanPosition($0).key } ?? []
-        let page = try keys.page(in: database, matching: options.pattern, options.types, from: start, count: options.count,
-bytesMax: bytesMax)
+        let page = try keys.page(
+            in: database,
+            matching: options.pattern,
+            options.types,
+            from: start,
+            count: options.count,
+            bytesMax: bytesMax
+        )
         output.writeArrayHead(2)
         output.writeBulk(String(advance(cursor, to: page.rest, positions)))
         page.write(to: &output)
@@ -78,7 +86,8 @@ extension ScriptKeys {
     ) throws -> NamePage {
         var (page, last, seen) = (NamePage(), start, 0)
         let unread = KeyRange(start: database.stored(start), end: nil)
-        for range in database.ranges(ofNames: pattern?.prefix ?? []).compactMap(unread.intersection) where page.rest == nil {
+        for range in database.ranges(ofNames: pattern?.prefix ?? []).compactMap(unread.intersection)
+        where page.rest == nil {
             try visitKeys(in: range) { key, type in
                 guard seen < count, page.names.readableBytes < bytesMax else {
                     page.rest = last + [0]

@@ -5,8 +5,8 @@ package struct ScriptSettings: Sendable {
     package var stepsMax = ScriptLimits.full.stepsMax
     package var millisecondsMax = ScriptLimits.full.millisecondsMax
     package var memoryBytesMax = ScriptLimits.full.bytesMax
-    /// The longest reply that a command may give to a script at the leader.
-    package var commandReplyBytesMax = ScriptLimits.full.replyBytesMax
+    /// The longest reply of a script at the leader, and of each of its commands.
+    package var replyBytesMax = ScriptLimits.full.replyBytesMax
     package var loadedBytesMax = 32 << 20
     /// How long a listener uses its scripts without looking for a SCRIPT FLUSH, which therefore waits this long.
     package var leaseMilliseconds: Int64 = 100
@@ -15,7 +15,7 @@ package struct ScriptSettings: Sendable {
     var full: ScriptLimits {
         var limits = ScriptLimits.full
         (limits.stepsMax, limits.millisecondsMax, limits.bytesMax) = (stepsMax, millisecondsMax, memoryBytesMax)
-        limits.commandReplyBytesMax = commandReplyBytesMax
+        limits.replyBytesMax = replyBytesMax
         return limits
     }
 

@@ -461,7 +461,10 @@ extension ShardStateMachine {
     /// Stages a record's row, or its removal; false where the entry is full.
     func write(_ key: [UInt8], _ row: [UInt8]?) -> Bool {
         let size = key.count + (row?.count ?? 0) + 24
-        guard stagedBytes == 0 || stagedBytes + size <= Limits.batchBytesMax || allowance.admits(rowBytes: stagedBytes + size) else { return false }
+        guard
+            stagedBytes == 0 || stagedBytes + size <= Limits.batchBytesMax
+                || allowance.admits(rowBytes: stagedBytes + size)
+        else { return false }
         stagedBytes += size
         if let row { batch.put(key, row) } else { batch.delete(key) }
         records.updateValue(row, forKey: key)

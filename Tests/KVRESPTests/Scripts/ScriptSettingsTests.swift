@@ -10,7 +10,7 @@ import Testing
 
     @Test(arguments: [(16, "raise limits.atomic_bytes"), (32, ":17\r\n")])
     func `the reply of a command may be as long as the setting says`(mebibytes: Int, answer: String) throws {
-        let harness = try RESPHarness { $0.scripts.commandReplyBytesMax = mebibytes << 20 }
+        let harness = try RESPHarness { $0.scripts.replyBytesMax = mebibytes << 20 }
         _ = try harness.call("SET", "k", String(repeating: "v", count: 1 << 20))
         let keys = Array(repeating: "k", count: 17)
         #expect(try eval(harness, "return #redis.call('MGET', unpack(KEYS))", keys).contains(answer))

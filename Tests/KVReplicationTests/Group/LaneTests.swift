@@ -39,7 +39,13 @@ private final class LaneBench {
         let locate: ShardLocator = { [owner] slot in
             Self.shard(slot) == ShardID(0) ? (ShardID(0), GroupID(1), Epoch(1)) : (ShardID(1), owner.group, owner.epoch)
         }
-        return GroupTrial(GroupID(1), seeds, locate, EntryStamp(index: bench.index + 1, term: 3, time: bench.time), limits: limits)
+        return GroupTrial(
+            GroupID(1),
+            seeds,
+            locate,
+            EntryStamp(index: bench.index + 1, term: 3, time: bench.time),
+            limits: limits
+        )
     }
 
     /// Runs one request in the lane; returns its answer and the payload of its writes, which is not applied yet.
@@ -307,15 +313,17 @@ private final class LaneBench {
     }
 
     @Test func `short commands may rewrite more than one entry allows, up to the setting`() throws {
+        try lane.run { $0.put("{b}key", String(repeating: "x", count: 1 << 20)) }
+        lane.limits.bytesMax = 4 << 20
         func grow(_ batch: inout RequestBatch) {
-            for key in 0..<5 { batch.collection(.setbit, words("{a}\(key) 120000000 1"), tag: 0) }
+            for round: UInt64 in 1...17 { batch.expire("{b}key", .at(milliseconds: 9_000 + round)) }
             batch.joinAcrossSlots(from: 0, tag: 0)
         }
         let refusal = #expect(throws: ServiceError.self) { try lane.run(grow) }
         #expect(refusal?.message.contains("limits.atomic_bytes") == true)
         lane.limits.bytesMax = 64 << 20
         try lane.bench.apply(try lane.storeParts(grow).payload)
-        #expect(try lane.call(.getbit, "{a}4 120000000") == .integer(1))
+        #expect(try lane.bench.get("{b}key")?.expiresAt == 9_017)
     }
 
     @Test(arguments: [CollectionCommand.hset, .zadd, .sadd, .rpush])
@@ -330,6 +338,17 @@ private final class LaneBench {
         let (trial, key) = (lane.makeTrial(), Array("{b}key".utf8)[...])
         let pages = try CollectionEngine.verify(try #require(try trial.row(of: key)), of: key, on: trial)
         #expect(pages.count == lane.stores[0].rows.count - 1 && pages.count == lane.stores[1].rows.count)
+    }
+
+    @Test func `a long answer comes in parts, and pushes out older ones`() throws {
+        var answers = LongAnswers()
+        let old = answers.keep([1], random: 400, bytesMax: 1 << 20, now: 0).integer
+        let new = answers.keep(Array(repeating: 0, count: 1 << 20) + [7], random: 800, bytesMax: 1 << 20, now: 0)
+            .integer
+        let first = answers.take(new)
+        let (last, repeated, dropped) = (answers.take(first?.integer ?? 0), answers.take(new), answers.take(old))
+        #expect(first?.value?.count == 1 << 20 && last?.value == [7] && last?.integer == 0)
+        #expect(repeated == nil && dropped == nil)
     }
 
     @Test func `an entry pauses elections once, and for a bounded time`() {

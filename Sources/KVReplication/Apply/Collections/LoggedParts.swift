@@ -54,7 +54,9 @@ extension LoggedParts {
         payload.withUnsafeBytes { payload in
             var (reader, sum) = (EntryReader(payload), UInt64?.none)
             while let command = try? reader.next() {
-                if let parts = LoggedParts(request: command.request(in: payload)) { sum = (sum ?? 0) &+ parts.stagedBytes }
+                if let parts = LoggedParts(request: command.request(in: payload)) {
+                    sum = (sum ?? 0) &+ parts.stagedBytes
+                }
             }
             return sum
         }
@@ -74,7 +76,9 @@ extension ShardStateMachine {
     /// Replaces a `run parts` among `commands` with the stored commands, and returns the payload that holds them all.
     func expandingParts(of payload: [UInt8], at index: LogIndex) throws(ApplyError) -> [UInt8] {
         for (position, command) in commands.enumerated() where index > mark.appliedIndex && isServed(command) {
-            guard let parts = payload.withUnsafeBytes({ LoggedParts(request: command.request(in: $0)) }) else { continue }
+            guard let parts = payload.withUnsafeBytes({ LoggedParts(request: command.request(in: $0)) }) else {
+                continue
+            }
             var (expanded, stored) = (payload, [EntryCommand]())
             do {
                 for number in 0..<parts.count {

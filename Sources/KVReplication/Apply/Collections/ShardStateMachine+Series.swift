@@ -33,7 +33,8 @@ extension ShardStateMachine {
         guard let row = known[BorrowedKey(key)],
             case let series?? = try unlessInterrupted({
                 try CommandSeries(requests, type: row.kind.type, in: slot, on: SeriesRows(self), commandContext)
-            }), collections.byteCount + series.changedBytesMax <= Limits.stagedCollectionBytesMax || allowance.isUnlimited
+            }),
+            collections.byteCount + series.changedBytesMax <= Limits.stagedCollectionBytesMax || allowance.isUnlimited
         else { return false }
         collections.workBytes += series.workBytes
         let lastChange = series.steps.lastIndex { $0.isChange }

@@ -102,7 +102,12 @@ extension GroupReplica {
             }
             if case .blocked(let load) = outcome {
                 if shards != nil, let bytes = LoggedParts.stagedBytes(ofEntry: entry.payload) {
-                    host.electionGrace.grant(bytes: bytes, for: entry.index, of: id, now: host.clock.monotonicNanoseconds)
+                    host.electionGrace.grant(
+                        bytes: bytes,
+                        for: entry.index,
+                        of: id,
+                        now: host.clock.monotonicNanoseconds
+                    )
                 }
                 block(load)
                 return false

@@ -205,7 +205,11 @@ final class GroupTrial<Store: RowStore> {
             spend(twin.trialWork - before)
             heldBytes += twin.trialHeldBytes - held
             if heldBytes > limits.heldBytesMax { fail(limits.tooLarge) }
-            if let savepoint { twin.goBack(to: savepoint) } else if isChanged { note(bytes, in: request.slot, for: twin) }
+            if let savepoint {
+                twin.goBack(to: savepoint)
+            } else if isChanged {
+                note(bytes, in: request.slot, for: twin)
+            }
             return isChanged
         } catch {
             body(.failed(failing(with: error)))

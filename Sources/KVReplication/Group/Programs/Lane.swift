@@ -23,6 +23,7 @@ struct Lane {
     var lastCount: Int?
     /// The running round while its parts are being logged; it is given up if no part follows by the deadline.
     var logging: (round: LaneRound<Tablet>, deadline: UInt64)?
+    var longAnswers = LongAnswers()
 
     var hasWaiting: Bool { !waiting.isEmpty }
     var holdsWrites: Bool { isRunning || hasWaiting }
@@ -79,6 +80,7 @@ struct Lane {
 
     /// Refuses the programs whose time is up; they have not run.
     mutating func expire(at now: UInt64) {
+        longAnswers.expire(at: now)
         if let logging, logging.deadline <= now { stopLogging() }
         guard let first = waiting.first, first.origin.deadline <= now else { return }
         for program in takeWaiting() {

@@ -21,8 +21,10 @@ final class LaneJob<Store: RowStore>: ProgramKeys {
         trial.attempt {
             if let request = try? Request(bytes, from: .logged) { answer = owned { perform(request, bytes, $0) } }
             guard let reply = try? answer.get() else { return false }
-            // Only a program can use a reply that no message could carry, and it bounds its own answer.
-            if bytes.first != Operation.program.rawValue, reply.value?.count ?? 0 > Limits.batchBytesMax { trial.fail(Self.replyTooLong) }
+            // Only a program's answer can be fetched in parts.
+            if bytes.first != Operation.program.rawValue, reply.value?.count ?? 0 > Limits.batchBytesMax {
+                trial.fail(Self.replyTooLong)
+            }
             return true
         }
         return trial.failure.map { .failure($0) } ?? answer
@@ -45,7 +47,10 @@ final class LaneJob<Store: RowStore>: ProgramKeys {
     }
 
     private static var replyTooLong: ServiceError {
-        ServiceError(.tooLarge, "the command would have a reply of over 16 MiB, so nothing was done: work on fewer elements at a time")
+        ServiceError(
+            .tooLarge,
+            "the command would have a reply of over 16 MiB, so nothing was done: work on fewer elements at a time"
+        )
     }
 
     private static var undecodable: ServiceError {

@@ -17,12 +17,20 @@ struct PartedWrite {
     /// The index that the next entry must get; any other entry in between could change the state that the round saw.
     private(set) var nextIndex: LogIndex
 
-    init(_ stamp: EntryStamp, partBytes: Int) { (term, nextIndex, self.partBytes) = (stamp.term, stamp.index, partBytes) }
+    init(_ stamp: EntryStamp, partBytes: Int) {
+        (term, nextIndex, self.partBytes) = (stamp.term, stamp.index, partBytes)
+    }
 
     var hasParts: Bool { !payloads.isEmpty }
 
     /// Adds all requests for one shard, which has this slot.
-    mutating func add(_ requests: [UnsafeRawBufferPointer], in slot: Slot, of shard: ShardID, _ mark: TabletMark, stagedBytes: Int) {
+    mutating func add(
+        _ requests: [UnsafeRawBufferPointer],
+        in slot: Slot,
+        of shard: ShardID,
+        _ mark: TabletMark,
+        stagedBytes: Int
+    ) {
         var stream: [UInt8] = []
         stream.reserveCapacity(requests.reduce(0) { $0 + $1.count + varintSize(UInt64($1.count)) })
         for request in requests { stream.append(lengthPrefixed: request) }
@@ -37,7 +45,9 @@ struct PartedWrite {
         )
         var entry = EntryBuilder()
         func write(_ page: [UInt8], as key: PageKey) {
-            _ = LoggedRows.request(writing: page, as: key).withUnsafeBytes { entry.append($0, shard: shard, epoch: mark.epoch) }
+            _ = LoggedRows.request(writing: page, as: key).withUnsafeBytes {
+                entry.append($0, shard: shard, epoch: mark.epoch)
+            }
         }
         write(Database.system.stored("parts".utf8), as: parts.head)
         for number in 0..<parts.count {
@@ -59,7 +69,11 @@ struct PartedWrite {
     func finish(_ entry: inout EntryBuilder) {
         for (shard, epoch, parts) in shards {
             _ = parts.request.withUnsafeBytes { entry.append($0, shard: shard, epoch: epoch) }
-            entry.append(Collector.Orphan(head: parts.head, pages: (0..<parts.count).map(parts.page)), shard: shard, epoch: epoch)
+            entry.append(
+                Collector.Orphan(head: parts.head, pages: (0..<parts.count).map(parts.page)),
+                shard: shard,
+                epoch: epoch
+            )
         }
     }
 }

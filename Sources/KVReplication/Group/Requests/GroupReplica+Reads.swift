@@ -130,6 +130,9 @@ extension GroupReplica {
         if case .readOn(let number) = try? Request(request.bytes).body, number < 0 {
             return continueView(at: number, for: HeldRequest(request, origin))
         }
+        if case .readOn(let number) = try? Request(request.bytes).body, let part = lane.longAnswers.take(number) {
+            return part.lend(origin.complete)
+        }
         guard case .readOn(let number) = try? Request(request.bytes).body, let rest = longReplies.take(number) else {
             return origin.fail(LongReplies.lost)
         }
