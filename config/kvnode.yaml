@@ -340,6 +340,29 @@ limits:
   # The maximum size of a value.
   # Takes a size from 1B to 16MiB. Environment: KVNODE_LIMITS_VALUE_BYTES.
   value_bytes: 4MiB
+  # The most data that a script or a request over several slots may write, and the longest reply of a script or
+  # its commands. Such a request needs several times as much memory.
+  # Takes a size from 1MiB to 512MiB. Environment: KVNODE_LIMITS_ATOMIC_BYTES.
+  # Default: A sixteenth of memory.limit, and at most 128MiB.
+  # atomic_bytes: 256MiB
+  # The most data that a script or a request over several slots may read. A row counts each time it is read.
+  # Takes a size from 1MiB to 1TiB. Environment: KVNODE_LIMITS_ATOMIC_READ_BYTES.
+  # Default: 32 times limits.atomic_bytes.
+  # atomic_read_bytes: 8GiB
+  # The most memory that Lua may use for one script, including garbage.
+  # Takes a size from 1MiB to 2GiB. Environment: KVNODE_LIMITS_SCRIPT_MEMORY.
+  # Default: Four times limits.atomic_bytes, and at least 128MiB.
+  # script_memory: 256MiB
+  # The most steps of one script. A Lua instruction is one step, and a command at least 250.
+  # Takes a number from 1000 to 1000000000000. Environment: KVNODE_LIMITS_SCRIPT_STEPS.
+  script_steps: 100000000
+  # The most processor time of one script. Its group's writes wait meanwhile, so keep request.timeout higher.
+  # Takes a duration from 10ms to 10m. Environment: KVNODE_LIMITS_SCRIPT_TIME.
+  script_time: 4s
+  # The total size of the scripts that SCRIPT LOAD keeps until SCRIPT FLUSH. Each counts 256 bytes more than its
+  # text.
+  # Takes a size from 1KiB to 256MiB. Environment: KVNODE_LIMITS_LOADED_SCRIPT_BYTES.
+  loaded_script_bytes: 32MiB
   # The maximum number of connections per listener. Further ones are refused, or wait (HTTP).
   # Takes a number from 1 to 1000000. Environment: KVNODE_LIMITS_CONNECTIONS.
   connections: 10000

@@ -66,7 +66,10 @@ package enum ConfigurationWriter {
         case .address:
             "kv1.example.net:" + (examplePorts.first { setting.path.hasPrefix($0.prefix) }?.port ?? "7400")
         case .members: "1=127.0.0.1:7400"
-        case .bytes: ["memory.limit": "4GiB", "storage.memory_budget": "768MiB"][setting.path] ?? "256MiB"
+        case .bytes:
+            ["memory.limit": "4GiB", "storage.memory_budget": "768MiB", "limits.atomic_read_bytes": "8GiB"][
+                setting.path
+            ] ?? "256MiB"
         case .flag, .count, .duration, .text, .choice: exampleTexts[setting.path] ?? ""
         }
     }

@@ -69,7 +69,7 @@ package struct RaftCore: Sendable {
     package var now: UInt64 = 0
     /// With leases on: for so many more ticks this replica votes for nobody, since it may have promised a leader not to.
     var promiseTicks = 0
-    /// While set, silence neither deposes a leader nor makes its followers campaign. Safety does not depend on those timers.
+    /// While set, silence neither deposes a leader nor makes its followers campaign; safety needs neither.
     package var toleratesSilence = false
     var forwardedReads: ForwardedReads
 
