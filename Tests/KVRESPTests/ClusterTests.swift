@@ -176,3 +176,10 @@ import Testing
         #expect(counting.last?.count.total == 10)
     }
 }
+
+@Test(arguments: [("2", "*0\r\n"), ("3", "%0\r\n")])
+func `a node in CLUSTER SLOTS ends with a map`(version: String, end: String) throws {
+    let harness = try RESPHarness { $0.isRedirecting = true }
+    _ = try harness.call("HELLO", version)
+    #expect(try harness.call("CLUSTER", "SLOTS").hasSuffix(end))
+}

@@ -77,7 +77,7 @@ extension RESPConnection {
             let slot = Slot(key: arguments[2])
             reply { output, _ in output.writeNumber(Int64(slot.rawValue)) }
         } else if arguments.matches(1, "SLOTS") {
-            answer { output, map, _ in output.writeSlots(map) }
+            answer { output, map, isRESP3 in output.writeSlots(map, isRESP3: isRESP3) }
         } else if arguments.matches(1, "SHARDS") {
             answer { output, map, isRESP3 in output.writeShards(map, isRESP3: isRESP3) }
         } else if arguments.matches(1, "NODES") {
@@ -128,7 +128,7 @@ extension RESPConnection {
 
 extension ByteBuffer {
     /// CLUSTER SLOTS: for each range of slots, the master and then its replicas.
-    fileprivate mutating func writeSlots(_ map: ClusterMap) {
+    fileprivate mutating func writeSlots(_ map: ClusterMap, isRESP3: Bool) {
         let rows = map.masters.flatMap { master in master.ranges.map { ($0, master) } }
             .sorted { $0.0.lowerBound < $1.0.lowerBound }
         writeArrayHead(rows.count)
@@ -142,7 +142,7 @@ extension ByteBuffer {
                 writeBulk(node.address.host)
                 writeNumber(Int64(node.address.port))
                 writeBulk(map.id(of: node.id))
-                writeArrayHead(0)
+                writeMapHead(0, isRESP3: isRESP3)
             }
         }
     }
