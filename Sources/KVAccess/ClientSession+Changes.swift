@@ -14,15 +14,20 @@ extension ClientSession {
             completion(.failure(ChangeFailure(error)))
             return ChangeWait()
         }
-        return service.changes(narrowed) { [self, asked = narrowed.filter] result in
-            guard case .success(var page) = result else { return completion(result) }
-            do throws(ServiceError) {
-                let allowed = try readablePart(of: query.filter)
-                if allowed != asked { page.events.removeAll { !allowed.matches($0) } }
-                completion(.success(page))
-            } catch {
-                completion(.failure(ChangeFailure(error)))
+        return supervise { ended in
+            service.changes(narrowed) { [self, asked = narrowed.filter] result in
+                ended()
+                guard case .success(var page) = result else { return completion(result) }
+                do throws(ServiceError) {
+                    let allowed = try readablePart(of: query.filter)
+                    if allowed != asked { page.events.removeAll { !allowed.matches($0) } }
+                    completion(.success(page))
+                } catch {
+                    completion(.failure(ChangeFailure(error)))
+                }
             }
+        } check: { [self] wait in
+            if (try? readablePart(of: query.filter)) == nil { wait.end() }
         }
     }
 

@@ -17,7 +17,7 @@ package final class ClientSession: KeyValueService {
     }
 
     let service: any KeyValueService
-    private let control: AccessControl?
+    let control: AccessControl?
     private let state = Mutex(State())
 
     /// A session of a client who has not proved anything yet; without `control` nobody is asked.
@@ -294,18 +294,4 @@ package final class ClientSession: KeyValueService {
     package var requestLimits: RequestLimits { service.requestLimits }
     package var featureLevel: UInt8 { service.featureLevel }
     package var shardLayout: ShardLayout { service.shardLayout }
-
-    package func block(
-        _ request: BlockingRequest,
-        completion: @escaping @Sendable (Result<OwnedReply?, ServiceError>) -> Void
-    ) {
-        // A probe tells no more than the command itself.
-        let isAllowed = request.sources.allSatisfy { source in
-            source.take.withUnsafeBytes { (try? Request($0, from: .logged)).map(mayDo) ?? false }
-        }
-        guard isAllowed else { return completion(.failure(isLocked ? Self.lockedError : Self.deniedError)) }
-        service.block(request, completion: completion)
-    }
-
-    package func withdraw(_ client: UInt64) { service.withdraw(client) }
 }

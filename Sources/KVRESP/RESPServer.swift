@@ -30,6 +30,7 @@ package final class RESPServer: Sendable {
         logger: Logger
     ) {
         shared = RESPShared(service, authenticator, settings, metrics, logger)
+        shared.superviseListeners()
         unexpectedTLS = UnexpectedTLS.Notice(logger, "resp.tls")
     }
 

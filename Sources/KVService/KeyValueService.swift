@@ -70,6 +70,11 @@ package protocol KeyValueService: ChangeService {
 
     /// Ends the wait of a client; if an element is already on its way, the client still gets it.
     func withdraw(_ client: UInt64)
+
+    /// Ends the wait of the command with this claim immediately; elements that were popped for it go back to their key.
+    ///
+    /// The client needs a new `ClaimStamp.client` afterwards, because a shard remembers only one claim for each client.
+    func dismiss(_ claim: ClaimStamp, because error: ServiceError)
 }
 
 extension KeyValueService {
@@ -77,6 +82,7 @@ extension KeyValueService {
     package var ownScanPositions: ScanPositions? { nil }
     package var featureLevel: UInt8 { FeatureLevel.applications }
     package var shardLayout: ShardLayout { ShardLayout() }
+    package func dismiss(_ claim: ClaimStamp, because error: ServiceError) { withdraw(claim.client) }
 
     /// Whether all members are known to understand collections; until then, no key holds one.
     package var hasCollections: Bool { featureLevel >= FeatureLevel.collections }

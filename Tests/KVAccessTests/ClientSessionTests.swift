@@ -8,6 +8,8 @@ import Testing
 final class RecordingService: KeyValueService {
     let tags = Mutex<[UInt64]>([])
     let rows = Mutex<[[UInt8]]>([])
+    let waiter = Mutex<(@Sendable (Result<OwnedReply?, ServiceError>) -> Void)?>(nil)
+    let dismissals = Mutex<[ServiceError.Code]>([])
 
     func submit(_ batch: borrowing RequestBatch, to sink: any ReplySink) {
         let items = batch.items
@@ -45,7 +47,12 @@ final class RecordingService: KeyValueService {
     }
 
     func block(_: BlockingRequest, completion: @escaping @Sendable (Result<OwnedReply?, ServiceError>) -> Void) {
-        completion(.success(nil))
+        waiter.withLock { $0 = completion }
+    }
+
+    func dismiss(_ claim: ClaimStamp, because error: ServiceError) {
+        dismissals.withLock { $0.append(error.code) }
+        waiter.withLock { $0.take() }?(.failure(error))
     }
 
     func withdraw(_ client: UInt64) {}
@@ -106,6 +113,23 @@ private final class CodeSink: ReplySink {
             ("expire and tell", .all, { $0.expire($1, .none, flags: .returnPrevious, tag: 0) }),
             ("increment", .all, { $0.increment($1, by: 1, tag: 0) }), ("append", .all, { $0.append($1, $1, tag: 0) }),
         ]
+
+    @Test(arguments: [true, false])
+    func `a blocked command is dismissed once its user may no longer run it`(isRemoved: Bool) throws {
+        var batch = RequestBatch()
+        for command in [CollectionCommand.llen, .lpop] { batch.collection(command, [[1]], tag: 0) }
+        let request = BlockingRequest(
+            claim: ClaimStamp(client: 1, sequence: 0),
+            sources: [.init(key: [1], batch)],
+            timeoutMilliseconds: nil
+        )
+        try session(AccessGrant(.all, prefix: [])).block(request) { _ in }
+        _ = try session(AccessGrant(.all, prefix: [1]))
+        #expect(service.dismissals.withLock { $0 }.isEmpty)
+        if isRemoved { control.update(AccessState()) } else { _ = try session(AccessGrant(.read, prefix: [1])) }
+        control.update(AccessState())
+        #expect(service.dismissals.withLock { $0 } == [isRemoved ? .unauthenticated : .permissionDenied])
+    }
 
     @Test(arguments: kinds.indices)
     func `a request needs its permissions for its key, plain or within a transaction`(index: Int) throws {

@@ -55,6 +55,15 @@ import Testing
         #expect(try await answer(writing: "b/1") { grant("a/") }?.get().events == [])
     }
 
+    @Test func `a wait ends as soon as its user may read nothing`() {
+        let code = Mutex<ServiceError.Code?>(nil)
+        session.changes(ChangeQuery(waitMilliseconds: 60_000)) { result in
+            if case .failure(let failure) = result { code.withLock { $0 = failure.error.code } }
+        }
+        grant()
+        #expect(code.withLock { $0 } == .permissionDenied)
+    }
+
     @Test func `a user who is removed during a wait hears nothing more`() async throws {
         let result = try await answer(writing: "a/1") { control.update(AccessState()) }
         #expect(#expect(throws: ChangeFailure.self) { try result?.get() }?.error.code == .unauthenticated)

@@ -83,6 +83,8 @@ extension Node {
 
     /// Sends waiting requests to the new leaders of these groups.
     func leadersChanged(of changed: [GroupID]) {
+        // A client whose write has just succeeded must not be refused as a subscriber.
+        if isCutOff { followContact(clock.monotonicNanoseconds) }
         noteLeadersForTracking(of: changed)
         if remote.isPlaced { sendForwarded() }
         for group in changed { proxies.leaderChanged(of: group, to: leader(of: group)) }

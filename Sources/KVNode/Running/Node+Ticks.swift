@@ -56,6 +56,7 @@ extension Node {
             tickRecoveries(now: now)
             followReadiness(now)
         }
+        if span.isDue(every: isCutOff ? 5 : 20) { followContact(now) }
         expireParked(at: now)
         for id in proxies.expired(at: now) { failProxied(id, because: "the leader did not answer in time") }
         releaseFollowing()

@@ -16,11 +16,13 @@ final class BlockedClient: @unchecked Sendable {
     private static let retryNanoseconds: UInt64 = 50_000_000
 
     private let node: Node
-    private let request: BlockingRequest
+    let request: BlockingRequest
+    /// Nil once the client has its answer.
     private var completion: Completion?
     private let since: UInt64
     /// In monotonic nanoseconds.
     private let deadline: UInt64
+    private let arrivedAt: UInt64
     /// The stamp of the latest order.
     private var claim: ClaimStamp
     /// The orders that are open, or whose places a leader may still keep.
@@ -39,6 +41,7 @@ final class BlockedClient: @unchecked Sendable {
             request, node, since, completion, request.claim
         )
         let now = node.clock.monotonicNanoseconds
+        arrivedAt = now
         deadline = request.timeoutMilliseconds.map { now + min($0, 1 << 42) * 1_000_000 } ?? .max
     }
 
@@ -57,6 +60,25 @@ final class BlockedClient: @unchecked Sendable {
     func withdraw() {
         isWithdrawn = true
         if atRisk.isEmpty { finish(.success(nil)) } else { recall() }
+    }
+
+    /// Answers immediately, and then puts back whatever the open order has taken.
+    func dismiss(because error: ServiceError) {
+        guard !atRisk.isEmpty else { return finish(.failure(error)) }
+        isWithdrawn = true
+        answer(.failure(error))
+        // The caller may be applying an entry, so the write that settles the claim comes later.
+        step += 1
+        recall()
+        node.home.execute { [self] in recover() }
+    }
+
+    /// Fails if a key is in one of these groups; like any request, a new command first waits a little for a leader.
+    func giveUp(ifWaitingFor lost: Set<GroupID>) {
+        guard completion != nil, now - arrivedAt >= node.settings.leaderWaitNanoseconds,
+            let group = request.sources.map({ node.group(of: $0.key) }).first(where: lost.contains)
+        else { return }
+        dismiss(because: outcome(after: node.isCutOff ? .cutOff : node.noLeaderError(of: group)))
     }
 
     /// Stops waiting for a node that another has replaced as the leader; it may be paused or cut off.
@@ -221,19 +243,39 @@ final class BlockedClient: @unchecked Sendable {
             return sweep()
         }
         guard !atRisk.isEmpty else { return finish(.failure(failure)) }
-        // Later, a shard may have forgotten the claim.
-        let isTooLate = now - began > ClaimStamp.keptMilliseconds / 2 * 1_000_000
-        guard failure.isPassing, !isTooLate, node.retirement == nil,
-            !isWithdrawn || now - began < node.settings.leaderWaitNanoseconds
-        else { return abandon(because: failure) }
+        guard failure.isPassing, !isTooLate(since: began), node.retirement == nil else {
+            return abandon(because: failure)
+        }
+        if isWithdrawn, now - began >= node.settings.leaderWaitNanoseconds { answer(.failure(outcome(after: failure))) }
         later { $0.settle(sources, since: began) }
     }
 
     /// Ends the wait without finding out how the open order ended.
-    func abandon(because error: ServiceError) {
+    func abandon(because error: ServiceError) { finish(.failure(outcome(after: error))) }
+
+    private func outcome(after error: ServiceError) -> ServiceError {
         let unknown = ServiceError(.unknownOutcome, "an element may have been taken for this command: \(error.message)")
-        finish(.failure(atRisk.isEmpty ? error : unknown))
+        return atRisk.isEmpty ? error : unknown
     }
+
+    private func putBack(_ batch: RequestBatch, since began: UInt64) {
+        let sink = GatheringSink(count: 1) { [self] results in
+            guard case .failure(let error) = results[0] else { return }
+            node.onHome { [self] in
+                if error.isPassing, !isTooLate(since: began), node.retirement == nil {
+                    return later { $0.putBack(batch, since: began) }
+                }
+                node.log.warning(
+                    "cannot put back an element that was popped for a blocked client; it may be lost",
+                    metadata: ["error": "\(error.message)"]
+                )
+            }
+        }
+        node.submit(batch, to: sink)
+    }
+
+    /// Whether a shard may soon forget a claim or a token of that moment.
+    private func isTooLate(since began: UInt64) -> Bool { now - began > ClaimStamp.keptMilliseconds / 2 * 1_000_000 }
 
     /// Tells the leaders that their orders are void.
     private func recall() {
@@ -252,9 +294,19 @@ final class BlockedClient: @unchecked Sendable {
     }
 
     private func finish(_ result: Result<OwnedReply?, ServiceError>) {
-        guard let completion = completion.take() else { return }
         step += 1
         recall()
+        (asked, atRisk) = ([:], [])
+        if completion == nil, case .success(let reply?) = result,
+            let batch = RequestBatch(puttingBack: reply, of: request)
+        {
+            putBack(batch, since: now)
+        }
+        answer(result)
+    }
+
+    private func answer(_ result: Result<OwnedReply?, ServiceError>) {
+        guard let completion = completion.take() else { return }
         node.waits.clients[claim.client] = nil
         completion(result)
     }
@@ -280,6 +332,16 @@ extension Node {
     }
 
     package func withdraw(_ client: UInt64) { onHome { [self] in waits.clients[client]?.withdraw() } }
+
+    package func dismiss(_ claim: ClaimStamp, because error: ServiceError) {
+        let job: @Sendable () -> Void = { [self] in
+            if let client = waits.clients[claim.client], client.request.claim == claim {
+                client.dismiss(because: error)
+            }
+        }
+        // The command may still be on its way from another thread.
+        if home.isCurrent, waits.clients[claim.client] != nil { job() } else { home.execute(job) }
+    }
 
     /// This node's blocked clients, in a repeatable order.
     var blockedClients: [BlockedClient] { waits.clients.sorted { $0.key < $1.key }.map(\.value) }

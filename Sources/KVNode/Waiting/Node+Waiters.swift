@@ -20,6 +20,7 @@ struct Waits {
     var gathered: [(ticket: WaitQueues.Ticket, probes: [[UInt8]])] = []
     var isCarryingOut = false
     var unsent = UnsentWaits()
+    var contact = LeaderContact()
 }
 
 extension Node {

@@ -90,7 +90,10 @@ extension RESPConnection {
     {
         leaveBlocking(sequence)
         switch result {
-        case .failure(let error): fail(sequence, error)
+        case .failure(let error):
+            // The node may still be settling the claim, which a later claim of the same name would overwrite.
+            blocking.claim = nil
+            failWait(sequence, error)
         case .success(let reply?): finish(sequence) { write(reply, &$0, $1) }
         case .success(nil):
             guard let line = blocking.errorLine else {
@@ -98,6 +101,13 @@ extension RESPConnection {
             }
             finish(sequence, .failed) { output, _ in output.writeError(line) }
         }
+    }
+
+    /// Answers a wait with an error; a node that is cut off also closes, or the client would try again here.
+    func failWait(_ sequence: UInt64, _ error: ServiceError) {
+        shared.reject(error)
+        fail(sequence, error)
+        if error.isRetryable || error.code == .unknownOutcome { closeIfCutOff() }
     }
 
     static let inputEndedLine = "UNBLOCKED the client has closed its side of the connection"

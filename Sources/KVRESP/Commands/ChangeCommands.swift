@@ -99,9 +99,8 @@ extension RESPConnection {
         leaveBlocking(sequence)
         switch result {
         case .failure(let failure):
-            shared.reject(failure.error)
-            guard let oldest = failure.oldest else { return fail(sequence, failure.error) }
-            fail(sequence, ServiceError(failure.error.code, "\(oldest.text) \(failure.error.message)"))
+            guard let oldest = failure.oldest else { return failWait(sequence, failure.error) }
+            failWait(sequence, ServiceError(failure.error.code, "\(oldest.text) \(failure.error.message)"))
         case .success(let page):
             if hasWaited, page.events.isEmpty, let line = blocking.errorLine {
                 finish(sequence, .failed) { output, _ in output.writeError(line) }

@@ -101,6 +101,7 @@ extension RESPConnection {
         switch result {
         case .success(let principal):
             service.begin(as: principal)
+            listening?.readablePrefixes = service.readablePrefixes
             strangerLimit?.cancel()
             strangerLimit = nil
             info.names.withLock { $0.user = principal.name }

@@ -57,9 +57,8 @@ extension RESPConnection {
             let began = activity.partSince ?? activity.commandAt
             return limits.command > 0 && now - min(now, began) >= limits.command ? "slow_command" : nil
         }
-        // A subscriber has no reason to send anything, until its user is removed.
-        if isSubscriber, !service.isLocked { return nil }
-        if hasLostListeningUser { return "idle" }
+        // A subscriber, or a client that reads from its own cache, has no reason to send anything.
+        if expectsPushes { return nil }
         let quiet = now - min(now, activity.commandAt)
         return limits.idle > 0 && quiet >= limits.idle ? "idle" : nil
     }

@@ -30,6 +30,8 @@ final class Listening {
     /// The subscriptions as they will be if the transaction that is being put together takes effect.
     var planned: Subscriptions?
     var tracker: Tracker?
+    /// The user's permissions at the last look, which show whether a change has taken any away.
+    var readablePrefixes: [[UInt8]] = []
     /// Whether further commands wait until the other nodes have caught up.
     var holdsCommands = false
     /// Pushes that wait for the replies in front of a blocked command.

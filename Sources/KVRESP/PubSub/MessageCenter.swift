@@ -10,6 +10,8 @@ final class MessageCenter: Sendable {
     let delivered: Counter
     let invalidations: Counter
     let slowSubscribers: Counter
+    let cutOffClients: Counter
+    let revokedClients: Counter
     /// The connections that have a subscription.
     let subscriberCount = Atomic(0)
     private let allStations = Mutex<[MessageStation]>([])
@@ -20,6 +22,8 @@ final class MessageCenter: Sendable {
         delivered = registry.counter(.messagesDeliveredTotal)
         invalidations = registry.counter(.invalidationsTotal)
         slowSubscribers = registry.counter(.rejectedTotal, "resp", "slow_subscriber")
+        cutOffClients = registry.counter(.rejectedTotal, "resp", "cut_off")
+        revokedClients = registry.counter(.rejectedTotal, "resp", "revoked")
         registry.collect { registry in
             let statistics = hub.statistics
             for (kind, label) in [

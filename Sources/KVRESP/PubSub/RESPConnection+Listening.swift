@@ -13,6 +13,7 @@ extension RESPConnection {
     func startListening() -> Listening {
         if let listening { return listening }
         let made = Listening()
+        made.readablePrefixes = service.readablePrefixes
         listening = made
         return made
     }
@@ -52,14 +53,8 @@ extension RESPConnection {
         }
     }
 
-    /// Whether the user may read a channel or a key; a connection whose user was removed is closed.
-    func mayHear(_ name: UnsafeRawBufferPointer) -> Bool {
-        if service.mayRead(name) { return true }
-        if hasLostListeningUser { abandonListener() }
-        return false
-    }
-
-    var hasLostListeningUser: Bool { (isSubscriber || listening?.tracker != nil) && service.isLocked }
+    /// Whether the user may read a channel or a key.
+    func mayHear(_ name: UnsafeRawBufferPointer) -> Bool { service.mayRead(name) }
 
     /// Closes a connection that would otherwise miss pushes without noticing.
     func abandonListener() {

@@ -55,6 +55,8 @@ extension RESPConnection {
     }
 
     private func subscribe(to asked: [Subscription]) throws(ServiceError) {
+        // Many libraries ignore an error while they subscribe again, but all notice a closed connection.
+        if closeIfCutOff() { throw .cutOff }
         let listening = startListening()
         let added = Array(Set(asked).filter { !listening.subscriptions.all.contains($0) })
         try station.subscribe(self, to: added)

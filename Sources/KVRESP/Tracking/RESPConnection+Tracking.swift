@@ -30,6 +30,7 @@ extension RESPConnection {
             stopTracking()
             return replyOK()
         }
+        if closeIfCutOff() { throw .line(ServiceError.cutOff.respLine) }
         guard !shared.messages.hub.hasOlderPeer else {
             throw .line("ERR a node runs an older version that does not report changes; finish the upgrade first")
         }

@@ -10,6 +10,8 @@ package final class AccessControl: Sendable {
         var tokens: [UInt64: String] = [:]
     }
 
+    /// Notified after each change, for clients that wait and therefore send no next request.
+    package let observers = Observers()
     private let state = Mutex(State())
     private let generationNumber = Atomic<UInt64>(1)
     private let isOn: Atomic<Bool>
@@ -31,6 +33,7 @@ package final class AccessControl: Sendable {
         state.withLock { $0 = State(access: access, tokens: byToken) }
         isOn.store(isDemanded || access.isEnabled, ordering: .releasing)
         generationNumber.wrappingAdd(1, ordering: .releasing)
+        observers.notify()
     }
 
     /// Whether clients must prove who they are.

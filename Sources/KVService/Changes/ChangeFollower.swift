@@ -147,7 +147,7 @@ package final class ChangeFollower: Sendable {
     private func retry(after failure: ChangeFailure, _ attempt: Attempt) {
         let now = timer.now()
         let since = attempt.failingSince ?? now
-        guard failure.error.isRetryable, !isStopped, now - since < attempt.patience else {
+        guard failure.error.isRetryable, !isStopped, !service.isCutOff, now - since < attempt.patience else {
             return attempt.completion(.failure(failure))
         }
         var attempt = attempt

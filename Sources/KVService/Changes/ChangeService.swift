@@ -17,6 +17,9 @@ package protocol ChangeService: AnyObject, Sendable {
     /// Whether the stream is on, as far as this node knows; it costs no more than reading a flag.
     var keepsChanges: Bool { get }
 
+    /// Whether the node has been without its cluster for longer than a failover takes, so that waiting here is futile.
+    var isCutOff: Bool { get }
+
     /// Reads the retention and the extent of the history; it succeeds while the stream is off, too.
     func changeStatus(completion: @escaping ChangeStatusCompletion)
 
@@ -43,6 +46,7 @@ extension ChangeService {
     }
 
     package var keepsChanges: Bool { false }
+    package var isCutOff: Bool { false }
 
     package func changeStatus(completion: @escaping ChangeStatusCompletion) { completion(.success(ChangeStatus())) }
 

@@ -20,6 +20,9 @@ package final class MessageHub: Sendable {
     private let router: Mutex<MessageRouter>
     private let wanted = Atomic<UInt16>(0)
     private let olderPeerExists = Atomic(false)
+    private let lacksContact = Atomic(false)
+    /// Notified when the node becomes cut off.
+    package let cutOffObservers = Observers()
 
     package init(limits: MessageLimits = MessageLimits(), keyspaceFlags: KeyspaceFlags = []) {
         self.limits = limits
@@ -75,6 +78,13 @@ package final class MessageHub: Sendable {
 
     package func noteOlderPeers(exist: Bool) {
         if olderPeerExists.exchange(exist, ordering: .acquiringAndReleasing) != exist { invalidateAll() }
+    }
+
+    /// Whether the node has lost contact with its cluster, so that subscribers would miss messages without noticing.
+    package var isCutOff: Bool { lacksContact.load(ordering: .acquiring) }
+
+    package func note(isCutOff: Bool) {
+        if !lacksContact.exchange(isCutOff, ordering: .acquiringAndReleasing), isCutOff { cutOffObservers.notify() }
     }
 
     // MARK: Subscribers

@@ -83,3 +83,11 @@ extension OwnedReply {
         return isEmpty
     }
 }
+
+extension ServiceError {
+    /// Tells a client that waits at a node which is cut off to go elsewhere.
+    package static let cutOff = ServiceError(
+        .noLeader,
+        "this node has lost contact with the cluster's leaders; connect to another node, or see 'kvctl status'"
+    )
+}

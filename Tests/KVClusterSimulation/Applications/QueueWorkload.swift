@@ -89,7 +89,7 @@ final class QueueWorkload: @unchecked Sendable {
 
     // MARK: Consumers
 
-    /// Like a connection, a consumer keeps its name until its node dies.
+    /// Like a connection, a consumer keeps its name until its node dies or an outcome is unknown.
     private func consume(after previous: ClaimStamp?) {
         caller.pause { [self] in
             var claim = previous ?? ClaimStamp(client: random.next(), sequence: 0)
@@ -150,7 +150,10 @@ final class QueueWorkload: @unchecked Sendable {
         case .failure(let error):
             // A stream has no group before its first push.
             caller.judge(error, mayBeInvalid: client.wait.queues[0].type == .stream)
-            if error.code == .unknownOutcome { excuse(client) }
+            if error.code == .unknownOutcome {
+                excuse(client)
+                return client.next(false)
+            }
         }
         client.next(true)
     }

@@ -70,9 +70,11 @@ struct GuardedHarness {
 
     func client(_ user: String) throws -> WordClient { try WordClient(harness, "AUTH \(user) \(user)\(user)") }
 
-    func removeApp() {
+    func removeApp() { change(.removeUser("app")) }
+
+    func change(_ command: AccessCommand) {
         var state = control.current
-        _ = state.apply(.removeUser("app"))
+        _ = state.apply(command)
         control.update(state)
     }
 }

@@ -1,0 +1,56 @@
+package import KVService
+
+// A request that waits is checked when it arrives, and again after every change of users.
+
+extension ClientSession {
+    package func block(
+        _ request: BlockingRequest,
+        completion: @escaping @Sendable (Result<OwnedReply?, ServiceError>) -> Void
+    ) {
+        if let refusal = refusal(of: request) { return completion(.failure(refusal)) }
+        supervise { ended in
+            service.block(request) { result in
+                ended()
+                completion(result)
+            }
+        } check: { [self] _ in
+            if let refusal = refusal(of: request) { service.dismiss(request.claim, because: refusal) }
+        }
+    }
+
+    package func withdraw(_ client: UInt64) { service.withdraw(client) }
+    package func dismiss(_ claim: ClaimStamp, because error: ServiceError) { service.dismiss(claim, because: error) }
+    package var isCutOff: Bool { service.isCutOff }
+
+    /// The prefixes of the keys and channels that the client may read.
+    package var readablePrefixes: [[UInt8]] {
+        switch standing {
+        case .free: [[]]
+        case .locked: []
+        case .limited(let principal): principal.readablePrefixes
+        }
+    }
+
+    /// Starts a wait, and calls `check` after each change of users until the wait has called `ended`.
+    func supervise<Wait: Sendable>(
+        _ start: (_ ended: @escaping @Sendable () -> Void) -> Wait,
+        check: @escaping @Sendable (Wait) -> Void
+    ) -> Wait {
+        guard let observers = control?.observers else { return start({}) }
+        let id = observers.add {}
+        let wait = start { observers.remove(id) }
+        observers.replace(id) { check(wait) }
+        // The users may have changed since the request was admitted.
+        check(wait)
+        return wait
+    }
+
+    private func refusal(of request: BlockingRequest) -> ServiceError? {
+        if case .free = standing { return nil }
+        // A probe tells no more than the command itself.
+        let isAllowed = request.sources.allSatisfy { source in
+            source.take.withUnsafeBytes { (try? Request($0, from: .logged)).map(mayDo) ?? false }
+        }
+        return isAllowed ? nil : isLocked ? Self.lockedError : Self.deniedError
+    }
+}

@@ -1,0 +1,27 @@
+import KVBase
+
+/// Tells an election, which waiting clients sit out, from a loss of contact, after which they must go elsewhere.
+struct LeaderContact {
+    /// The groups that have had no reachable leader for longer than an election takes.
+    private(set) var lostGroups: Set<GroupID> = []
+    /// Whether group 0 is lost, and most members are out of reach.
+    private(set) var isInMinority = false
+    /// Whether the node is in a minority, or has lost all groups with keys.
+    private(set) var isCutOff = false
+    private var leaderlessSince: [GroupID: UInt64] = [:]
+
+    /// Notes the groups without a reachable leader, among group 0 and the `dataGroupCount` groups with keys.
+    mutating func note(
+        leaderless: Set<GroupID>,
+        dataGroupCount: @autoclosure () -> Int,
+        reachesMajority: @autoclosure () -> Bool,
+        now: UInt64,
+        patienceNanoseconds: UInt64
+    ) {
+        guard !leaderless.isEmpty || !leaderlessSince.isEmpty else { return }
+        leaderlessSince = Dictionary(uniqueKeysWithValues: leaderless.map { ($0, leaderlessSince[$0] ?? now) })
+        lostGroups = Set(leaderlessSince.filter { now - $0.value >= patienceNanoseconds }.keys)
+        isInMinority = lostGroups.contains(.controller) && !reachesMajority()
+        isCutOff = isInMinority || lostGroups.subtracting([.controller]).count == dataGroupCount()
+    }
+}

@@ -1,0 +1,42 @@
+import KVBase
+import KVService
+
+extension RequestBatch {
+    /// The write that undoes a blocking pop whose client did not get the reply; it takes effect once, however often it is sent.
+    ///
+    /// Nil for moves and reads of streams, whose elements are still stored.
+    init?(puttingBack reply: OwnedReply, of request: BlockingRequest) {
+        guard let parts = (try? CollectionResult(reply))?.values, parts.count == 2, let name = parts[0].bytes,
+            let elements = parts[1].values, !elements.isEmpty,
+            let source = request.sources.first(where: { Database.name(of: $0.key).elementsEqual(name) }),
+            let command = source.take.withUnsafeBytes(Self.opposite)
+        else { return nil }
+        var words = [source.key]
+        if command == .zadd {
+            // A member that was added again keeps its newer score.
+            words.append(Array("NX".utf8))
+            for element in elements {
+                guard let member = element.values?.first?.bytes, let score = element.values?.last?.score else {
+                    return nil
+                }
+                words += [Array(ScoreText.write(score).utf8), member]
+            }
+        } else {
+            words += elements.reversed().compactMap(\.bytes)
+        }
+        var token = Array("put back".utf8)
+        request.claim.append(to: &token)
+        self.init()
+        collection(command, words, tag: 0)
+        doLastOnce(token: token, keepMilliseconds: ClaimStamp.keptMilliseconds)
+    }
+
+    private static func opposite(of take: UnsafeRawBufferPointer) -> CollectionCommand? {
+        guard case .collection(let pop)? = (try? Request(take, from: .logged))?.body else { return nil }
+        switch pop.command {
+        case .lmpop: return isWord(pop.arguments[2], "LEFT") ? .lpush : .rpush
+        case .zmpop: return .zadd
+        default: return nil
+        }
+    }
+}

@@ -1,0 +1,33 @@
+import KVBase
+import Testing
+
+@testable import KVNode
+
+@Suite struct LeaderContactTests {
+    /// The state of a node with two data groups, after one look at each moment.
+    private func contact(after looks: [[UInt32]], reachesMajority: Bool = true) -> LeaderContact {
+        var contact = LeaderContact()
+        for (now, groups) in looks.enumerated() {
+            contact.note(
+                leaderless: Set(groups.map { GroupID($0) }),
+                dataGroupCount: 2,
+                reachesMajority: reachesMajority,
+                now: UInt64(now),
+                patienceNanoseconds: 2
+            )
+        }
+        return contact
+    }
+
+    @Test func `successive elections do not add up`() {
+        #expect(contact(after: [[1], [1, 2], [2], [1], [1]]).lostGroups.isEmpty)
+    }
+
+    @Test func `a node is cut off in a minority or without any data group, but not by the loss of one group`() {
+        #expect(contact(after: [[0], [0], [0]], reachesMajority: false).isCutOff)
+        #expect(contact(after: [[1, 2], [1, 2], [1, 2]]).isCutOff)
+        #expect(!contact(after: [[1, 2], [1, 2], [1, 2], []]).isCutOff)
+        let partial = contact(after: [[0, 1], [0, 1], [0, 1]])
+        #expect(!partial.isCutOff && partial.lostGroups == [GroupID(0), GroupID(1)])
+    }
+}
