@@ -81,6 +81,9 @@ resp:
   # How long a connection may be idle before it is closed. 0ms means no limit.
   # Takes a duration from 0ms to 24h. Environment: KVNODE_RESP_IDLE_TIMEOUT.
   idle_timeout: 1h
+  # How long a connection may be silent before TCP probes it, in whole seconds. 0ms turns the probes off.
+  # Takes a duration from 0ms to 2h. Environment: KVNODE_RESP_TCP_KEEPALIVE.
+  tcp_keepalive: 5m
   # How long a client may take to send a complete command.
   # Takes a duration from 100ms to 1h. Environment: KVNODE_RESP_COMMAND_TIMEOUT.
   command_timeout: 60s

@@ -114,6 +114,8 @@ package struct NodeConfiguration: Sendable, Equatable {
     package struct RESPLimits: Sendable, Equatable {
         /// The value of `resp.idle_timeout`; zero is for ever.
         package var idleTimeout: Duration = .seconds(3_600)
+        /// The value of `resp.tcp_keepalive`; zero sends no probes.
+        package var keepAliveDelay: Duration = .seconds(300)
         /// The value of `resp.command_timeout`.
         package var commandTimeout: Duration = .seconds(60)
         /// The value of `resp.write_timeout`.

@@ -20,6 +20,13 @@ extension Schema {
             "How long a connection may be idle before it is closed. 0ms means no limit."
         ),
         .duration(
+            "resp.tcp_keepalive",
+            \.respLimits.keepAliveDelay,
+            "5m",
+            .milliseconds(0)...(.seconds(7_200)),
+            "How long a connection may be silent before TCP probes it, in whole seconds. 0ms turns the probes off."
+        ),
+        .duration(
             "resp.command_timeout",
             \.respLimits.commandTimeout,
             "60s",

@@ -54,8 +54,6 @@ package final class RESPServer: Sendable {
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .serverChannelInitializer { [shared] in AcceptPause.add(to: $0, shared.logger, shared.acceptFailures) }
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
-            // A host that vanished is noticed, however long its client may be idle.
-            .childChannelOption(.socketOption(.so_keepalive), value: 1)
             .childChannelOption(.allowRemoteHalfClosure, value: true)
             .childChannelOption(
                 .writeBufferWaterMark,
@@ -115,6 +113,7 @@ package final class RESPServer: Sendable {
     ///
     /// On the channel's event loop.
     package func adopt(_ channel: any Channel) throws {
+        try KeepAlive.start(on: channel, after: shared.settings.keepAliveDelay)
         if let secure = shared.settings.secure {
             try secure(channel)
         } else {

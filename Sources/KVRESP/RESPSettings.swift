@@ -1,4 +1,5 @@
 package import KVBase
+import KVListening
 package import KVService
 package import NIOCore
 
@@ -59,6 +60,8 @@ package struct RESPSettings: Sendable {
     package var authenticationTimeout: Duration = .seconds(10)
     /// How long a client may be without a command; zero for as long as it likes.
     package var idleTimeout: Duration = .seconds(3_600)
+    /// How long a connection may be silent before TCP probes it; zero for never.
+    package var keepAliveDelay: Duration = KeepAlive.usualDelay
     /// How long a command may take to arrive, from the end of the one before.
     package var commandTimeout: Duration = .seconds(60)
     /// How long a client may leave replies unread.

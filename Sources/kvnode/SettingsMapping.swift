@@ -135,6 +135,7 @@ extension NodeConfiguration {
         settings.scripts.replyBytesMax = memoryPlan.atomicBytes
         settings.processUsage = { HostProcess.usage }
         settings.idleTimeout = respLimits.idleTimeout
+        settings.keepAliveDelay = respLimits.keepAliveDelay
         settings.commandTimeout = respLimits.commandTimeout
         settings.writeTimeout = respLimits.writeTimeout
         settings.connectionsMax = limits.connections

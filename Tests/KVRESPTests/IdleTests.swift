@@ -67,4 +67,21 @@ import Testing
         settings.idleTimeout = .milliseconds(200)
         #expect(PatienceLimits(settings).interval == .milliseconds(50))
     }
+
+    @Test(arguments: [("", UInt64(100)), ("*1", 10)])
+    func `the time of a client starts when its wait ends`(behind: String, seconds: UInt64) throws {
+        let harness = try RESPHarness()
+        harness.service.hold()
+        _ = try harness.send(encode(line: "SET k v") + Array(behind.utf8))
+        let lastMoment = later(seconds) - 1
+        harness.service.release()
+        _ = try harness.received()
+        #expect(try connection(of: harness).impatience(limits, now: lastMoment) == nil)
+        #expect(try connection(of: harness).impatience(limits, now: later(seconds)) != nil)
+    }
+
+    @Test(arguments: ["SUBSCRIBE a", "CLIENT TRACKING ON", "MONITOR"])
+    func `a client that listens is not idle`(command: String) throws {
+        #expect(try WordClient(RESPHarness(), command).connection.impatience(limits, now: later(1_000)) == nil)
+    }
 }

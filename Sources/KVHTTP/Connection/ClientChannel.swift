@@ -23,6 +23,7 @@ struct ClientChannel: ServerChildChannel {
 
     func setup(channel: any Channel, logger: Logger) -> EventLoopFuture<Value> {
         channel.eventLoop.makeCompletedFuture {
+            try KeepAlive.start(on: channel, after: KeepAlive.usualDelay)
             if let secure = edge.settings.secure {
                 try secure(channel)
             } else {

@@ -371,6 +371,7 @@ extension RESPConnection {
             ("proto-max-bulk-len", String(shared.limits.valueBytesMax)), ("save", ""),
             ("slowlog-log-slower-than", String(shared.slowLog.thresholdMicroseconds)),
             ("slowlog-max-len", String(shared.slowLog.lengthMax)),
+            ("tcp-keepalive", String(shared.settings.keepAliveDelay.components.seconds)),
             ("timeout", String(shared.settings.idleTimeout.components.seconds)),
         ] + shared.packing.values + messageSettings + shared.oversight.busy.settingValues
     }

@@ -75,9 +75,10 @@ final class LoopContext: @unchecked Sendable {
         cachedNow = 0
         swap(&dirty, &spare)
         for connection in spare { connection.turnEnded() }
-        spare.removeAll(keepingCapacity: true)
-        if runs.isEmpty { return }
+        if runs.isEmpty, spare.isEmpty { return }
         let now = NIODeadline.now().uptimeNanoseconds
+        for connection in spare { connection.activity.answeredAt = now }
+        spare.removeAll(keepingCapacity: true)
         for run in runs {
             let elapsed = now > run.startedAt ? now - run.startedAt : 0
             if isCounting {

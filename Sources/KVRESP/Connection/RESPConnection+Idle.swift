@@ -7,6 +7,8 @@ import Synchronization
 struct ClientActivity {
     /// When a whole command was last taken; at first when it connected.
     var commandAt: UInt64 = 0
+    /// When it last got output; the time until then was spent waiting, not idling.
+    var answeredAt: UInt64 = 0
     /// Since when a command is there in part; nil where none is.
     var partSince: UInt64?
     /// Since when none of its replies could be written; nil while they can.
@@ -49,17 +51,18 @@ extension RESPConnection {
             // Who reads slowly does read.
             let since = waiting < activity.bytesWaiting ? now : activity.stalledSince ?? now
             (activity.stalledSince, activity.bytesWaiting) = (since, waiting)
+            activity.answeredAt = now
             return limits.write > 0 && now - since >= limits.write ? "slow_reader" : nil
         }
         (activity.stalledSince, activity.bytesWaiting) = (nil, Int.max)
         guard !isWaitedFor else { return nil }
         if hasPartOfCommand {
-            let began = activity.partSince ?? activity.commandAt
+            let began = max(activity.partSince ?? activity.commandAt, activity.answeredAt)
             return limits.command > 0 && now - min(now, began) >= limits.command ? "slow_command" : nil
         }
         // A subscriber, or a client that reads from its own cache, has no reason to send anything.
         if expectsPushes { return nil }
-        let quiet = now - min(now, activity.commandAt)
+        let quiet = now - min(now, max(activity.commandAt, activity.answeredAt))
         return limits.idle > 0 && quiet >= limits.idle ? "idle" : nil
     }
 }

@@ -1,0 +1,23 @@
+import Glibc
+package import NIOCore
+
+/// TCP probes on a silent connection, which keep address translation from dropping it and find hosts that have vanished.
+package enum KeepAlive {
+    /// The same as in Redis; the system's default is two hours.
+    package static let usualDelay = Duration.seconds(300)
+    private static let probeCount = 3
+
+    /// Probes after `delay`, and gives up after twice that time; zero sends no probes.
+    ///
+    /// On the channel's event loop.
+    package static func start(on channel: any Channel, after delay: Duration) throws {
+        guard delay > .zero, channel is any SocketOptionProvider, let options = channel.syncOptions else { return }
+        let seconds = Int(clamping: max(1, delay.components.seconds))
+        for (name, value) in [
+            (TCP_KEEPIDLE, seconds), (TCP_KEEPINTVL, max(1, seconds / probeCount)), (TCP_KEEPCNT, probeCount),
+        ] {
+            try options.setOption(.tcpOption(.init(rawValue: name)), value: value)
+        }
+        try options.setOption(.socketOption(.so_keepalive), value: 1)
+    }
+}
