@@ -14,14 +14,19 @@ package final class ClientSession: KeyValueService {
     private struct State {
         var principal: Principal?
         var generation: UInt64 = 0
+        var firstKey: KeyStart?
     }
 
     let service: any KeyValueService
     let control: AccessControl?
+    private let isForOneRequest: Bool
     private let state = Mutex(State())
 
     /// A session of a client who has not proved anything yet; without `control` nobody is asked.
-    package init(_ service: any KeyValueService, _ control: AccessControl?) {
+    ///
+    /// A session for one request remembers its first key for the slow log.
+    package init(_ service: any KeyValueService, _ control: AccessControl?, isForOneRequest: Bool = false) {
+        self.isForOneRequest = isForOneRequest
         self.service = service
         self.control = control
     }
@@ -131,6 +136,7 @@ package final class ClientSession: KeyValueService {
     // MARK: KeyValueService
 
     package func submit(_ batch: borrowing RequestBatch, to sink: any ReplySink) {
+        if isForOneRequest, let item = batch.items.first { remember(KeyStart(of: item, in: batch)) }
         switch standing {
         case .free: service.submit(batch, to: sink)
         case .locked: for item in batch.items { sink.complete(item.tag, .failed(Self.lockedError)) }
@@ -218,6 +224,7 @@ package final class ClientSession: KeyValueService {
         _ request: ScanRequest,
         completion: @escaping @Sendable (Result<ScanPage, ServiceError>) -> Void
     ) {
+        if isForOneRequest { remember(KeyStart(request.prefix.isEmpty ? request.start : request.prefix)) }
         switch standing {
         case .free: service.scan(request, completion: completion)
         case .locked: completion(.failure(Self.lockedError))
@@ -285,6 +292,21 @@ package final class ClientSession: KeyValueService {
         // They name keys.
         if isAdministrator { service.slowRequests(completion: completion) } else { completion([]) }
     }
+
+    package func noteSlow(_ request: ServedRequest) { service.noteSlow(request) }
+
+    /// Reports a slow request of this client; a session for one request knows the key by itself.
+    package func noteSlow(
+        _ transport: ServedRequest.Transport,
+        _ command: String,
+        key: KeyStart? = nil,
+        nanoseconds: UInt64
+    ) {
+        let key = key ?? state.withLock { $0.firstKey } ?? KeyStart()
+        noteSlow(ServedRequest(transport, command, key: key, user: name, nanoseconds: nanoseconds))
+    }
+
+    private func remember(_ key: KeyStart) { state.withLock { if $0.firstKey == nil { $0.firstKey = key } } }
 
     package func digest(completion: @escaping @Sendable (Result<[ShardDigest], ServiceError>) -> Void) {
         guard isAdministrator else { return completion(.failure(Self.administratorsOnly("read digests"))) }

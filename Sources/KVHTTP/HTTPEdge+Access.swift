@@ -35,7 +35,9 @@ extension HTTPEdge {
             endpoint = .console
             return file
         }
-        let session = ClientSession(service, authenticator?.control)
+        let session = ClientSession(service, authenticator?.control, isForOneRequest: true)
+        let (started, method) = (NIODeadline.now(), request.method)
+        defer { noteIfSlow(method, endpoint, session, UInt64(max(0, (NIODeadline.now() - started).nanoseconds))) }
         var edge = self
         let isLoginRequired = authenticator?.control.isRequired == true
         if let authenticator, isLoginRequired {

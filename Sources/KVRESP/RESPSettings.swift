@@ -48,6 +48,8 @@ package struct RESPSettings: Sendable {
     package var slowLogLengthDefault = 128
     /// From how many microseconds on a command is slow unless CONFIG SET says otherwise.
     package var slowLogMicrosecondsDefault: Int64 = 10_000
+    /// Commands that take this long go into the node's list of slow requests; 0 for none.
+    package var slowNanoseconds: UInt64 = 0
     /// How many clients may be connected at once.
     package var connectionsMax = 10_000
     /// How many arguments a command may have.

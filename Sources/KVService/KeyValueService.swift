@@ -48,6 +48,9 @@ package protocol KeyValueService: ChangeService {
     /// thread.
     func slowRequests(completion: @escaping @Sendable ([SlowRequest]) -> Void)
 
+    /// Adds a request that an edge found slow to those.
+    func noteSlow(_ request: ServedRequest)
+
     /// Counts and hashes this node's own tablets, each at one applied index. Reads all data, off the request path.
     func digest(completion: @escaping @Sendable (Result<[ShardDigest], ServiceError>) -> Void)
 

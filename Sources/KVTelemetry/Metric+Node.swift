@@ -36,11 +36,11 @@ extension Metric {
         .histogram(bounds: countBounds),
         help: "Linearizable reads confirmed by one round of heartbeats."
     )
-    /// Write batches and read batches that took longer than logging.slow_request.
+    /// Requests, or batches of them, that took longer than logging.slow_request.
     package static let slowRequestsTotal = Metric(
         "kv_slow_requests_total",
         .counter,
-        help: "Write batches and read batches that took longer than logging.slow_request."
+        help: "Requests, or batches of them, that took longer than logging.slow_request."
     )
     /// Snapshots sent to a peer and installed there.
     package static let snapshotsSentTotal = Metric(

@@ -136,6 +136,7 @@ extension NodeConfiguration {
         settings.processUsage = { HostProcess.usage }
         settings.idleTimeout = respLimits.idleTimeout
         settings.keepAliveDelay = respLimits.keepAliveDelay
+        settings.slowNanoseconds = logging.slowRequest.wholeNanoseconds
         settings.commandTimeout = respLimits.commandTimeout
         settings.writeTimeout = respLimits.writeTimeout
         settings.connectionsMax = limits.connections

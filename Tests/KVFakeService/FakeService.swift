@@ -38,6 +38,7 @@ package final class FakeService: KeyValueService {
         var batches = 0
         var lastItems: [RequestBatch.Item] = []
         var isReady = true
+        var slow: [ServedRequest] = []
         var changes = FakeChanges()
         /// By session, what each sequence was answered.
         var sessions: [UInt64: [UInt64: FakeReply]] = [:]
@@ -74,10 +75,19 @@ package final class FakeService: KeyValueService {
         return layout
     }
 
+    package func noteSlow(_ request: ServedRequest) { state.withLock { $0.slow.append(request) } }
+
     // MARK: The test's side
 
     /// The requests of the last batch.
     package var lastItems: [RequestBatch.Item] { state.withLock { $0.lastItems } }
+
+    /// Removes the slow requests that edges have reported, and returns their commands, keys, users and counts.
+    package func takeSlow() -> [String] {
+        state.withLock { exchange(&$0.slow, with: []) }.map {
+            "\($0.command)|\(String(decoding: $0.key, as: UTF8.self))|\($0.user)|\($0.count)"
+        }
+    }
 
     /// The clock, in milliseconds since 1970.
     package var now: UInt64 { state.withLock { $0.now } }

@@ -102,6 +102,7 @@ enum CallTargets {
         pulse.process.latencyCounts = [1, 300]
         pulse.alarms = [.init(name: "disk_low", text: "free some space")]
         pulse.slowRequests = [.init(finishedAt: 1, operation: "put", key: "k", microseconds: 2, stage: "sync")]
+        pulse.slowRequests[0].user = "ann"
         return [report.encoded, status.encoded, pulse.encoded]
     }
 

@@ -47,6 +47,18 @@ private let ways: [Metadata] = [[:], ["unheard-of": "x"]]
         return found.withLock { $0 }
     }
 
+    @Test(arguments: ways) func `slow calls are reported with their keys`(metadata: Metadata) async throws {
+        var settings = GRPCSettings()
+        settings.slowNanoseconds = 1
+        try await GRPCHarness.run(settings: settings) { grpc in
+            _ = try await grpc.put("a", "v", metadata)
+            _ = try await run(grpc, [Self.put(1, "b"), Self.put(2, "c")], metadata)
+            #expect(
+                grpc.service.takeSlow() == ["Put|a|default|1", "Pipeline put|b|default|1", "Pipeline put|c|default|1"]
+            )
+        }
+    }
+
     @Test(arguments: [1, 10, 5_000], ways)
     func `every request is answered once, however many come in a message`(size: Int, way: Metadata) async throws {
         var settings = GRPCSettings()

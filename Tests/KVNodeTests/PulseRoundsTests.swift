@@ -47,6 +47,16 @@ import Testing
         #expect(silence == [true, false, true, false])
     }
 
+    @Test func `the users of slow requests follow a pulse of version 0`() throws {
+        var pulse = NodePulse()
+        pulse.slowRequests = [.init(finishedAt: 1, operation: "get", key: "k", microseconds: 2, stage: "")]
+        let older = pulse.encoded
+        #expect(try NodePulse(decoding: older) == pulse)
+        pulse.slowRequests[0].user = "a"
+        #expect(pulse.encoded == older + [1, 97])
+        #expect(try NodePulse(decoding: pulse.encoded) == pulse)
+    }
+
     @Test func `a pulse has the documented bytes`() throws {
         var pulse = NodePulse()
         (pulse.softwareVersion, pulse.isReady, pulse.dataBytes) = ("1", true, 300)

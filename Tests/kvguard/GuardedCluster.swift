@@ -41,6 +41,7 @@ struct GuardedCluster {
             var resp = RESPSettings(node: id, softwareVersion: "0") { time.wallMilliseconds }
             // The slow log reads the real clock, and callgrind makes every command slow.
             resp.slowLogMicrosecondsDefault = 3_600_000_000
+            resp.slowNanoseconds = 3_600_000_000_000
             server = RESPServer(service: node, settings: resp, metrics: MetricRegistry(), logger: logger)
         }
     }

@@ -71,9 +71,9 @@ function transfers({ nodes, layout }) {
 function slowRequests({ nodes, administrator }) {
   const all = nodes.flatMap((node) => (node.pulse?.slowRequests ?? []).map((one) => ({ ...one, node: node.id })));
   const rows = all.sort((a, b) => b.finishedAtMs - a.finishedAtMs).slice(0, listedMax).map((one) => [
-    clock(one.finishedAtMs), one.node, `${one.operation} ${one.key}`, latency(one.totalUs), one.stage,
+    clock(one.finishedAtMs), one.node, `${one.operation} ${one.key}`, one.user ?? "", latency(one.totalUs), one.stage,
   ]);
-  const headings = ["Time", "Node", ["Request", "data.wide"], ["Took", "number"], "Mostly in"];
+  const headings = ["Time", "Node", ["Request", "data.wide"], "User", ["Took", "number"], "Mostly in"];
   const absence = administrator ? "No request has been slow." : "Only administrators see slow requests, because they name keys.";
   return card("Slow requests", rows.length > 0 && "newest first",
     rows.length ? table("Slow requests", headings, rows) : h("p.empty", absence));

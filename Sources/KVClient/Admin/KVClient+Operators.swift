@@ -6,17 +6,23 @@ public struct SlowRequest: Codable, Sendable {
     public let finishedAtMs: UInt64
     /// What it did.
     public let operation: String
+    /// The client's command, route or method; nil in the record of a leader that did not see the client.
+    public let command: String?
+    /// The client's user; nil if `command` is.
+    public let user: String?
+    /// `resp`, `http` or `grpc`; nil if `command` is.
+    public let transport: String?
     /// Its key as text, cut off where it is long; what is not printable is escaped.
     public let key: String
-    /// Its group.
+    /// Its group; empty if unknown.
     public let group: String
-    /// Its shard.
+    /// Its shard; empty if unknown.
     public let shard: String
     /// How many requests shared its entry or round.
     public let requests: UInt64
     /// How long it took, in microseconds.
     public let totalUs: UInt64
-    /// Where the time went, in microseconds: queue, propose, sync, replicate, apply.
+    /// Where the time went, in microseconds: queue, propose, sync, replicate, apply; empty if unknown.
     public let stagesUs: [String: UInt64]
 }
 

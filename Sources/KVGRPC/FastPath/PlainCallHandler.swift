@@ -23,7 +23,7 @@ final class PlainCallHandler: ChannelDuplexHandler, ReplySink, @unchecked Sendab
         /// Nothing came yet.
         case idle
         case gathering(PlainCall, ClientSession)
-        case serving(PlainCall)
+        case serving(PlainCall, ClientSession)
         case answered
         case piping(PlainPipeline)
         /// The server behind answers.
@@ -112,7 +112,7 @@ final class PlainCallHandler: ChannelDuplexHandler, ReplySink, @unchecked Sendab
 
     /// The service as the caller may use it; nil where a look into memory does not show who that is.
     private func session(for call: PlainCall) -> ClientSession? {
-        let session = ClientSession(edge.service, edge.authenticator?.control)
+        let session = ClientSession(edge.service, edge.authenticator?.control, isForOneRequest: true)
         guard let authenticator = edge.authenticator, authenticator.control.isRequired else { return session }
         guard let principal = call.authorization.flatMap(authenticator.proven) else { return nil }
         session.begin(as: principal)
@@ -126,7 +126,7 @@ final class PlainCallHandler: ChannelDuplexHandler, ReplySink, @unchecked Sendab
         // What is wrong with it, the server behind says.
         guard let asked = request(call.method, &batch) else { return passGathered(context) }
         gathered = []
-        state = .serving(call)
+        state = .serving(call, session)
         plan = asked
         if let timeout = call.timeout {
             deadline = eventLoop.assumeIsolated().scheduleTask(deadline: timeout.end(from: startedAt)) { [self] in
@@ -191,7 +191,8 @@ final class PlainCallHandler: ChannelDuplexHandler, ReplySink, @unchecked Sendab
 
     private func finish(_ result: Result<[UInt8], GRPCFailure>) {
         // The deadline and the reply may both come; the first is the answer.
-        guard case .serving(let call) = state else { return }
+        guard case .serving(let call, let session) = state else { return }
+        edge.slowCalls(of: session).note(call.method.rawValue, since: startedAt)
         state = .answered
         deadline?.cancel()
         switch result {

@@ -42,7 +42,7 @@ final class PlainPipeline: @unchecked Sendable {
         self.edge = edge
         self.context = context
         eventLoop = context.eventLoop
-        sink = edge.makePipelineSink()
+        sink = edge.makePipelineSink(for: session)
         input = PipelineInput(edge.reader, session, into: sink, redirects: false)
         context.writeAndFlush(NIOAny(HTTP2Frame.FramePayload.headers(.init(headers: .answered))), promise: nil)
         writeOn()

@@ -11,8 +11,14 @@ extension GRPCEdge {
     private static let answerBytesMax = 64 << 20
 
     /// What a new pipeline answers through.
-    func makePipelineSink() -> PipelineSink {
-        PipelineSink(countMax: settings.pipelineMax, bytesMax: Self.answerBytesMax, of: unread, metrics)
+    func makePipelineSink(for session: ClientSession) -> PipelineSink {
+        PipelineSink(
+            countMax: settings.pipelineMax,
+            bytesMax: Self.answerBytesMax,
+            of: unread,
+            metrics,
+            slowCalls(of: session)
+        )
     }
 
     func run(
@@ -20,7 +26,7 @@ extension GRPCEdge {
         _ call: OneCall,
         _ writer: RPCWriter<Kv_V1_PipelineResponse>
     ) async throws {
-        let sink = makePipelineSink()
+        let sink = makePipelineSink(for: call.session)
         let input = PipelineInput(reader, call.session, into: sink, redirects: try call.redirects)
         try await withRPCCancellationHandler {
             try await withThrowingTaskGroup(of: Void.self) { group in
@@ -105,7 +111,8 @@ struct PipelineInput {
         for call in calls {
             do throws(GRPCFailure) {
                 let asked = try reader.add(call, of: session.name, to: &batch, tag: nextTag)
-                noted.append((nextTag, PipelineSink.InFlight(id: call.id, asked: asked, started: now)))
+                let key = batch.items.last.map { KeyStart(of: $0, in: batch) }
+                noted.append((nextTag, PipelineSink.InFlight(id: call.id, asked: asked, started: now, key: key)))
                 nextTag &+= 1
             } catch {
                 sink.refuse(call.id, error)

@@ -53,6 +53,7 @@ final class GRPCEdge: Sendable {
         let requestID = given ?? RequestID.make()
         do throws(GRPCFailure) {
             let call = try begin(method, metadata, requestID, started)
+            defer { if !method.isOpen { slowCalls(of: call.session).note(method.rawValue, since: started) } }
             let answer = try await body(call)
             finish(method, requestID, nil, since: started)
             return ServerResponse(message: answer, metadata: Self.echo(given))
@@ -142,7 +143,7 @@ final class GRPCEdge: Sendable {
         _ requestID: String,
         _ started: NIODeadline
     ) throws(GRPCFailure) -> OneCall {
-        let session = Gatekeeper.admitted ?? ClientSession(service, authenticator?.control)
+        let session = Gatekeeper.admitted ?? ClientSession(service, authenticator?.control, isForOneRequest: true)
         if let authenticator, authenticator.control.isRequired, !method.isOpen, Gatekeeper.admitted == nil {
             // It became required a moment ago.
             throw GRPCFailure(Gatekeeper.isMissing)
@@ -183,6 +184,10 @@ final class GRPCEdge: Sendable {
         let status = await service.status()
         if status.node == node { return status.addresses["grpc"] }
         return status.peers.first { $0.id == node }?.addresses["grpc"]
+    }
+
+    func slowCalls(of session: ClientSession) -> SlowCalls {
+        SlowCalls(session: session, slowNanoseconds: settings.slowNanoseconds)
     }
 
     /// Counts a call that is over, and logs it where it is worth it.

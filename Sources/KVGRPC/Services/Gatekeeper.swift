@@ -35,7 +35,7 @@ struct Gatekeeper: ServerInterceptor {
         _ authenticator: Authenticator
     ) async throws(GRPCFailure) -> ClientSession {
         let address = Self.host(of: context.remotePeer)
-        let session = ClientSession(edge.service, authenticator.control)
+        let session = ClientSession(edge.service, authenticator.control, isForOneRequest: true)
         let field = metadata.first("authorization")
         do throws(ServiceError) {
             guard let field else { throw Self.isMissing }

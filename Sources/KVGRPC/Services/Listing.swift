@@ -1,6 +1,7 @@
 import FoundationEssentials
 import GRPCCore
 import KVService
+import NIOCore
 
 /// A listing: pages of the service one after the other, in messages of a bounded size.
 ///
@@ -10,6 +11,7 @@ struct Listing: Sendable {
     /// How many keys are still wanted; nil for all.
     private var left: UInt64?
     private let pageLimit: Int
+    private let slowNanoseconds: UInt64
     private let messageBytes: Int
 
     init(
@@ -17,6 +19,7 @@ struct Listing: Sendable {
         _ reader: RequestReader,
         _ settings: GRPCSettings
     ) throws(GRPCFailure) {
+        slowNanoseconds = settings.slowNanoseconds
         pageLimit = settings.scanPageLimit
         messageBytes = settings.scanMessageBytes
         // One byte more than a key: where a listing goes on is a key with a zero byte at its end.
@@ -54,6 +57,11 @@ struct Listing: Sendable {
             scan.limit = left.map { Int(min($0, UInt64(pageLimit))) } ?? pageLimit
             let page: ScanPage
             do throws(ServiceError) {
+                // Each page is timed by itself, because the client sets the pace of the stream.
+                let started = NIODeadline.now()
+                defer {
+                    SlowCalls(session: call.session, slowNanoseconds: slowNanoseconds).note("Scan", since: started)
+                }
                 page = try await call.session.scan(scan)
             } catch {
                 throw GRPCFailure(error)

@@ -24,6 +24,7 @@ final class PipelineSink: ReplySink {
         var id: UInt64
         var asked: Asked
         var started: NIODeadline
+        var key: KeyStart?
     }
 
     private struct State {
@@ -48,13 +49,15 @@ final class PipelineSink: ReplySink {
     private let bytesMax: Int
     private let all: ByteBudget
     private let metrics: GRPCMetrics
+    private let slowCalls: SlowCalls
     private let state = Mutex(State())
 
-    init(countMax: Int, bytesMax: Int, of all: ByteBudget, _ metrics: GRPCMetrics) {
+    init(countMax: Int, bytesMax: Int, of all: ByteBudget, _ metrics: GRPCMetrics, _ slowCalls: SlowCalls) {
         self.countMax = countMax
         self.bytesMax = bytesMax
         self.all = all
         self.metrics = metrics
+        self.slowCalls = slowCalls
     }
 
     deinit { state.withLock { all.remove($0.readyBytes + $0.leavingBytes) } }
@@ -128,6 +131,7 @@ final class PipelineSink: ReplySink {
         var answer = Kv_V1_PipelineResponse.Answer()
         answer.id = request.id
         let nanoseconds = UInt64(max(0, (NIODeadline.now() - request.started).nanoseconds))
+        slowCalls.note("Pipeline \(request.asked.operation.rawValue)", key: request.key, nanoseconds: nanoseconds)
         do throws(GRPCFailure) {
             // What is read now would only wait behind what nobody reads.
             if isUnread, request.asked.onlyReads { throw unread }

@@ -70,6 +70,7 @@ extension JSONText {
             json.field("finishedAtMs", slow.finishedAt)
             json.field("operation", slow.operation)
             json.field("key", slow.key)
+            json.field("user", slow.user)
             json.field("totalUs", slow.microseconds)
             json.field("stage", slow.stage)
         }

@@ -219,6 +219,7 @@ final class PlainRequestHandler: ChannelDuplexHandler, ReplySink, @unchecked Sen
     private func send(_ answer: PlainAnswer, _ request: PlainRequest, _ requestID: String) {
         let elapsed = UInt64(max(0, (NIODeadline.now() - startedAt).nanoseconds))
         edge.metrics.record(.key, request.operation.method, answer.status, nanoseconds: elapsed)
+        edge.noteIfSlow(request.operation.method, .key, session, elapsed, key: KeyStart(request.key))
         edge.logIfNotable(request.operation.method, .key, answer.status, requestID, elapsed)
         self.request = nil
         isServing = false

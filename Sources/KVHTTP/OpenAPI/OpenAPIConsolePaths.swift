@@ -145,8 +145,9 @@ let openAPIConsoleSchemas = #"""
               "finishedAtMs": {"type": "integer"},
               "operation": {"type": "string"},
               "key": {"type": "string"},
+              "user": {"type": "string", "description": "Empty if unknown"},
               "totalUs": {"type": "integer"},
-              "stage": {"type": "string", "description": "The stage that took longest"}
+              "stage": {"type": "string", "description": "The stage that took longest; empty if unknown"}
             }
           }
         }

@@ -166,7 +166,7 @@ let openAPIOperatorPaths = #"""
       "get": {
         "operationId": "slowRequests",
         "tags": ["administration"],
-        "summary": "Lists this node's latest slow requests, with the time spent in each stage",
+        "summary": "Lists this node's latest slow requests, with their commands, keys, users and stages",
         "parameters": [
           {"name": "limit", "in": "query", "schema": {"type": "integer", "minimum": 0, "maximum": 128}}
         ],

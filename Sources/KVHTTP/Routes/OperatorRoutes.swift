@@ -1,5 +1,6 @@
 import HTTPTypes
 import Hummingbird
+import KVAccess
 import KVBase
 import KVService
 import KVTelemetry
@@ -134,21 +135,42 @@ extension HTTPEdge {
                 json.object {
                     $0.field("id", request.id.description)
                     $0.field("finishedAtMs", request.finishedAt)
-                    $0.field("operation", "\(request.operation)")
+                    $0.field("operation", request.operationText)
+                    if let served = request.served {
+                        $0.field("transport", served.transport.rawValue)
+                        $0.field("command", served.command)
+                        $0.field("user", served.user)
+                    }
                     $0.field("key", request.keyText)
-                    $0.field("group", request.group.description)
-                    $0.field("shard", request.shard.description)
+                    $0.field("group", request.operation == nil ? "" : request.group.description)
+                    $0.field("shard", request.operation == nil ? "" : request.shard.description)
                     $0.field("index", request.index)
                     $0.field("requests", UInt64(request.requests))
-                    $0.field("totalUs", request.stages.total / 1_000)
+                    $0.field("totalUs", request.nanoseconds / 1_000)
                     $0.key("stagesUs")
                     $0.object { json in
-                        for (name, nanoseconds) in request.stages.named { json.field(name, nanoseconds / 1_000) }
+                        for (name, nanoseconds) in request.knownStages { json.field(name, nanoseconds / 1_000) }
                     }
                 }
             }
         }
         return self.json(.ok, json.text)
+    }
+
+    /// Lists a request for data if it was slow; the commands of `/v1/commands` are listed one by one where they run.
+    func noteIfSlow(
+        _ method: HTTPRequest.Method,
+        _ endpoint: Endpoint,
+        _ session: ClientSession,
+        _ nanoseconds: UInt64,
+        key: @autoclosure () -> KeyStart? = nil
+    ) {
+        guard settings.slowNanoseconds > 0, nanoseconds >= settings.slowNanoseconds else { return }
+        switch endpoint {
+        case .key, .increment, .scan, .collection, .collectionByQuery, .batch, .session, .query:
+            session.noteSlow(.http, "\(method) \(endpoint.rawValue)", key: key(), nanoseconds: nanoseconds)
+        default: break
+        }
     }
 
     /// Says what took long or failed in this program, with the id by which the client knows it.

@@ -62,7 +62,7 @@ extension Node {
         case .fact: try proposeFact(payload)
         case .leadership: handOverIfFit(try LeadershipRequest(decoding: payload))
         case .introduction: meet(try Introduction(decoding: payload))
-        case .pulse: reply(.success(makePulse().encoded))
+        case .pulse: reply(.success(makePulse(version: payload.first ?? 0).encoded))
         case .report: reply(.success(makeReport().encoded))
         case .placement: describePlacement(reply: reply)
         case .relay: AdminRelay(self).receive(payload, from: node, reply: reply)

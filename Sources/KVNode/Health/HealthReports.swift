@@ -58,7 +58,7 @@ struct HealthReports {
         guard let newest = fresh.last else { return ([], 0) }
         let count = newest.id - lastSlowID
         lastSlowID = newest.id
-        let picked = Array(fresh.sorted { $0.stages.total > $1.stages.total }.prefix(Self.slowLinesMax))
+        let picked = Array(fresh.sorted { $0.nanoseconds > $1.nanoseconds }.prefix(Self.slowLinesMax))
         return (picked, count - min(count, UInt64(picked.count)))
     }
 }

@@ -1,11 +1,17 @@
 import KVBase
 import KVReplication
-import KVService
+package import KVService
 import Logging
 
-// The slow-request log: groups note what was slow, the node says it now and then, off the request path.
+// The slow-request log: groups and edges note what was slow, the node says it now and then, off the request path.
 
 extension Node {
+    package func noteSlow(_ request: ServedRequest) {
+        guard settings.timesRequests else { return }
+        // Deferred, because a leader answers first and then makes the record that this one completes.
+        home.execute { [self] in host.timings.slow.add(request, at: host.clock.wallMilliseconds) }
+    }
+
     /// Logs what became slow since the last look.
     func logSlowRequests() {
         let fresh = host.timings.slow.after(health.lastSlowID)
@@ -21,9 +27,12 @@ extension Node {
 extension SlowRequest {
     fileprivate var metadata: Logger.Metadata {
         var metadata: Logger.Metadata = [
-            "slow": "\(id)", "operation": "\(operation)", "key": "\(keyText)", "group": "\(group)", "shard": "\(shard)",
-            "index": "\(index)", "requests": "\(requests)", "total_ms": "\(milliseconds(stages.total))",
+            "slow": "\(id)", "operation": "\(operationText)", "key": "\(keyText)",
+            "requests": "\(requests)", "total_ms": "\(milliseconds(nanoseconds))",
         ]
+        if let served { (metadata["command"], metadata["user"]) = ("\(served.command)", "\(served.user)") }
+        guard operation != nil else { return metadata }
+        (metadata["group"], metadata["shard"], metadata["index"]) = ("\(group)", "\(shard)", "\(index)")
         for (name, nanoseconds) in stages.named { metadata["\(name)_ms"] = "\(milliseconds(nanoseconds))" }
         return metadata
     }

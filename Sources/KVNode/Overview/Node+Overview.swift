@@ -29,7 +29,7 @@ extension Node: OverviewService {
     }
 
     private func askForPulse(_ peer: NodeID) {
-        call(peer, .pulse, [], timeoutNanoseconds: Self.pulseTimeoutNanoseconds) { [self] result in
+        call(peer, .pulse, [NodePulse.version], timeoutNanoseconds: Self.pulseTimeoutNanoseconds) { [self] result in
             let answer: PulseRounds.Answer =
                 switch result {
                 case .success(let payload): (try? .pulse(NodePulse(decoding: payload))) ?? .refused
@@ -92,7 +92,7 @@ extension Node: OverviewService {
         return ClusterOverview.Layout(groups: groups, owners: shardMap.owners.map(\.group), moves: moves)
     }
 
-    func makePulse() -> NodePulse {
+    func makePulse(version: UInt8 = NodePulse.version) -> NodePulse {
         var pulse = NodePulse()
         (pulse.softwareVersion, pulse.zone, pulse.isReady) = (settings.softwareVersion, settings.zone, isReady)
         if let readProcess { pulse.process = readProcess() }
@@ -110,13 +110,15 @@ extension Node: OverviewService {
         }
         pulse.snapshots = Array(outgoingSnapshots.prefix(NodePulse.listedMax))
         pulse.slowRequests = host.timings.slow.newestFirst.prefix(NodePulse.slowMax).map { slow in
-            NodePulse.Slow(
+            var shown = NodePulse.Slow(
                 finishedAt: slow.finishedAt,
-                operation: "\(slow.operation)",
+                operation: slow.served?.command ?? slow.operationText,
                 key: slow.keyText,
-                microseconds: slow.stages.total / 1_000,
-                stage: slow.stages.named.max { $0.nanoseconds < $1.nanoseconds }?.name ?? ""
+                microseconds: slow.nanoseconds / 1_000,
+                stage: slow.knownStages.max { $0.nanoseconds < $1.nanoseconds }?.name ?? ""
             )
+            if version > 0 { shown.user = slow.served?.user ?? "" }
+            return shown
         }
         return pulse
     }

@@ -4,6 +4,9 @@ import KVService
 // The answer to a call of the topic `pulse`. docs/formats/peer-call.md
 
 extension NodePulse {
+    /// The question names the newest version that its sender reads; version 1 adds the users of slow requests.
+    static let version: UInt8 = 1
+
     var encoded: [UInt8] {
         var bytes: [UInt8] = []
         bytes.append(text: softwareVersion)
@@ -29,6 +32,9 @@ extension NodePulse {
             bytes.append(varint: slow.microseconds)
             bytes.append(text: slow.stage)
         }
+        if slowRequests.contains(where: { !$0.user.isEmpty }) {
+            for slow in slowRequests { bytes.append(text: slow.user) }
+        }
         return bytes
     }
 
@@ -46,6 +52,8 @@ extension NodePulse {
             }
             for _ in 0..<(try reader.readListCount()) { pulse.snapshots.append(try reader.readSnapshot()) }
             for _ in 0..<(try reader.readListCount()) { pulse.slowRequests.append(try reader.readSlow()) }
+            if reader.isAtEnd { return pulse }
+            for index in pulse.slowRequests.indices { pulse.slowRequests[index].user = try reader.readText() }
             return pulse
         }
     }

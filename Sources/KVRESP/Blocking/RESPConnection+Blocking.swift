@@ -75,6 +75,7 @@ extension RESPConnection {
 
     /// Shows in CLIENT LIST, INFO and the metrics that the client has begun or ceased to wait.
     func noteBlocked(_ isBlocked: Bool, keyHashes: [Int] = [], isGroupRead: Bool = false) {
+        if isBlocked { times.excuseLast() }
         info.names.withLock { $0.isBlocked = isBlocked }
         shared.blocked.note(isBlocked: isBlocked, keyHashes: keyHashes, isGroupRead: isGroupRead)
     }

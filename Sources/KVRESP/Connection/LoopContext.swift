@@ -77,7 +77,7 @@ final class LoopContext: @unchecked Sendable {
         for connection in spare { connection.turnEnded() }
         if runs.isEmpty, spare.isEmpty { return }
         let now = NIODeadline.now().uptimeNanoseconds
-        for connection in spare { connection.activity.answeredAt = now }
+        for connection in spare { connection.noteAnswers(now: now) }
         spare.removeAll(keepingCapacity: true)
         for run in runs {
             let elapsed = now > run.startedAt ? now - run.startedAt : 0

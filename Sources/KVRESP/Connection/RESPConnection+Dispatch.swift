@@ -56,6 +56,7 @@ extension RESPConnection {
                 refuseArity(of: index)
                 return true
             }
+            if times.slowNanoseconds > 0 { time(index, entry, arguments) }
             if shared.oversight.monitors.count > 0 { showToMonitors(index, arguments) }
             if listening != nil { trackReads(index, arguments) }
             do throws(RESPError) {

@@ -67,6 +67,8 @@ extension RESPConnection {
     /// Notes what the burst did: some plain stores, unless the connection keeps more than most do.
     func noteBurst() {
         activity.commandAt = current.startedAt
+        // Without a reply, nothing else would stop the timing of these commands.
+        if pending.isEmpty || replyMode != .on { markDirty() }
         let standing = info.standing
         standing.command.store(current.command, ordering: .relaxed)
         standing.burstAt.store(current.startedAt, ordering: .relaxed)

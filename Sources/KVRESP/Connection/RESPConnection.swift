@@ -62,6 +62,7 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
 
     /// Checked periodically to close idle and slow connections.
     var activity = ClientActivity()
+    var times: CommandTimes
 
     // Requests in flight.
     var batch = RequestBatch()
@@ -115,6 +116,7 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
         self.shared = shared
         self.loop = loop
         self.info = info
+        times = CommandTimes(shared.settings)
         service = ClientSession(shared.service, shared.authenticator?.control)
         parser = RequestParser(shared.settings, valueBytesMax: shared.limits.valueBytesMax)
         batch.redirects = shared.settings.isRedirecting
@@ -198,6 +200,7 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
         countInput()
         forgetUnread()
         chargeMemory()
+        noteAnswers(now: NIODeadline.now().uptimeNanoseconds)
         stopMonitoring()
         shared.oversight.pause.forget(self)
         stopListening()

@@ -2,7 +2,8 @@ package import KVBase
 
 /// A request that took longer than the configured bound, with where its time went: what the slow log keeps.
 ///
-/// Writes share entries: the one that waited longest in an entry stands for all of it.
+/// An edge knows the command and the user, and a leader knows the stages. A record has both parts if they are on one node.
+/// At a leader, the write that waited longest in an entry stands for all of it.
 package struct SlowRequest: Sendable, Equatable {
     /// The time of each stage, in nanoseconds, one after the other.
     package struct Stages: Sendable, Equatable {
@@ -37,8 +38,10 @@ package struct SlowRequest: Sendable, Equatable {
     package var group: GroupID
     /// Its shard.
     package var shard: ShardID
-    /// What it did.
-    package var operation: Operation
+    /// What it did at the leader; if nil, the group, shard, index and stages are unknown.
+    package var operation: Operation?
+    /// Nil if only the leader's part is known.
+    package var served: ServedRequest?
     /// Its key, cut off after `keyBytesMax`.
     package var key: [UInt8]
     /// How many requests shared its entry or round, itself included.
@@ -57,7 +60,7 @@ package struct SlowRequest: Sendable, Equatable {
         finishedAt: UInt64,
         group: GroupID,
         shard: ShardID,
-        operation: Operation,
+        operation: Operation?,
         key: [UInt8],
         requests: Int,
         index: LogIndex,
@@ -76,6 +79,26 @@ package struct SlowRequest: Sendable, Equatable {
 }
 
 extension SlowRequest {
+    /// A record without a leader's part.
+    package init(_ served: ServedRequest, finishedAt: UInt64) {
+        self.init(
+            id: 0,
+            finishedAt: finishedAt,
+            group: GroupID(0),
+            shard: ShardID(0),
+            operation: nil,
+            key: served.key,
+            requests: served.count,
+            index: 0,
+            stages: Stages()
+        )
+        self.served = served
+    }
+
+    package var nanoseconds: UInt64 { operation == nil ? served?.nanoseconds ?? 0 : stages.total }
+    package var operationText: String { operation.map { "\($0)" } ?? served?.command ?? "" }
+    package var knownStages: [(name: String, nanoseconds: UInt64)] { operation == nil ? [] : stages.named }
+
     /// The key as text, with what is no printable ASCII as `\xNN`.
     package var keyText: String {
         var text = ""
@@ -93,6 +116,7 @@ extension SlowRequest {
 extension KeyValueService {
     /// A service that keeps no times has no slow requests.
     package func slowRequests(completion: @escaping @Sendable ([SlowRequest]) -> Void) { completion([]) }
+    package func noteSlow(_ request: ServedRequest) {}
 
     /// The slow requests that this node keeps, newest first.
     package func slowRequests() async -> [SlowRequest] {

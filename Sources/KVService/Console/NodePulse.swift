@@ -36,6 +36,8 @@ package struct NodePulse: Sendable, Equatable {
         package var microseconds: UInt64
         /// The stage that took longest.
         package var stage: String
+        /// Empty if unknown.
+        package var user = ""
 
         package init(finishedAt: UInt64, operation: String, key: String, microseconds: UInt64, stage: String) {
             self.finishedAt = finishedAt

@@ -138,7 +138,7 @@ struct LogLevelCommand: AsyncParsableCommand {
 struct SlowCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "slow",
-        abstract: "Show recent requests that exceeded logging.slow_request, with the time spent in each stage."
+        abstract: "Show recent requests that exceeded logging.slow_request, with their commands, keys and users."
     )
 
     @OptionGroup var global: GlobalOptions
@@ -164,8 +164,12 @@ struct SlowCommand: AsyncParsableCommand {
             let stages = ["queue", "propose", "sync", "replicate", "apply"].map { name in
                 "\(name) \(milliseconds(request.stagesUs[name] ?? 0))"
             }
-            return "\(endpoint): \(milliseconds(request.totalUs)) ms  \(request.operation) \(request.key)"
-                + "  (\(stages.joined(separator: ", ")); \(request.requests) together)\n"
+            var details = request.user.map { ["user \($0)"] } ?? []
+            if !request.stagesUs.isEmpty { details.append(stages.joined(separator: ", ")) }
+            if !request.stagesUs.isEmpty || request.requests > 1 { details.append("\(request.requests) together") }
+            let words = [request.command ?? request.operation, request.key].filter { !$0.isEmpty }
+            return "\(endpoint): \(milliseconds(request.totalUs)) ms  \(words.joined(separator: " "))"
+                + "  (\(details.joined(separator: "; ")))\n"
         }.joined()
     }
 

@@ -1,3 +1,4 @@
+import KVBase
 package import KVService
 
 /// The slow requests of a node: the newest `capacity`, and how many there were in all.
@@ -31,6 +32,22 @@ package struct SlowLog: Sendable {
         } else {
             ring[Int((total - 1) % UInt64(capacity))] = request
         }
+    }
+
+    /// Keeps a request that an edge answered at `now`, in milliseconds; it completes a leader's record of the same key and time.
+    package mutating func add(_ served: ServedRequest, at now: UInt64) {
+        let began = now - min(now, served.nanoseconds / 1_000_000 + 1)
+        let match = ring.indices.last { index in
+            ring[index].served == nil && ring[index].finishedAt >= began && !served.key.isEmpty
+                && Database.name(of: ring[index].key).elementsEqual(served.key)
+        }
+        guard let match else { return add(SlowRequest(served, finishedAt: now)) }
+        // The first and the last stage grow by the time outside the group, so that the stages still add up.
+        let outside = served.nanoseconds - min(served.nanoseconds, ring[match].stages.total)
+        let afterwards = min(outside, (now - min(now, ring[match].finishedAt)) * 1_000_000)
+        ring[match].stages.queue += outside - afterwards
+        ring[match].stages.apply += afterwards
+        (ring[match].served, ring[match].key, ring[match].finishedAt) = (served, served.key, now)
     }
 
     /// What is kept, newest first.

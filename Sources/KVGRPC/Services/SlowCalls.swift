@@ -1,0 +1,19 @@
+import KVAccess
+import KVService
+import NIOCore
+
+/// Adds the slow requests of one call to the node's list.
+struct SlowCalls: Sendable {
+    let session: ClientSession
+    /// Zero if no request is slow.
+    let slowNanoseconds: UInt64
+
+    func note(_ command: @autoclosure () -> String, since started: NIODeadline) {
+        note(command(), key: nil, nanoseconds: UInt64(max(0, (NIODeadline.now() - started).nanoseconds)))
+    }
+
+    func note(_ command: @autoclosure () -> String, key: KeyStart?, nanoseconds: UInt64) {
+        guard slowNanoseconds > 0, nanoseconds >= slowNanoseconds else { return }
+        session.noteSlow(.grpc, command(), key: key, nanoseconds: nanoseconds)
+    }
+}
