@@ -40,9 +40,11 @@ extension HTTPEdge {
         defer { noteIfSlow(method, endpoint, session, UInt64(max(0, (NIODeadline.now() - started).nanoseconds))) }
         var edge = self
         let isLoginRequired = authenticator?.control.isRequired == true
+        var proven: Principal?
         if let authenticator, isLoginRequired {
             if let credentials = request.headers[.authorization] {
-                session.begin(as: try await principal(credentials, authenticator, request, context))
+                proven = try await principal(credentials, authenticator, request, context)
+                session.begin(as: proven)
             }
             if session.isLocked {
                 guard Self.openPaths.contains(path) else {
@@ -60,7 +62,7 @@ extension HTTPEdge {
         edge.requestID = requestID
         if path.hasPrefix("/admin/") {
             let address = context.channel?.remoteAddress?.ipAddress ?? "?"
-            edge.adminCall = AdminCall(address: address, isAuthenticated: isLoginRequired)
+            edge.adminCall = AdminCall(address: address, principal: proven)
         }
         // HEAD of a page is GET without what it says; a key has one of its own, which reads no value.
         let isHead = request.method == .head && !path.hasPrefix("/v1/kv/")

@@ -23,6 +23,7 @@ struct HTTPHarness: Sendable {
     let service: FakeService
     let registry: MetricRegistry
     let client: any TestClientProtocol
+    let server: HTTPServer
 
     static func run(
         admin: (any AdminService)? = nil,
@@ -31,6 +32,7 @@ struct HTTPHarness: Sendable {
         authenticator: Authenticator? = nil,
         users: (any AccessAdministration)? = nil,
         commands: (any CommandRunner)? = nil,
+        relay: HTTPServer.Relay? = nil,
         _ body: @escaping @Sendable (HTTPHarness) async throws -> Void
     ) async throws {
         let service = FakeService(limits: limits)
@@ -41,6 +43,7 @@ struct HTTPHarness: Sendable {
             authenticator: authenticator,
             users: users,
             commands: commands,
+            relay: relay,
             settings: settings,
             metrics: registry,
             on: MultiThreadedEventLoopGroup.singleton,
@@ -49,7 +52,7 @@ struct HTTPHarness: Sendable {
             logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
         )
         try await server.application.test(.router) { client in
-            try await body(HTTPHarness(service: service, registry: registry, client: client))
+            try await body(HTTPHarness(service: service, registry: registry, client: client, server: server))
         }
     }
 

@@ -152,7 +152,9 @@ extension KVClient {
                     case 200..<300: return answer
                     // Refused before anything was done: no leader here.
                     case 429, 502, 503:
-                        needsLeader = needsLeader || HTTPAccess.message(answer).hasPrefix("not_leader")
+                        needsLeader =
+                            needsLeader
+                            || ["not_leader", "unavailable"].contains { HTTPAccess.message(answer).hasPrefix($0) }
                         refusal = .unavailable("\(endpoint): \(HTTPAccess.message(answer))")
                     case 504: throw ClientError.unknownOutcome("\(endpoint): \(HTTPAccess.message(answer))")
                     default: throw ClientError.httpStatus(answer.status, message: HTTPAccess.message(answer))

@@ -1,6 +1,7 @@
 import HTTPTypes
 import Hummingbird
 import KVBase
+import KVService
 import KVTelemetry
 import Logging
 import Synchronization
@@ -20,12 +21,13 @@ final class AdminCall: Sendable {
 
     /// The client's host.
     let address: String
-    let isAuthenticated: Bool
+    /// The client; nil if the node that it asked requires no login.
+    let principal: Principal?
     let findings = Mutex(Findings())
 
-    init(address: String, isAuthenticated: Bool) {
+    init(address: String, principal: Principal?) {
         self.address = address
-        self.isAuthenticated = isAuthenticated
+        self.principal = principal
     }
 
     /// Writes one line if the request made a change or tried to; `sender` is the node that forwarded it.

@@ -51,7 +51,8 @@ extension HTTPEdge {
         let relayed = RelayedRequest(
             method: request.method.rawValue,
             target: path + (request.head.path ?? "").drop { $0 != "?" },
-            user: call.isAuthenticated ? user : "",
+            user: call.principal?.name ?? "",
+            credentialVersion: call.principal?.credentialVersion ?? 0,
             address: call.address,
             requestID: requestID,
             body: call.findings.withLock { $0.body }
@@ -79,15 +80,16 @@ extension HTTPEdge {
         var head = HTTPRequest(method: method, scheme: nil, authority: nil, path: relayed.target)
         head.headerFields[.contentLength] = String(relayed.body.count)
         let request = Request(head: head, body: RequestBody(buffer: ByteBuffer(bytes: relayed.body)))
-        let call = AdminCall(address: relayed.address, isAuthenticated: !relayed.user.isEmpty)
+        let claimed = relayed.user.isEmpty ? nil : Principal(relayed.user, credentialVersion: relayed.credentialVersion)
+        let call = AdminCall(address: relayed.address, principal: claimed)
         var edge = self
         (edge.adminCall, edge.requestID) = (call, relayed.requestID)
-        if call.isAuthenticated { edge.user = relayed.user }
+        if let claimed { edge.user = claimed.name }
         var endpoint = Endpoint.unknown
         let result: Result<Response, HTTPFailure>
         do throws(HTTPFailure) {
             let target = try Target(relayed.target)
-            try permit(String(target.path), to: relayed.user)
+            try permit(String(target.path), to: claimed)
             result = .success(try await edge.route(request, HTTPContext(logger: logger), target, &endpoint))
         } catch {
             result = .failure(error)
@@ -107,13 +109,20 @@ extension HTTPEdge {
         )
     }
 
-    /// Checks the user's rights again, because the sender's view of them may be outdated.
-    private func permit(_ path: String, to name: String) throws(HTTPFailure) {
+    /// Checks the user's credentials and rights again, because the sender's view of them may be outdated.
+    private func permit(_ path: String, to claimed: Principal?) throws(HTTPFailure) {
         guard path.hasPrefix("/admin/") || path == Endpoint.status.rawValue || Self.openPaths.contains(path) else {
             throw HTTPFailure(.notFound, "not_found", "only /admin, /status and the health checks are relayed")
         }
         guard let control = authenticator?.control, control.isRequired else { return }
-        guard let user = control.user(name), user.isAdministrator || path == Self.passwordPath(name) else {
+        guard let claimed, let user = control.renewed(claimed) else {
+            // The client's credentials may be right, so it must not give up.
+            let text =
+                "the forwarding node requires no login, or knows other credentials for this user;"
+                + " try again, or send the request to another node"
+            throw HTTPFailure(ServiceError(.unavailable, text))
+        }
+        guard user.isAdministrator || path == Self.passwordPath(user.name) else {
             throw HTTPFailure(ServiceError(.permissionDenied, "only administrators may use this route"))
         }
     }

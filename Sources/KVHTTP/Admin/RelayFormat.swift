@@ -8,22 +8,26 @@ struct RelayedRequest: Equatable {
     var target: String
     /// The user whom the first node has authenticated; empty if that node requires no login.
     var user: String
+    /// The version of the credentials that the first node has checked.
+    var credentialVersion: UInt64 = 0
     var address: String
     var requestID: String
     var body: [UInt8]
 
-    var encoded: [UInt8] { joined([method, target, user, address, requestID], body) }
+    var encoded: [UInt8] { joined([method, target, user, String(credentialVersion), address, requestID], body) }
 }
 
 extension RelayedRequest {
     init(decoding bytes: [UInt8]) throws(DecodingError) {
-        let (texts, body) = try split(bytes, textCount: 5)
+        let (texts, body) = try split(bytes, textCount: 6)
+        guard let version = UInt64(texts[3]) else { throw .invalid(offset: 0, what: "the credential version") }
         self.init(
             method: texts[0],
             target: texts[1],
             user: texts[2],
-            address: texts[3],
-            requestID: texts[4],
+            credentialVersion: version,
+            address: texts[4],
+            requestID: texts[5],
             body: body
         )
     }
