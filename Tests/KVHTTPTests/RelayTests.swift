@@ -42,6 +42,13 @@ import Testing
         }
     }
 
+    @Test func `a fragment does not become a query`() async throws {
+        try await run { http, users async throws in
+            #expect(try await http.send(.put, Self.path + "#?admin=true", Self.root).status == 201)
+            #expect(users.control.user("app")?.isAdministrator == false)
+        }
+    }
+
     @Test func `a node that requires no login sends its client elsewhere`() async throws {
         try await run(requiresLogin: false) { http, users async throws in
             #expect(try await http.send(.put, Self.path, Self.root).status == 503)

@@ -48,9 +48,10 @@ extension HTTPEdge {
         to node: NodeID
     ) async throws(HTTPFailure) -> Response {
         guard let relay else { throw HTTPFailure(ServiceError(.unavailable, "this server cannot reach other nodes")) }
+        let query: Substring = (request.head.path ?? "").prefix { $0 != "#" }.drop { $0 != "?" }
         let relayed = RelayedRequest(
             method: request.method.rawValue,
-            target: path + (request.head.path ?? "").drop { $0 != "?" },
+            target: path + String(query),
             user: call.principal?.name ?? "",
             credentialVersion: call.principal?.credentialVersion ?? 0,
             address: call.address,
