@@ -96,7 +96,7 @@ extension EndToEnd {
 
                 let follower = try redis.follow(with: cluster)
                 defer { follower.kill() }
-                try #require(Poll.until(60) { follower.text.contains("following changes") })
+                try #require(Poll.until(60) { follower.text.contains("following, lag ") })
                 try redis.client.run("MOVE a 16", "FLUSHALL")
                 #expect(try follower.exitCode() == 1)
                 for text in ["16 does not exist here: a", "Redis ran FLUSHALL"] {

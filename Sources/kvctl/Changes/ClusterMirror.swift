@@ -172,6 +172,6 @@ actor ClusterMirror {
 
     private func show(_ note: String) async {
         let count = await writer.keysWritten
-        line.show(count: UInt64(count), position: 0, note: note)
+        line.show(count: UInt64(count), position: 0, note: note, isAwaited: isFollowing)
     }
 }

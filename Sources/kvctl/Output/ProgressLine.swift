@@ -4,7 +4,7 @@ import SystemPackage
 
 /// Progress on standard error: one line that is redrawn on a terminal.
 ///
-/// Elsewhere nothing is shown, because cron and scripts take any output there for a failure.
+/// Elsewhere only awaited progress is shown, because cron and scripts take any output there for a failure.
 struct ProgressLine {
     private let unit: String
     /// The input's size in bytes, where known.
@@ -20,8 +20,10 @@ struct ProgressLine {
     }
 
     /// Shows how far it is, where it is time to: nothing within the first second.
-    mutating func show(count: UInt64, position: UInt64, note: String = "") {
-        guard let elapsed = elapsedIfDue() else { return }
+    ///
+    /// If an operator waits for the note, `isAwaited` prints a plain line every few seconds without a terminal.
+    mutating func show(count: UInt64, position: UInt64, note: String = "", isAwaited: Bool = false) {
+        guard let elapsed = elapsedIfDue(isAwaited: isAwaited) else { return }
         let text = "\(count) \(unit), \(Int(Double(count) / (elapsed / .seconds(1))))/s\(note)"
         guard let total, total > 0 else { return draw(text) }
         draw(Self.bar(Double(position) / Double(total)) + text)
@@ -39,10 +41,10 @@ struct ProgressLine {
         write(lines, to: .standardError)
     }
 
-    private mutating func elapsedIfDue() -> Duration? {
+    private mutating func elapsedIfDue(isAwaited: Bool = false) -> Duration? {
         let now = ContinuousClock.now
-        guard isTerminal, now - start > .seconds(1) else { return nil }
-        if let last, now - last < .milliseconds(100) { return nil }
+        guard isTerminal || isAwaited, now - start > .seconds(1) else { return nil }
+        if let last, now - last < (isTerminal ? .milliseconds(100) : .seconds(2)) { return nil }
         last = now
         return now - start
     }
@@ -54,6 +56,7 @@ struct ProgressLine {
     }
 
     private mutating func draw(_ text: String) {
+        guard isTerminal else { return write(text + "\n", to: .standardError) }
         isDrawn = true
         end()
         write(text, to: .standardError)

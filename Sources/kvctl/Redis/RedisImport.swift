@@ -39,7 +39,7 @@ final class RedisImport {
     func tick() throws {
         guard signals.count < (isFollowing ? 2 : 1) else { throw CtlFailure.interruptedImport }
         try keepAlive()
-        line.show(count: UInt64(writer.counts.written), position: position, note: note)
+        line.show(count: UInt64(writer.counts.written), position: position, note: note, isAwaited: isFollowing)
     }
 
     func tell(_ text: String) { line.insert("kvctl: \(text)\n") }
