@@ -55,6 +55,20 @@ struct PlacementTests {
         #expect(![.pending, .reached].contains(target.verdict(cluster(groupOn: ["1", "2", "3"]))))
     }
 
+    @Test func `a removal names each zone that a majority depends on`() {
+        func warnings(_ zones: [String], on holders: [String], learners: Set<String> = []) -> [String] {
+            var placement = cluster(groupOn: holders)
+            for (index, zone) in zones.enumerated() { placement.nodes[index].zone = zone }
+            return ZoneWarnings.texts(placement, learners: learners)
+        }
+        let zones = ["a", "b", "c", "a"]
+        #expect(warnings(zones, on: ["1", "3", "4"]).joined().contains("zone a, which would stop group 1."))
+        #expect(warnings(zones, on: ["2", "3"]).count == 2)
+        #expect(warnings(zones, on: ["1", "2", "3", "4"], learners: ["4"]).isEmpty)
+        #expect(warnings(["a", "a", "a", "a"], on: ["1", "2", "3"]).isEmpty)
+        #expect(warnings(["", "", "c", ""], on: ["1", "2", "3"]).isEmpty)
+    }
+
     @Test func `a node that cannot reach the driver does not end a wait`() {
         var placement = cluster(groupOn: ["2", "3", "4"])
         #expect(PlacementTarget.emptied(node: "1").verdict(placement) == .reached)

@@ -62,6 +62,9 @@ enum MemberChanges {
             let member = id
             let isDone = { @Sendable (members: ClusterMembers) async in await isDone(members, member, session.client) }
             var isChanged = try await change(session.client, member)
+            if isChanged, consequence == .emptying, global.output == .table {
+                for warning in await ZoneWarnings.ask(session.client) { write("note: \(warning)\n") }
+            }
             if options.wait {
                 let deadline = ContinuousClock.now + options.limit(global)
                 if consequence == .emptying, await spreadPlacement(session.client) != nil {

@@ -1,0 +1,40 @@
+import KVClient
+
+/// Warns about the zones that a cluster cannot lose once a removal is complete.
+enum ZoneWarnings {
+    /// Empty if the cluster gives no forecast; the removal does not depend on it.
+    static func ask(_ client: KVClient) async -> [String] {
+        guard let plan = try? await client.placementPlan() else { return [] }
+        guard hasSeveralZones(plan.result), let known = try? await client.members() else { return [] }
+        let learners: [String] = known.members.filter { $0.role == "learner" }.map(\.id)
+        return texts(plan.result, learners: Set(learners))
+    }
+
+    /// One warning for each zone without which a group has no majority.
+    static func texts(_ placement: ClusterPlacement, learners: Set<String>) -> [String] {
+        guard hasSeveralZones(placement) else { return [] }
+        var groups: [(id: String, voters: Set<String>)] = [("0", Set(placement.controllers))]
+        for group in placement.groups { groups.append((group.id, Set(group.nodes).subtracting(learners))) }
+        var warnings: [String] = []
+        for zone in Set(placement.nodes.map(\.zone)).sorted() where !zone.isEmpty {
+            let nodes: [String] = placement.nodes.filter { $0.zone == zone }.map(\.id)
+            var stopped: [String] = []
+            for (id, voters) in groups where !voters.isEmpty {
+                let lost = voters.intersection(nodes).count
+                if lost * 2 >= voters.count { stopped.append(id) }
+            }
+            guard !stopped.isEmpty else { continue }
+            let noun = stopped.count == 1 ? "group" : "groups"
+            warnings.append(
+                "Without this node, the cluster will not survive the loss of zone \(zone), which would stop"
+                    + " \(noun) \(PlacementText.ranges(stopped)). To avoid that, add a node in another zone."
+            )
+        }
+        return warnings
+    }
+
+    /// If only one zone remains, the cluster did not survive its loss before the removal either.
+    private static func hasSeveralZones(_ placement: ClusterPlacement) -> Bool {
+        Set(placement.nodes.map(\.zone)).count > 1
+    }
+}
