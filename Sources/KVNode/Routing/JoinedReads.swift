@@ -9,7 +9,7 @@ import KVService
 /// SENDABLE: touched on the home scheduler only.
 final class JoinedReads: ReplySink, @unchecked Sendable {
     /// Nodes that support only lower feature levels would log a group view, or could not decode it.
-    private static let supportedLevelMin = min(7, PeerProtocol.featureLevel)
+    private static let supportedLevelMin = UInt32(FeatureLevel.largeWrites)
     /// The pause before reads are divided again, if two nodes disagree about the owner of a shard.
     private static let retryNanoseconds: UInt64 = 5_000_000
 
