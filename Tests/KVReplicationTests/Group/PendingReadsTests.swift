@@ -38,6 +38,27 @@ struct PendingReadsTests {
         #expect(reads.takeServable(applied: 8)?.items.map(\.origin.tag) == [3])
     }
 
+    @Test func `a read that finds its key expired does not go by a time that was proposed before`() {
+        var reads = ExpiryReads()
+        func add(tag: UInt64, deadline: UInt64) {
+            var batch = RequestBatch()
+            batch.collection(.hget, [[1], [2]], tag: tag)
+            batch.bytes.withUnsafeBytes { bytes in
+                let request = RoutedRequest(bytes: bytes, item: batch.items[0], shard: ShardID(0), epoch: Epoch(1))
+                reads.append(HeldRequest(request, Origin(sink: listener, tag: tag, deadline: deadline)))
+            }
+        }
+        add(tag: 1, deadline: 100)
+        add(tag: 2, deadline: 200)
+        reads.timeProposed(at: 7)
+        add(tag: 3, deadline: 300)
+        #expect(reads.takeLate(at: 100).map(\.origin.tag) == [1])
+        #expect(reads.takeCovered().map(\.origin.tag) == [2])
+        #expect(!reads.isTimeLogged(applied: 7) && reads.entryToPropose != nil)
+        reads.timeProposed(at: 8)
+        #expect(reads.takeCovered().map(\.origin.tag) == [3])
+    }
+
     @Test func `reads that a turn had no room for are the next, in their order`() throws {
         var reads = PendingReads()
         for tag in 1...5 { add(&reads, tag: UInt64(tag), deadline: 100) }

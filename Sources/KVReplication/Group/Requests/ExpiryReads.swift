@@ -7,6 +7,8 @@ struct ExpiryReads {
     private var reads: [HeldRequest] = []
     /// The index of the entry that logs the time, once it is proposed.
     private var timeIndex: LogIndex?
+    /// How many reads came before that entry; its time may be too early for the later ones.
+    private var coveredCount = 0
 
     var count: Int { reads.count }
     var isEmpty: Bool { reads.isEmpty }
@@ -21,9 +23,17 @@ struct ExpiryReads {
         return entry.take()
     }
 
-    mutating func timeProposed(at index: LogIndex) { timeIndex = index }
+    mutating func timeProposed(at index: LogIndex) { (timeIndex, coveredCount) = (index, reads.count) }
 
     func isTimeLogged(applied: LogIndex) -> Bool { timeIndex.map { applied >= $0 } ?? false }
+
+    /// Takes the reads for which the time was logged; the others need another entry.
+    mutating func takeCovered() -> [HeldRequest] {
+        let covered = Array(reads.prefix(coveredCount))
+        reads.removeFirst(coveredCount)
+        (timeIndex, coveredCount) = (nil, 0)
+        return covered
+    }
 
     mutating func takeAll() -> [HeldRequest] {
         defer { self = ExpiryReads() }
@@ -33,7 +43,9 @@ struct ExpiryReads {
     /// Takes the reads whose deadline has passed.
     mutating func takeLate(at now: UInt64) -> [HeldRequest] {
         let late = reads.filter { $0.origin.deadline <= now }
-        if !late.isEmpty { reads.removeAll { $0.origin.deadline <= now } }
+        guard !late.isEmpty else { return [] }
+        coveredCount = reads.prefix(coveredCount).count { $0.origin.deadline > now }
+        reads.removeAll { $0.origin.deadline <= now }
         return late
     }
 }

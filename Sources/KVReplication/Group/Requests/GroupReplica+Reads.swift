@@ -157,7 +157,7 @@ extension GroupReplica {
         if core.role != .leader {
             rerouteExpiryReads()
         } else if expiryReads.isTimeLogged(applied: core.log.applied) {
-            for read in expiryReads.takeAll() { read.judged.withRequest { submit($0, origin: read.origin) } }
+            for read in expiryReads.takeCovered() { read.judged.withRequest { submit($0, origin: read.origin) } }
             host.turnEnd.ask()
         } else if !lane.isRunning, let payload = expiryReads.entryToPropose {
             // Overloaded: the next turn tries again.
