@@ -104,6 +104,14 @@ enum StorageSeeds {
         return [seed]
     }
 
+    @Sendable static func expiryIndexes() -> [[UInt8]] {
+        [3, 1_100].map { count in
+            var builder = ExpiryIndexBuilder()
+            for number in 1...count { builder.add(UInt64(number * 200), block: number % 50) }
+            return builder.finish().bytes
+        }
+    }
+
     /// The disk of a small tablet with a few tables, after a clean close.
     private static func tablet(_ adjust: (inout TabletOptions) -> Void) -> SimulatedFileSystem {
         let disk = SimulatedFileSystem()

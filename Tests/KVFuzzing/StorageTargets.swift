@@ -12,6 +12,7 @@ enum StorageTargets {
         FuzzTarget(name: "block", seeds: StorageSeeds.blocks) { readBlock($0) },
         FuzzTarget(name: "table", seeds: StorageSeeds.tables) { readTable(Array($0)) },
         FuzzTarget(name: "table-parts", seeds: StorageSeeds.tableParts) { readTableOfParts($0) },
+        FuzzTarget(name: "expiry-index", seeds: StorageSeeds.expiryIndexes) { readExpiryIndex($0) },
         FuzzTarget(name: "manifest", seeds: StorageSeeds.manifests) { readManifest($0) },
         FuzzTarget(name: "manifest-edits", seeds: StorageSeeds.edits) { readEdits($0) },
         FuzzTarget(name: "journal", seeds: StorageSeeds.journals) { readJournal($0) },
@@ -63,6 +64,15 @@ enum StorageTargets {
     }
 
     // MARK: Tables
+
+    static func readExpiryIndex(_ bytes: UnsafeRawBufferPointer) {
+        guard let index = try? ExpiryIndex(decoding: bytes) else { return }
+        for steps in [index.steps, 20..<40] {
+            guard let found = try? index.search(steps, blockCount: 50, read: { Array(bytes[$0]) }) else { continue }
+            require(found.nextStep >= steps.upperBound, "the next step of an expiry index is not after the search")
+            require(found.blocks.allSatisfy { $0 < 50 }, "an expiry index names a block that does not exist")
+        }
+    }
 
     /// The input is the file.
     static func readTable(_ bytes: [UInt8]) {

@@ -82,6 +82,74 @@ struct ReclaimingTests {
         #expect(harness.tablet.statistics.compactions == compactions)
     }
 
+    /// A tablet whose one table has 4,000 small rows, and a large value in place of each of `large`.
+    private func makeMixed(large: [Int] = []) throws -> TabletHarness {
+        let harness = try TabletHarness(seed: 45) {
+            ($0.memtableBytes, $0.tableBytes, $0.baseLevelBytes, $0.blockBytes) = (4 << 20, 4 << 20, 16 << 20, 1 << 10)
+            ($0.upperCodec, $0.bottomCodec) = (.none, .none)
+        }
+        try set(Array(0..<4_000), toBytes: 1, harness)
+        try set(large, toBytes: 100_000, harness)
+        harness.tablet.flush()
+        harness.tablet.compactAll { _ in }
+        pass(15, harness)
+        return harness
+    }
+
+    private func set(_ numbers: [Int], toBytes count: Int?, _ harness: TabletHarness) throws {
+        let value = count.map { [UInt8](repeating: 7, count: $0) }
+        try harness.write { batch, model in
+            for number in numbers {
+                if let value { batch.put(key(number), value) } else { batch.delete(key(number)) }
+                model[key(number)] = value
+            }
+        }
+    }
+
+    @Test(arguments: [nil, 3], [false, true])
+    func `a few large values give their space back when they go or shrink`(size: Int?, restarts: Bool) throws {
+        let large = Array(stride(from: 0, to: 4_000, by: 400))
+        let harness = try makeMixed(large: large)
+        #expect(try bytesOnDisk(harness) > 1_000_000)
+        try set(large, toBytes: size, harness)
+        if restarts {
+            harness.tablet.flush()
+            harness.run()
+            try harness.restart()
+        }
+        pass(25, harness)
+        #expect(try bytesOnDisk(harness) < 100_000)
+        #expect(try harness.contents() == harness.model)
+    }
+
+    @Test func `values that are replaced by equally large ones cause no extra work`() throws {
+        let harness = try makeMixed(large: Array(0..<10))
+        try set(Array(0..<10), toBytes: 100_000, harness)
+        let before = harness.tablet.statistics
+        pass(60, harness)
+        #expect(harness.tablet.statistics == before)
+    }
+
+    @Test(arguments: [550, 3_990]) func `deletions that free little space stop slowing down scans`(count: Int) throws {
+        let harness = try makeMixed()
+        try set(Array(0..<count), toBytes: nil, harness)
+        pass(25, harness)
+        let entries = harness.tablet.currentView.version.allFiles.reduce(0) { $0 + $1.file.metadata.entryCount }
+        #expect(entries == 4_000 - count && harness.tablet.firstUnflushedIndex == nil)
+        let before = harness.tablet.statistics
+        pass(60, harness)
+        #expect(harness.tablet.statistics == before)
+    }
+
+    @Test func `a small share of deletions is purged only once scans have paid for it`() {
+        var ledger = GarbageLedger()
+        for _ in 0..<4 {
+            #expect(ledger.purgeSequence == nil)
+            ledger.count(deletions: 1_000, entries: 1_000_000, newlySkipped: 250_000, sequence: 9)
+        }
+        #expect(ledger.purgeSequence == 9)
+    }
+
     @Test func `a range deletion gives its space back as well`() throws {
         let harness = try makeHarness(42, SharedResources(blockCacheBytes: 1 << 20))
         try fill(harness, 4000)

@@ -12,6 +12,7 @@ struct CompactionOptions: Sendable {
     // For writing tables.
     let blockBytes: Int
     let restartInterval: Int
+    let expiry: RowExpiry?
     let clock: any Clock
     let randomness: any Randomness
 }

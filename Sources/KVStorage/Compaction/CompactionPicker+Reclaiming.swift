@@ -6,6 +6,8 @@ extension CompactionPicker {
     static let reclaimShare: UInt64 = 8
     /// The same while writes go on: they bring compactions of their own.
     static let reclaimShareWhileBusy: UInt64 = 2
+    /// The same during a purge, which `GarbageLedger` starts.
+    static let purgeShare: UInt64 = 64
 
     /// A compaction for the sake of space only.
     ///
@@ -16,27 +18,34 @@ extension CompactionPicker {
     /// - Returns: nil where there is little to gain.
     func planReclaiming(_ version: Version, oldestSnapshot: UInt64?, isQuiet: Bool) -> CompactionPlan? {
         let share = isQuiet ? Self.reclaimShare : Self.reclaimShareWhileBusy
-        let last = Version.levelCount - 1
         if isWorthReclaiming(version.levels[0].files, version, share) {
             return levelZero(version, targets(version).baseLevel, movesDeletions: false)
         }
+        return planBelowZero(version, oldestSnapshot: oldestSnapshot) { isDense($0, share) }
+    }
+
+    /// The next compaction that moves the deletions through `sequence` down, or drops them.
+    func planPurge(_ version: Version, through sequence: UInt64, oldestSnapshot: UInt64?) -> CompactionPlan? {
+        if version.levels[0].files.contains(where: { $0.metadata.hasDeletions && $0.metadata.sequenceMin <= sequence })
+        {
+            return levelZero(version, targets(version).baseLevel, movesDeletions: false)
+        }
+        return planBelowZero(version, oldestSnapshot: oldestSnapshot) {
+            $0.metadata.sequenceMin <= sequence && isDense($0, Self.purgeShare)
+        }
+    }
+
+    private func planBelowZero(
+        _ version: Version,
+        oldestSnapshot: UInt64?,
+        isDue: (SSTableFile) -> Bool
+    ) -> CompactionPlan? {
+        let last = Version.levelCount - 1
         for level in 1..<last {
-            for file in version.levels[level].files where isDense(file, share) {
-                return make(version, level, level + 1, [file])
-            }
+            for file in version.levels[level].files where isDue(file) { return make(version, level, level + 1, [file]) }
         }
-        for file in version.levels[last].files where isDense(file, share) {
-            guard file.metadata.sequenceMax <= oldestSnapshot ?? .max else { continue }
-            return CompactionPlan(
-                inputLevel: last,
-                outputLevel: last,
-                inputs: [file],
-                overlapped: [],
-                grandparents: [],
-                isTrivialMove: false
-            )
-        }
-        return nil
+        let file = version.levels[last].files.first { isDue($0) && $0.metadata.sequenceMax <= oldestSnapshot ?? .max }
+        return file.map { CompactionPlan(inPlace: $0, level: last) }
     }
 
     /// Merges level 0 with the tables below it into one table, if it has deletions.

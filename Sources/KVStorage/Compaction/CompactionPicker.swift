@@ -21,6 +21,20 @@ struct CompactionPlan {
     }
 }
 
+extension CompactionPlan {
+    /// Replaces one table in its level.
+    init(inPlace file: SSTableFile, level: Int, isTrivialMove: Bool = false) {
+        self.init(
+            inputLevel: level,
+            outputLevel: level,
+            inputs: [file],
+            overlapped: [],
+            grandparents: [],
+            isTrivialMove: isTrivialMove
+        )
+    }
+}
+
 /// Chooses compactions: pure, from a version and the options; one at a time for each tablet.
 ///
 /// 1. A score for each level: level 0 by number of tables, the others by bytes against their target. The greatest

@@ -141,7 +141,8 @@ struct SSTableWriting {
             codec: codec,
             level: level,
             reason: reason,
-            job: job
+            job: job,
+            expiry: options.expiry
         )
         return try SSTableBuilder(file, settings, compressor, helpers: helpers)
     }

@@ -46,7 +46,8 @@ package final class SSTableFileWriter {
             codec: options.bottomCodec,
             level: 0,
             reason: .ingest,
-            job: 0
+            job: 0,
+            expiry: options.expiry
         )
         builder = try SSTableBuilder(file, settings, Compressor())
     }

@@ -6,12 +6,14 @@ extension Tablet {
     ///
     /// Call it now and then (a second is often enough). Home scheduler only.
     package func flushIfDue() {
+        let now = options.clock.monotonicNanoseconds
+        let isAwaited = reviewGarbage(now: now)
         guard !active.isClean else { return }
-        let age = options.clock.monotonicNanoseconds &- active.bornNanoseconds
+        let age = now &- active.bornNanoseconds
         // On a full disk writes wait for the space that deletions free.
         if options.shared.isRoomWanted, age >= options.retryNanoseconds, hasDeletions { return flush() }
         guard age >= options.reclaimAgeNanoseconds else { return }
-        if age >= options.memtableAgeNanoseconds || isWorthReclaiming { flush() }
+        if age >= options.memtableAgeNanoseconds || isAwaited || isWorthReclaiming { flush() }
     }
 
     private var hasDeletions: Bool { active.tombstoneCount > 0 || active.rangeTombstones != nil }

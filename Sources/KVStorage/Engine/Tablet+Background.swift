@@ -53,7 +53,20 @@ extension Tablet {
         if mayDiscardTables(state) { return true }
         if case .damaged = state.state { return false }
         if state.compactsAll { return true }
-        return options.compactsAutomatically && plan(state) != nil
+        guard options.compactsAutomatically else { return false }
+        if plan(state) != nil { return true }
+        if planUpkeep(state) != nil { return true }
+        if tableToIndex(state.version) != nil { return true }
+        return !tablesToSurvey(state).isEmpty
+    }
+
+    /// A compaction that can wait until no other is due, and until the disk has room for it.
+    func planUpkeep(_ state: borrowing BackgroundState) -> CompactionPlan? {
+        let version = state.version
+        guard options.compactsAutomatically, !state.compactsAll,
+            let plan = planCollecting(state) ?? planIndexing(version)
+        else { return nil }
+        return plan.bytesWrittenMax <= options.shared.reserve?.rules.bytesForCompaction ?? .max ? plan : nil
     }
 
     /// What to compact now; what the disk has no room for is done in smaller steps, as far as these free anything.

@@ -77,7 +77,7 @@ extension Tablet {
             var edit = VersionEdit()
             edit.isSnapshot = true
             edit.identity = options.randomness.next()
-            edit.added = files.map { VersionEdit.Added(level: $0.level, table: $0.file.metadata) }
+            edit.added = files.map { VersionEdit.Added(level: $0.level, table: $0.file.recordedMetadata) }
             edit.mark = mark ?? flushed.mark
             edit.lastSequence = flushed.lastSequence
             let number = (files.map(\.file.metadata.number).max() ?? 0) + 1

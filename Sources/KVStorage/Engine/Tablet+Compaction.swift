@@ -6,16 +6,18 @@ extension Tablet {
     /// On a worker; one at a time.
     func runCompaction() {
         if discardTables() { return }
+        var isInspecting = false
         let work = background.withLock { state -> (CompactionPlan, Version, UInt64)? in
-            guard !state.isClosing, let plan = plan(state) else {
-                state.isCompacting = false
+            guard !state.isClosing, let plan = plan(state) ?? planUpkeep(state) else {
+                isInspecting = options.compactsAutomatically && !state.isClosing && !state.compactsAll
+                state.isCompacting = isInspecting
                 return nil
             }
             defer { state.nextJob += 1 }
             return (plan, state.version, state.nextJob)
         }
         guard let (plan, version, job) = work else {
-            endCompactAll()
+            if isInspecting { inspectTables() } else { endCompactAll() }
             return scheduleWork()
         }
         do throws(StorageError) {
@@ -30,6 +32,12 @@ extension Tablet {
         } catch {
             compactionFailed(error, plan)
         }
+    }
+
+    /// Reads tables to find further work, while no compaction can replace them.
+    private func inspectTables() {
+        if !indexTable() { surveyGarbage() }
+        background.withLock { $0.isCompacting = false }
     }
 
     /// Tells those who asked for a compaction of everything that there is nothing left to do, or no room for the rest.
@@ -106,6 +114,7 @@ extension Tablet {
                 state.judgedThrough[number] = through
             }
             if isWorthIt { state.hasReclaimed = true }
+            state.garbage.tables[file.metadata.number]?.isWasteful = false
         }
         if isWorthIt { return install(plan, tables) }
         for table in tables { environment.removeTable(table.number) }
@@ -166,11 +175,13 @@ extension Tablet {
     private func move(_ plan: CompactionPlan) {
         var edit = VersionEdit()
         edit.removed = plan.inputs.map(\.metadata.number)
-        edit.added = plan.inputs.map { VersionEdit.Added(level: plan.outputLevel, table: $0.metadata) }
+        edit.added = plan.inputs.map { VersionEdit.Added(level: plan.outputLevel, table: $0.recordedMetadata) }
+        let recorded = zip(plan.inputs, edit.added).filter { $1.table.expirySteps != nil }.map(\.0)
         let added = plan.inputs.map { (level: plan.outputLevel, file: $0) }
         install(
             PendingInstall(edit: edit, added: added, memtable: nil) { result in
                 if case .success = result {
+                    for file in recorded { file.expiries.withLock { $0.isRecorded = true } }
                     self.counters.trivialMoves.add(UInt64(added.count), ordering: .relaxed)
                 }
                 self.compactionInstalled(result)

@@ -298,7 +298,7 @@ extension BackgroundState {
         edit.identity = identity
         edit.added =
             version.allFiles.filter { !removed.contains($0.file.metadata.number) }
-            .map { VersionEdit.Added(level: $0.level, table: $0.file.metadata) }
+            .map { VersionEdit.Added(level: $0.level, table: $0.file.recordedMetadata) }
         edit.added += install?.edit.added ?? []
         edit.mark = install?.edit.mark ?? durableMark
         edit.lastSequence = install?.edit.lastSequence ?? durableSequence

@@ -57,7 +57,14 @@ extension Tablet {
             directory: options.directory,
             shared: options.shared
         )
-        let tables = contents.tables.values.map { (level: $0.level, file: SSTableFile($0.table, environment)) }
+        let tables = contents.tables.values.map { added in
+            var table = added.table
+            // If nothing has ever expired here, the tables of an older release need not be read for their index.
+            if table.expirySteps == nil, options.expiry?.applies(to: contents.mark) == false {
+                table.expirySteps = 0..<0
+            }
+            return (level: added.level, file: SSTableFile(table, environment))
+        }
         let version = Version.empty.applying(removed: [], added: tables)
         if let violation = version.invariantViolation() {
             throw .corruption(
@@ -90,7 +97,7 @@ extension Tablet {
             ledger: options.shared.memory,
             rewrittenPrefix: options.rewrittenPrefix
         )
-        let state = BackgroundState(
+        var state = BackgroundState(
             version: version,
             active: active,
             durableMark: contents.mark,
@@ -99,6 +106,7 @@ extension Tablet {
             identity: contents.identity,
             logNumber: contents.logNumber
         )
+        state.garbage.nextSurveyNanoseconds = options.clock.monotonicNanoseconds + options.reclaimAgeNanoseconds
         let manifest = ManifestStore(fileSystem: options.fileSystem, directory: options.directory)
         try manifest.start(number: manifestNumber, state: state.snapshotEdit(with: nil))
         removeUnlisted(options, version, manifestNumber)

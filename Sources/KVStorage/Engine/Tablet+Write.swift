@@ -90,12 +90,17 @@ extension Tablet {
             prefetch.run()
         }
         isAnnounced = false
+        let expiry = options.expiry?.applies(to: mark) == true ? options.expiry : nil
         var cursor = WriteBatchCursor(batch.bytes)
         while cursor.next({ kind, key, value in
             if kind == EntryKind.deleteRange {
                 memtable.insertRange(RangeTombstone(start: key.array, end: value.array, sequence: sequence))
             } else {
-                memtable.insert(key, EntryTag.make(sequence, kind), value, expected: Int(sequence &- firstSequence))
+                let tag = EntryTag.make(sequence, kind)
+                memtable.insert(key, tag, value, expected: Int(sequence &- firstSequence))
+                if let moment = expiry?.moment(key, tag, value), moment != 0 {
+                    memtable.noteExpiry(moment, sequence: sequence)
+                }
             }
         }) { sequence &+= 1 }
         memtable.expect([])
@@ -117,7 +122,7 @@ extension Tablet {
         // Closed or read-only: the log may be closing on a worker.
         guard !refusesWrites.load(ordering: .acquiring) else { return }
         let isFull = active.used >= (active.isInOrder ? sealInOrderAt : sealAt) || active.rangeCount >= Self.rangesMax
-        guard isFull || options.shared.shouldSeal(active.used + active.hints.byteCount) else { return }
+        guard isFull || options.shared.shouldSeal(active.used + active.indexBytes) else { return }
         // Where no more memtables may be sealed, the active one goes on while it has room.
         do throws(StorageError) { try seal(room: 0) } catch {}
     }

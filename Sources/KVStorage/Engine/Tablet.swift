@@ -234,6 +234,7 @@ struct BackgroundState: Sendable {
     var hasReclaimed = false
     /// Through which sequence newer tables were held against a table already, by its number: what they delete of it is gone.
     var judgedThrough: [UInt64: UInt64] = [:]
+    var garbage = GarbageLedger()
     var compactAllWaiters: [@Sendable (Result<Void, StorageError>) -> Void] = []
 
     /// Whether no job runs.

@@ -12,6 +12,8 @@ final class TabletCounters: Sendable {
     let compactionBytesWritten = Atomic<UInt64>(0)
     let stalls = Atomic<UInt64>(0)
     let failures = Atomic<UInt64>(0)
+    /// Deletions that iterators have stepped over since the last look at this number.
+    let skippedDeletions = Atomic<UInt64>(0)
 }
 
 /// A tablet's numbers at one moment.

@@ -1,3 +1,5 @@
+import Synchronization
+
 /// A cursor over a tablet's keys at one moment, both ways.
 ///
 /// One thread at a time.
@@ -56,6 +58,11 @@ package final class TabletIterator: @unchecked Sendable {
             lower: lower,
             upper: upper
         )
+    }
+
+    deinit {
+        let skipped = cursor.skippedDeletions
+        if skipped > 0 { tablet.counters.skippedDeletions.add(skipped, ordering: .relaxed) }
     }
 
     /// The tables from the first to the last that may hold keys between the bounds.

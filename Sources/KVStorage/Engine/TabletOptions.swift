@@ -34,6 +34,10 @@ package struct TabletOptions: Sendable {
     ///
     /// While a batch is being written, other threads may read such rows only at a snapshot or through an iterator.
     package var rewrittenPrefix: UInt8?
+    /// When rows expire; nil if the tablet shall keep no index of that.
+    ///
+    /// Tables store the index, so a tablet must never be opened with a different rule.
+    package var expiry: RowExpiry?
     /// How many sealed memtables make the pressure 1.
     package var sealedMax = 3
     /// How many sealed memtables there may be before writes fail with `memtablesFull`.
@@ -108,6 +112,7 @@ extension TabletOptions {
             reclaimBytesMin: reclaimBytesMin,
             blockBytes: blockBytes,
             restartInterval: restartInterval,
+            expiry: expiry,
             clock: clock,
             randomness: randomness
         )

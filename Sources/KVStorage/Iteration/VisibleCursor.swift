@@ -13,6 +13,8 @@ final class VisibleCursor {
     private let savedValue = GrowBuffer(capacity: 0)
     private var isForward = true
     private(set) var isValid = false
+    /// How many deleted keys it has stepped over.
+    private(set) var skippedDeletions: UInt64 = 0
 
     init(
         _ merge: MergeCursor,
@@ -125,6 +127,7 @@ final class VisibleCursor {
             savedKey.removeAll()
             savedKey.append(key)
             isSkipping = true
+            skippedDeletions &+= 1
             try merge.next()
         }
         isValid = false
@@ -152,6 +155,7 @@ final class VisibleCursor {
                 isValid = true
                 return
             }
+            skippedDeletions &+= 1
         }
         isValid = false
     }

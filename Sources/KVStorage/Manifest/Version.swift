@@ -8,10 +8,15 @@ final class Version: Sendable {
     static let levelCount = 7
 
     let levels: [Level]
+    /// The tables whose expiries were unknown when they came in, with their levels.
+    let olderTables: [(level: Int, file: SSTableFile)]
 
     init(_ levels: [Level]) {
         precondition(levels.count == Self.levelCount, "a version of \(levels.count) levels")
         self.levels = levels
+        olderTables = levels.enumerated().flatMap { number, level in
+            level.files.filter { $0.metadata.expirySteps == nil }.map { (number, $0) }
+        }
     }
 
     static let empty = Version((0..<levelCount).map { _ in Level([]) })
@@ -39,6 +44,13 @@ final class Version: Sendable {
     /// Every table, with its level.
     var allFiles: [(level: Int, file: SSTableFile)] {
         levels.enumerated().flatMap { number, level in level.files.map { (number, $0) } }
+    }
+
+    /// The tables that may hold newer entries for the keys of `file`, newest first.
+    func tables(above file: SSTableFile) -> [SSTableFile] {
+        allFiles.map(\.file).prefix { $0 !== file }.filter {
+            $0.metadata.overlaps(smallest: file.metadata.smallest, largest: file.metadata.largest)
+        }
     }
 
     /// Where the invariants do not hold, the reason.

@@ -12,12 +12,13 @@ import Synchronization
 ///    index of the first, from which the Raft log must be kept while this memtable is not on disk.
 ///
 // SENDABLE: `list` and `hints` are safe for one writer and many readers; the writer's own fields are touched only on the
-// tablet's home scheduler until the seal, which publishes them through the tablet's mutex; `ranges` has its own mutex.
+// tablet's home scheduler until the seal, which publishes them through the tablet's mutex; `ranges` and `expiries` have their own.
 final class Memtable: @unchecked Sendable {
     let id: UInt64
     let list: KeyList
     let capacity: Int
     let hints: AnchorHints
+    let expiries = Mutex(MemtableExpiries())
 
     // Owned by the writer until the seal.
     /// Where the next node may start.
@@ -26,6 +27,9 @@ final class Memtable: @unchecked Sendable {
     private var back: Int
     private(set) var entryCount = 0
     private(set) var tombstoneCount = 0
+    private var expiringCount = 0
+    /// The node that was stored last.
+    private var lastNode: UInt32 = 0
     private(set) var mark: TabletMark
     private(set) var firstIndex: LogIndexOrNone = .none
     private(set) var lastSequence: UInt64
@@ -112,13 +116,18 @@ final class Memtable: @unchecked Sendable {
     /// Writer only.
     var used: Int { front &+ (capacity &- back) }
 
+    /// How many bytes it takes outside the arena.
+    ///
+    /// Writer only.
+    var indexBytes: Int { hints.byteCount &+ expiringCount &* MemtableExpiries.bytesPerEntry }
+
     /// Charges the shared budget with what it grew by since the last call.
     ///
     /// Writer only.
     func chargeGrowth() {
         let used = used
         if used > 2 * Self.largePage, !usesLargePages { useLargePages() }
-        let bytes = used + hints.byteCount
+        let bytes = used + indexBytes
         ledger.addMemtableBytes(bytes - charged)
         charged = bytes
     }
@@ -251,6 +260,16 @@ final class Memtable: @unchecked Sendable {
         noteAnchor(node, of: key)
     }
 
+    /// Notes when the entry that was just inserted expires.
+    ///
+    /// Writer only.
+    /// - Precondition: its key is not one of those that are overwritten in place.
+    func noteExpiry(_ moment: UInt64, sequence: UInt64) {
+        assert(EntryTag.sequence(list.tag(lastNode)) == sequence, "a row that is overwritten in place expires")
+        expiringCount += 1
+        expiries.withLock { $0.add(lastNode, moment: moment, sequence: sequence) }
+    }
+
     @inline(__always)
     private func noteAnchor(_ anchor: UInt32, of key: ByteView) {
         // Before that, the hints would be more than half as large as the entries.
@@ -322,6 +341,7 @@ final class Memtable: @unchecked Sendable {
         (address + KeyList.nodeHeader).copyMemory(from: key.base, byteCount: key.count)
         list.newerLink(offset).initialize(to: Atomic(0))
         fill(list.base + row, tag, value)
+        lastNode = offset
         return offset
     }
 

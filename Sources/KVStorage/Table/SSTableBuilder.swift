@@ -15,6 +15,8 @@ struct SSTableMetadata: Equatable, Sendable {
     var entryCount: UInt64
     var tombstoneCount: UInt64
     var rangeCount: UInt64
+    /// The steps of its `ExpiryIndex`; empty if no row expires, and nil if that is unknown.
+    var expirySteps: Range<UInt64>?
 }
 
 /// Writes one table file.
@@ -33,6 +35,7 @@ final class SSTableBuilder {
         var level: Int
         var reason: SSTableReason
         var job: UInt64
+        var expiry: RowExpiry?
     }
 
     private let settings: Settings
@@ -46,6 +49,9 @@ final class SSTableBuilder {
     private var trial = LevelTrial()
     private var hashes = KeyHashes()
     private var ranges: [RangeTombstone] = []
+    private var expiries = ExpiryIndexBuilder()
+    /// The number of the data block that is being filled.
+    private var dataBlock = 0
     private var blockCount: UInt32 = 0
     private var dataBytes: UInt64 = 0
     private var entryCount: UInt64 = 0
@@ -98,6 +104,7 @@ final class SSTableBuilder {
             if entryCount == 0 { firstKey.append(key) }
         }
         data.add(key, tag, value, shared: shared)
+        if let moment = settings.expiry?.moment(key, tag, value), moment != 0 { expiries.add(moment, block: dataBlock) }
         entryCount &+= 1
         if EntryTag.kind(tag) != EntryKind.put { tombstoneCount &+= 1 }
         rawKeyBytes &+= UInt64(key.count)
@@ -128,11 +135,13 @@ final class SSTableBuilder {
         let indexHandle = try writeBlock(SSTableFormat.BlockType.index, index.finish(), settings.codec)
         let rangesHandle = ranges.isEmpty ? nil : try writeRanges()
         let metadata = makeMetadata(lastKey: lastKey)
-        let metaHandle = try writeMeta(metadata, rangesHandle)
+        let expiryIndex = expiries.finish()
+        let metaHandle = try writeMeta(metadata, rangesHandle, expiryIndex: expiryIndex.bytes)
         try writeFooter(meta: metaHandle, index: indexHandle, filter: filterHandle)
         try output.synchronize()
         var result = metadata
         result.size = output.offset
+        if settings.expiry != nil { result.expirySteps = expiryIndex.steps }
         return result
     }
 
@@ -186,6 +195,7 @@ final class SSTableBuilder {
             try writeData(raw, compressed: compressor.compress(raw, codec), separator: scratch.view)
         }
         data.reset()
+        dataBlock += 1
     }
 
     private func write(_ piece: BlockPipeline.Piece) throws(StorageError) {
@@ -213,7 +223,11 @@ final class SSTableBuilder {
         return try writeBlock(SSTableFormat.BlockType.ranges, scratch.view, settings.codec)
     }
 
-    private func writeMeta(_ metadata: SSTableMetadata, _ ranges: BlockHandle?) throws(StorageError) -> BlockHandle {
+    private func writeMeta(
+        _ metadata: SSTableMetadata,
+        _ ranges: BlockHandle?,
+        expiryIndex: [UInt8]
+    ) throws(StorageError) -> BlockHandle {
         typealias Property = SSTableFormat.Property
         var bytes: [UInt8] = []
         TagLength.append(Property.entryCount, entryCount, to: &bytes)
@@ -232,6 +246,7 @@ final class SSTableBuilder {
         TagLength.append(Property.smallest, metadata.smallest, to: &bytes)
         TagLength.append(Property.largest, metadata.largest, to: &bytes)
         TagLength.append(Property.largestIsExclusive, metadata.largestIsExclusive ? 1 : 0, to: &bytes)
+        if !expiryIndex.isEmpty { TagLength.append(Property.expiryIndex, expiryIndex, to: &bytes) }
         if let ranges {
             TagLength.append(Property.rangesOffset, ranges.offset, to: &bytes)
             TagLength.append(Property.rangesLength, UInt64(ranges.length), to: &bytes)

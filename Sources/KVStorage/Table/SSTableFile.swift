@@ -8,6 +8,7 @@ import Synchronization
 final class SSTableFile: Sendable {
     let metadata: SSTableMetadata
     let path: String
+    let expiries = Mutex(TableExpiries())
     private let environment: SSTableEnvironment
     private let slot = ReaderSlot()
     private let obsolete = Atomic<Bool>(false)

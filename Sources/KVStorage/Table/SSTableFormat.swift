@@ -39,6 +39,7 @@ enum SSTableFormat {
         static let engineVersion: UInt64 = 21
         static let keyCount: UInt64 = 23
         static let codecLevel: UInt64 = 25
+        static let expiryIndex: UInt64 = 27
         // Even: a reader must know them to answer right.
         static let smallest: UInt64 = 2
         static let largest: UInt64 = 4
@@ -46,6 +47,14 @@ enum SSTableFormat {
         static let rangesLength: UInt64 = 8
         static let rangeCount: UInt64 = 10
         static let largestIsExclusive: UInt64 = 12
+    }
+
+    enum Expiry {
+        static let stepMilliseconds: UInt64 = 16
+        /// Later moments share this step.
+        static let stepMax: UInt64 = 1 << 40 - 1
+        /// A page of the expiry index is ended at this size.
+        static let pageBytes = 2 << 10
     }
 
     /// The name of table `number`.

@@ -19,6 +19,7 @@ struct SSTableProperties: Equatable, Sendable {
     var largestIsExclusive = false
     var ranges: BlockHandle?
     var rangeCount: UInt64 = 0
+    var expiryIndex: ExpiryIndex?
 
     init(decoding bytes: UnsafeRawBufferPointer) throws(DecodingError) {
         typealias Property = SSTableFormat.Property
@@ -49,6 +50,8 @@ struct SSTableProperties: Equatable, Sendable {
             case Property.rangesOffset: rangesOffset = try field.readVarint()
             case Property.rangesLength: rangesLength = try field.readVarint()
             case Property.rangeCount: rangeCount = try field.readVarint()
+            case Property.expiryIndex:
+                expiryIndex = try ExpiryIndex(decoding: content, at: reader.offset - content.count)
             default:
                 guard tag % 2 == 1 else { throw .invalid(offset: at, what: "property \(tag)") }
             }

@@ -14,6 +14,7 @@ final class SSTableReader: Sendable {
     let size: UInt64
     let properties: SSTableProperties
     let ranges: RangeTombstoneSet?
+    let metaHandle: BlockHandle
     private let file: any File
     private let cache: BlockCache
     private let scratches: ReadScratchPool
@@ -66,6 +67,7 @@ final class SSTableReader: Sendable {
             throw blocks.corrupt(footer.index, "not a block of index entries")
         }
         self.fences = fences
+        metaHandle = footer.meta
         let meta = try blocks.read(footer.meta, type: SSTableFormat.BlockType.meta)
         do throws(DecodingError) { properties = try SSTableProperties(decoding: meta.view.buffer) } catch {
             throw blocks.corrupt(footer.meta, "properties: \(error)")
@@ -83,7 +85,10 @@ final class SSTableReader: Sendable {
     deinit { file.close() }
 
     /// What stays in memory while it is open, in bytes, about.
-    var memoryBytes: Int { index.count + filter.count + fences.count * 2 * MemoryLayout<UInt64>.size }
+    var memoryBytes: Int {
+        let pages = (properties.expiryIndex?.pages.count ?? 0) * MemoryLayout<ExpiryIndex.Page>.stride
+        return index.count + filter.count + fences.count * 2 * MemoryLayout<UInt64>.size + pages
+    }
 
     /// The newest entry of `key` at or before the sequence of `seekTag`.
     func find(_ key: ByteView, _ hash: UInt64, _ seekTag: UInt64, memoryOnly: Bool) throws(StorageError) -> Lookup {
@@ -134,6 +139,32 @@ final class SSTableReader: Sendable {
         let block = try readBlock(handle)
         if fillCache { cache.insert(blockKey, block) }
         return block
+    }
+
+    /// Calls `body` with the key, tag and value of each entry of a data block.
+    @inline(__always)
+    func forEachEntry(
+        inBlock position: Int,
+        fillCache: Bool,
+        _ body: (ByteView, UInt64, ByteView) throws(StorageError) -> Void
+    ) throws(StorageError) {
+        let handle = try handle(at: position)
+        let block = try dataBlock(handle, fillCache: fillCache)
+        var cursor = BlockCursor()
+        defer { withExtendedLifetime(block) { cursor.destroy() } }
+        cursor.open(block.view)
+        cursor.seekToFirst()
+        while cursor.isValid {
+            try body(cursor.key, cursor.tag, cursor.value)
+            cursor.next()
+        }
+        if cursor.isCorrupt { throw corrupt(handle, "malformed entries") }
+    }
+
+    /// Reads a part of the meta block, which is never compressed; the caller must check the bytes.
+    func readMeta(_ place: Range<Int>) throws(StorageError) -> [UInt8] {
+        let offset = metaHandle.offset + UInt64(SSTableFormat.blockHeaderSize + place.lowerBound)
+        return try SSTableFooter.read(file, offset, place.count)
     }
 
     @inline(__always)

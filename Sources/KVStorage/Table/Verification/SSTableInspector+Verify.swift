@@ -105,7 +105,7 @@ extension SSTableInspector {
         guard let properties else { return [] }
         let reason = SSTableReason(rawValue: properties.reason).map { "\($0)" } ?? "reason \(properties.reason)"
         let codec = properties.codecLevel == 0 ? "none" : "zstd \(Int64(clamping: properties.codecLevel) - 100)"
-        return [
+        let rows: [(name: String, value: PropertyValue)] = [
             ("entries", .number(properties.entryCount)), ("keys", .number(properties.keyCount)),
             ("deletions", .number(properties.tombstoneCount)), ("rangeDeletions", .number(properties.rangeCount)),
             ("keyBytes", .number(properties.rawKeyBytes)), ("valueBytes", .number(properties.rawValueBytes)),
@@ -115,6 +115,8 @@ extension SSTableInspector {
             ("smallest", .key(properties.smallest)), ("largest", .key(properties.largest)),
             ("largestIsExclusive", .flag(properties.largestIsExclusive)),
         ]
+        guard let index = properties.expiryIndex else { return rows }
+        return rows + [("expiryIndexBytes", .number(UInt64(index.pages.reduce(0) { $0 + $1.bytes.count })))]
     }
 
     /// The bytes of keys and values before compression; nil where the properties do not read.

@@ -1,0 +1,27 @@
+/// Tells a tablet when its rows expire, so that it can index them by time.
+///
+/// The tablet only finds such rows (`ExpiryScan`); its writer removes them.
+package struct RowExpiry: Sendable {
+    /// Takes a key and a value, each with its length, and returns a moment in milliseconds, or 0 for never.
+    ///
+    /// Flushes call it for every row, and a C function has no context to retain.
+    package typealias Reader = @convention(c) (UnsafeRawPointer, Int, UnsafeRawPointer, Int) -> UInt64
+
+    private let flags: TabletMark.Flags
+    private let read: Reader
+
+    /// No row expires in a tablet whose mark has none of `flags`.
+    package init(flags: TabletMark.Flags, read: Reader) {
+        self.flags = flags
+        self.read = read
+    }
+
+    /// Whether a tablet with this mark may have rows that expire.
+    package func applies(to mark: TabletMark) -> Bool { !mark.flags.isDisjoint(with: flags) }
+
+    /// When an entry expires; 0 for never.
+    @inline(__always)
+    func moment(_ key: ByteView, _ tag: UInt64, _ value: ByteView) -> UInt64 {
+        EntryTag.kind(tag) == EntryKind.put ? read(key.base, key.count, value.base, value.count) : 0
+    }
+}

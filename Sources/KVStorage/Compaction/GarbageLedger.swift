@@ -1,0 +1,98 @@
+/// Remembers what surveys have found out about a tablet's garbage, and decides what is worth a compaction.
+///
+/// Counting deletions misses two cases. A few deletions can free most of a table's bytes, which samples of its rows show.
+/// And deletions that free little space can still slow down scans, so they are *purged*: compacted at a lower threshold.
+struct GarbageLedger: Sendable {
+    struct Table: Sendable {
+        var samples: [RowSample]
+        /// The tablet's sequence at the table's last survey.
+        var sequence: UInt64
+        /// Whether the writes through `sequence` make the table worth rewriting.
+        var isWasteful = false
+    }
+
+    /// One survey looks at this many tables.
+    private static let tablesMax = 16
+    /// Fewer deletions delay no scan noticeably.
+    private static let deletionsMin: UInt64 = 512
+    /// A purge costs about as much as stepping over each entry a few times, but rarely touches more entries than this.
+    private static let purgedEntriesMax: UInt64 = 4 << 20
+
+    /// By the table's number.
+    var tables: [UInt64: Table] = [:]
+    var nextSurveyNanoseconds: UInt64 = 0
+    /// The deletions through this sequence are being purged.
+    var purgeSequence: UInt64?
+    private var nextCountNanoseconds: UInt64 = 0
+    private var lastDeletions: UInt64 = 0
+    private var skipped: UInt64 = 0
+
+    /// The writes through this sequence must be flushed before the garbage can go.
+    var neededSequence: UInt64 {
+        tables.values.reduce(purgeSequence ?? 0) { $1.isWasteful ? max($0, $1.sequence) : $0 }
+    }
+
+    // MARK: Bytes
+
+    /// The tables that have waited longest for a survey, if anything was written since their last one.
+    func tablesToSurvey(_ version: Version, sequence: UInt64, bytesMin: UInt64) -> [SSTableFile] {
+        func surveyed(_ file: SSTableFile) -> UInt64 { tables[file.metadata.number]?.sequence ?? 0 }
+        let due = version.allFiles.map(\.file).filter {
+            $0.metadata.size >= bytesMin && surveyed($0) < sequence && tables[$0.metadata.number]?.isWasteful != true
+        }
+        // A table that was never surveyed has waited since its last row was written.
+        func waiting(_ file: SSTableFile) -> UInt64 { max(surveyed(file), file.metadata.sequenceMax) }
+        return Array(due.sorted { waiting($0) < waiting($1) }.prefix(Self.tablesMax))
+    }
+
+    /// Judges a table by the sizes that the keys of its samples have now, which are 0 after a deletion.
+    ///
+    /// A row that was replaced by one of similar size does not count, since such writes bring their own compactions.
+    static func judge(
+        _ samples: [RowSample],
+        sizesNow: [Int],
+        tableBytes: UInt64,
+        bytesMin: UInt64,
+        sequence: UInt64
+    ) -> Table {
+        let live = zip(samples, sizesNow).filter { $1 > $0.size / 8 }.map(\.0)
+        let garbage = tableBytes * UInt64(samples.count - live.count) / UInt64(RowSample.countPerTable)
+        let isWasteful = garbage >= max(1, bytesMin, tableBytes / 4)
+        // If the rewrite frees too little and the table stays, the same rows must not ask for it again.
+        return Table(samples: isWasteful ? live : samples, sequence: sequence, isWasteful: isWasteful)
+    }
+
+    /// Plans to rewrite a wasteful table; the writes through `settledSequence` are flushed, and every snapshot sees them.
+    func planRewrite(_ version: Version, settledSequence: UInt64) -> CompactionPlan? {
+        let due = tables.filter { $0.value.isWasteful && $0.value.sequence <= settledSequence }
+        guard !due.isEmpty, let (level, file) = version.allFiles.first(where: { due[$0.file.metadata.number] != nil })
+        else { return nil }
+        var plan = CompactionPlan(inPlace: file, level: level)
+        plan.shadowing = version.tables(above: file)
+        return plan
+    }
+
+    // MARK: Deletions
+
+    /// Whether it is time for `count`; if so, the next interval begins.
+    mutating func beginCount(now: UInt64, interval: UInt64) -> Bool {
+        guard now >= nextCountNanoseconds else { return false }
+        nextCountNanoseconds = now + interval
+        return true
+    }
+
+    /// Starts a purge once a wave of deletions has ended, or once scans have stepped over enough of them.
+    mutating func count(deletions: UInt64, entries: UInt64, newlySkipped: UInt64, sequence: UInt64) {
+        defer { lastDeletions = deletions }
+        guard deletions >= Self.deletionsMin, purgeSequence == nil else {
+            skipped = 0
+            return
+        }
+        skipped += newlySkipped
+        let hasEnded = deletions <= lastDeletions + lastDeletions / 64
+        let isWave = deletions * (CompactionPicker.purgeShare / 2) >= entries
+        if (isWave && hasEnded) || skipped >= min(entries, Self.purgedEntriesMax) {
+            (purgeSequence, skipped) = (sequence, 0)
+        }
+    }
+}

@@ -1,0 +1,126 @@
+import Synchronization
+
+/// Finds the rows of a tablet that expire in a period, a bounded piece at a time and in no particular order.
+///
+/// It reads at most one data block for each such row, however many other rows there are. Replaced and deleted rows are
+/// left out. It keeps the memtables and tables that it has yet to read, so finish or drop it soon. For a worker thread.
+package struct ExpiryScan: Sendable {
+    /// Rows with later sequences are left to the next scan.
+    package let sequence: UInt64
+    /// Whether rows may be missing, because a table has no index yet or could not be read.
+    package private(set) var hasGaps = false
+
+    /// Work is counted in look-ups of one row; reading this many bytes takes about as long.
+    private static let bytesPerWork = 512
+
+    private let tablet: Tablet
+    private let query: ExpiryQuery
+    private var memtables: [Memtable] = []
+    private var tables: [SSTableFile] = []
+    /// The rest of the last memtable, once it has been searched.
+    private var nodes: ArraySlice<UInt32>?
+    /// The rest of the last table, once it has been searched.
+    private var blocks: ArraySlice<Int>?
+
+    package init(_ tablet: Tablet, _ query: ExpiryQuery) {
+        self.tablet = tablet
+        self.query = query
+        // Before the view, which then has every row through this sequence.
+        sequence = tablet.lastSequence
+        guard tablet.options.expiry != nil else { return }
+        let view = tablet.currentView
+        memtables = view.memtables
+        for level in view.version.levels {
+            for file in level.files {
+                if file.expirySteps == nil { hasGaps = true }
+                if file.mayExpire(in: steps(of: file)) { tables.append(file) }
+            }
+        }
+    }
+
+    package var isAtEnd: Bool { memtables.isEmpty && tables.isEmpty }
+
+    /// Looks at one entry of a memtable or at one block, and calls `body` with the key and value of each row found.
+    ///
+    /// - Returns: The work done, in look-ups of one row.
+    package mutating func step(_ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Void) -> Int {
+        guard let expiry = tablet.options.expiry else { return 0 }
+        do throws(StorageError) {
+            if let memtable = memtables.last { return try step(in: memtable, expiry, body) }
+            if let table = tables.last { return try step(in: table, expiry, body) }
+        } catch {
+            // One bad block must not keep all other rows from expiring.
+            tablet.noteReadError(error)
+            hasGaps = true
+        }
+        return 1
+    }
+
+    private mutating func step(
+        in memtable: Memtable,
+        _ expiry: RowExpiry,
+        _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Void
+    ) throws(StorageError) -> Int {
+        // The search runs on a copy, so that the writer does not wait for it.
+        if nodes == nil { nodes = memtable.expiries.withLock { $0 }.nodes(for: query)[...] }
+        let list = memtable.list
+        while let node = nodes?.popFirst() {
+            guard list.newerLink(node).pointee.load(ordering: .acquiring) == 0 else { continue }
+            if try visit(list.key(node), list.tag(node), list.value(node), expiry, body) { return 1 }
+        }
+        memtables.removeLast()
+        nodes = nil
+        return 1
+    }
+
+    private mutating func step(
+        in table: SSTableFile,
+        _ expiry: RowExpiry,
+        _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Void
+    ) throws(StorageError) -> Int {
+        if blocks == nil {
+            // If the search fails, the next step leaves the table.
+            blocks = []
+            blocks = try table.blocks(expiringIn: steps(of: table))[...]
+        }
+        guard let block = blocks?.popFirst() else {
+            tables.removeLast()
+            blocks = nil
+            return 1
+        }
+        var (lookups, bytes) = (1, 0)
+        // The look-up and the removal of the row need the same block.
+        try table.openReader().forEachEntry(inBlock: block, fillCache: true) { (key, tag, value) throws(StorageError) in
+            bytes += key.count + value.count
+            if try visit(key, tag, value, expiry, body) { lookups += 1 }
+        }
+        return lookups + bytes / Self.bytesPerWork
+    }
+
+    /// If an entry matches, looks its key up and hands over the current row; returns whether the entry matches.
+    @inline(__always)
+    private func visit(
+        _ key: ByteView,
+        _ tag: UInt64,
+        _ value: ByteView,
+        _ expiry: RowExpiry,
+        _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Void
+    ) throws(StorageError) -> Bool {
+        let (moment, written) = (expiry.moment(key, tag, value), EntryTag.sequence(tag))
+        guard moment > query.after(forSequence: written), moment <= query.through, written <= sequence else {
+            return false
+        }
+        try tablet.get(key.buffer) { result in
+            // A newer row with another expiry has its own place in an index.
+            guard case .found(let row) = result, expiry.moment(key, tag, ByteView(row)) == moment else { return }
+            body(key.buffer, row)
+        }
+        return true
+    }
+
+    private func steps(of table: SSTableFile) -> Range<UInt64> {
+        let after = query.after(forSequence: table.metadata.sequenceMax)
+        guard after < query.through else { return 0..<0 }
+        return ExpiryIndex.step(of: after)..<ExpiryIndex.step(of: query.through) + 1
+    }
+}
