@@ -96,6 +96,7 @@ final class RESPShared: Sendable {
     let keyCount = KeyCount()
     let errors = ErrorCounts()
     let totalsAtReset = Mutex<[CommandTotal]>([])
+    let expiredKeysAtReset = Atomic<UInt64>(0)
     let messages: MessageCenter
     let rates: TrafficRates
     let oversight: Oversight

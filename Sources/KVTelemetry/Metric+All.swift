@@ -32,6 +32,7 @@ extension Metric {
         .shardsMoving, .alarm, .certificateExpiry, .logLinesDroppedTotal, .featureLevel,
         .placementStepsTotal, .placementStepsUnderWay, .placementMovedBytesTotal, .placementUnmetSeconds,
         .placementUnderReplicatedGroups, .multiSlotRequestsTotal,
+        .expiredKeysTotal, .expiryDelaySeconds, .unindexedTables,
         .keys, .dataBytes, .orphanedBytes, .orphansFoundTotal, .leaderScriptsTotal, .largeWritePartsTotal,
         .blockedClients,
         .subscriptions, .messagesPublishedTotal, .messagesDeliveredTotal, .messageQueueBytes, .messageQueueDropsTotal,

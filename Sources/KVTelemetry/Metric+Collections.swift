@@ -27,6 +27,21 @@ extension Metric {
         labels: [.group],
         help: "Deleted, replaced or expired collections whose rows the collector found on this node."
     )
+    package static let expiredKeysTotal = Metric(
+        "kv_expired_keys_total",
+        .counter,
+        help: "Expired keys that were removed or replaced on this node; every replica counts them."
+    )
+    package static let expiryDelaySeconds = Metric(
+        "kv_expiry_delay_seconds",
+        .gauge,
+        help: "How far the leaders on this node are behind in finding expired keys."
+    )
+    package static let unindexedTables = Metric(
+        "kv_unindexed_tables",
+        .gauge,
+        help: "SSTables from an older release whose expiry index is not on disk yet."
+    )
     package static let leaderScriptsTotal = Metric(
         "kv_leader_scripts_total",
         .counter,

@@ -19,6 +19,7 @@ struct Machine {
             logLane: ThreadScheduler(name: "log"),
             readers: ThreadWorkerPool(name: "read", count: configuration.storage.readThreads),
             scanners: ThreadWorkerPool(name: "scan", count: configuration.storage.readThreads),
+            sweepers: ThreadWorkerPool(name: "expiry", count: configuration.storage.backgroundThreads),
             errands: ThreadWorkerPool(name: "errand", count: 2),
             background: ThreadWorkerPool(
                 name: "background",

@@ -1,4 +1,5 @@
 package import KVEnvironment
+import KVReplication
 package import KVStorage
 
 /// What a tool that makes a tablet takes from its host.
@@ -62,6 +63,7 @@ package struct OfflineTablet {
             shared: SharedResources(blockCacheBytes: 8 << 20, tablesOpenMax: 64)
         )
         options.memtableBytes = 8 << 20
+        options.expiry = TabletRows.expiry
         // What was in tables stays as it was; what comes is flushed beside it.
         options.compactsAutomatically = false
         options.levelZeroStopAt = .max

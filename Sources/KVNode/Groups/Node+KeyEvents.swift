@@ -9,8 +9,8 @@ extension Node {
         let wanted = messages.wantedEvents
         var demand: EventDemand = wantsKeyEvents ? .changes : []
         if wanted.contains(.new) { demand.insert(.newKeys) }
-        // The history tells an expiry when the key is removed, which must not wait for the sweeper.
-        if wanted.contains(.expired) || keepsChanges { demand.insert(.expiries) }
+        // Tracking clients hear of the SET itself, so only notifications need to know what it replaced.
+        if wanted.contains(.expired), wanted.publishes { demand.insert(.expiries) }
         return demand
     }
 

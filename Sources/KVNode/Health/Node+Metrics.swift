@@ -99,6 +99,9 @@ extension Node {
         storage.cacheHits = lookups.hits
         storage.cacheMisses = lookups.misses
         storage.inlineReads = shared.blockCache.inlineReads
+        storage.expiredKeys = host.expiredKeys
+        storage.expiryDelayMilliseconds = sortedGroups.map(\.expiryDelayMilliseconds).max() ?? 0
+        storage.unindexedTables = sortedGroups.flatMap(\.tablets).reduce(0) { $0 + $1.tablet.unindexedTableCount }
         storage.indexBytes = UInt64(shared.tableCache.bytes)
         storage.cacheBytes = UInt64(max(0, shared.blockCache.bytes))
         storage.cacheBytesMax = UInt64(max(0, shared.blockCache.bytesMax))

@@ -141,6 +141,7 @@ extension Node {
                 storage.dataBytes += statistics.bytesPerLevel.reduce(UInt64(statistics.activeMemtableBytes), +)
             }
         }
+        storage.expiredKeys = host.expiredKeys
         storage.logCuts = UInt64(host.log.segmentsDropped)
         storage.snapshotsInstalled = snapshots.installedCount
         return storage

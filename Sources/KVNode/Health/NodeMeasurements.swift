@@ -81,6 +81,12 @@ package struct NodeMeasurements: Sendable {
         package var cacheHits: UInt64 = 0
         /// Blocks that came from the system's cache, without a worker.
         package var inlineReads: UInt64 = 0
+        /// Expired keys that were removed or replaced.
+        package var expiredKeys: UInt64 = 0
+        /// How far the slowest leader's search for expired rows is behind.
+        package var expiryDelayMilliseconds: UInt64 = 0
+        /// Tables whose expiry index is not on disk yet.
+        package var unindexedTables = 0
         /// Bytes of the indexes and filters of open tables.
         package var indexBytes: UInt64 = 0
         /// Blocks not found in the block cache.

@@ -75,6 +75,7 @@ struct NodeOpener {
             home: environment.home,
             readers: environment.readers,
             scanners: environment.scanners,
+            sweepers: environment.sweepers,
             clock: environment.clock,
             randomness: environment.randomness,
             log: nodeLog,

@@ -70,8 +70,11 @@ extension Node {
             if host.isPlacementOn { storage.reclaim(groups) }
             storage.maintain(groups, now: clock.monotonicNanoseconds)
             let isGoingOn = !span.isDue(every: 100)
-            for group in sortedGroups { group.sweep(on: environment.background, isGoingOn: isGoingOn) }
+            for group in sortedGroups { group.collectOrphans(on: environment.background, isGoingOn: isGoingOn) }
             pursueRetention(trims: !isGoingOn)
+        }
+        if span.isDue(every: .init(max(1, GroupReplica.sweepIntervalNanoseconds / settings.group.tickNanoseconds))) {
+            for group in sortedGroups { group.sweepExpired() }
         }
         initializeController()
         pursueMoves(isTimeToLook: span.isDue(every: 100))

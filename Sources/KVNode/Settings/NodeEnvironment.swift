@@ -12,6 +12,8 @@ package struct NodeEnvironment: Sendable {
     package var readers: any WorkerPool
     /// For reads of many rows, which nothing else may have to wait for.
     package var scanners: any WorkerPool
+    /// Where leaders search for expired rows, which must not wait behind long scans.
+    package var sweepers: any WorkerPool
     /// Threads for short work with files, behind no compaction: manifests, segments of the log that come and go, pieces of snapshots.
     package var errands: any WorkerPool
     /// Threads for compaction and checkpoints; lower priority.
@@ -32,6 +34,7 @@ package struct NodeEnvironment: Sendable {
         logLane: any Scheduler,
         readers: any WorkerPool,
         scanners: (any WorkerPool)? = nil,
+        sweepers: (any WorkerPool)? = nil,
         errands: (any WorkerPool)? = nil,
         background: any WorkerPool,
         flushers: any WorkerPool,
@@ -43,6 +46,7 @@ package struct NodeEnvironment: Sendable {
         self.logLane = logLane
         self.readers = readers
         self.scanners = scanners ?? readers
+        self.sweepers = sweepers ?? readers
         self.errands = errands ?? background
         self.background = background
         self.flushers = flushers

@@ -46,6 +46,7 @@ package struct TabletSettings: Sendable {
         options.firstMemtableBytes =
             memtableBytes / 4 + Int(environment.randomness.next() % UInt64(memtableBytes * 3 / 4 + 1))
         options.rewrittenPrefix = TabletRows.rewrittenPrefix
+        options.expiry = TabletRows.expiry
         options.tableBytes = tableBytes
         options.baseLevelBytes = baseLevelBytes
         options.levelZeroCompactAt = levelZeroCompactAt

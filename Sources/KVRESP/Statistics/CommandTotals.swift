@@ -51,6 +51,7 @@ extension RESPShared {
     func resetStatistics() {
         totalsAtReset.withLock { [totals = commandTotals] in $0 = totals }
         errors.removeAll()
+        service.status { self.expiredKeysAtReset.store($0.storage.expiredKeys, ordering: .relaxed) }
         oversight.lazyFreeing.resetCount()
     }
 }

@@ -94,6 +94,9 @@ struct InfoWriter: Sendable {
                 outputBytes: Double(shared.sentBytes.value)
             )
             let rates = shared.rates.rates(totals, now: shared.settings.now())
+            let (expired, expiredAtReset) = (
+                status.storage.expiredKeys, shared.expiredKeysAtReset.load(ordering: .relaxed)
+            )
             return [
                 ("total_connections_received", String(shared.clientTotal)),
                 ("total_commands_processed", String(commands)),
@@ -104,6 +107,7 @@ struct InfoWriter: Sendable {
                 ("total_net_output_bytes", String(shared.sentBytes.value)),
                 ("total_error_replies", String(shared.errors.all.reduce(0) { $0 + $1.count })),
                 ("rejected_connections", String(shared.rejectedTotal)), ("evicted_keys", "0"),
+                ("expired_keys", String(expired - min(expired, expiredAtReset))),
                 ("keyspace_hits", String(shared.reads(.ok))), ("keyspace_misses", String(shared.reads(.notFound))),
             ] + shared.messages.statisticLines
         case "replication": return replication

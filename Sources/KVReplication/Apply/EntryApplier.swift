@@ -36,6 +36,8 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
     var localClock: (any Clock)?
     /// The events that the next entries shall record.
     var demand: EventDemand = []
+    /// How many expired keys the entry applied last has removed or replaced.
+    private(set) var expiredCount: UInt64 = 0
 
     /// By the shard's number; nil where the group does not have the shard.
     private var machines: [ShardStateMachine<Store>?]
@@ -98,6 +100,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
             }
             guard missing.isEmpty else { return .blocked(missing) }
             writtenCount = 0
+            expiredCount = 0
             preparedIndex = entry.index
             for machine in touched { machine.announce(to: &prefetch) }
             prefetch.run()
@@ -116,6 +119,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
             } catch {
                 throw .storage(touched[writtenCount].shard, error)
             }
+            expiredCount &+= touched[writtenCount].expiredCount
             writtenCount += 1
         }
         writtenCount = -1
@@ -141,13 +145,10 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
         }
     }
 
-    /// Takes the events of the entry applied last, and the keys that it made expire soon.
-    func takeEvents() -> (events: KeyEvents, expiring: [DueKeys.Key]) {
-        var all = (events: KeyEvents(), expiring: [DueKeys.Key]())
-        for machine in touched {
-            all.events.append(exchange(&machine.events, with: KeyEvents()))
-            all.expiring += exchange(&machine.expiring, with: [])
-        }
+    /// Takes the events of the entry applied last.
+    func takeEvents() -> KeyEvents {
+        var all = KeyEvents()
+        for machine in touched { all.append(exchange(&machine.events, with: KeyEvents())) }
         return all
     }
 

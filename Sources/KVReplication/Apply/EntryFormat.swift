@@ -70,7 +70,10 @@ package struct EntryBuilder: Sendable {
     /// Adds the removal of a key that has this version and is expired at the entry's time.
     @discardableResult
     package mutating func appendSweep(_ key: [UInt8], version: UInt64, shard: ShardID, epoch: Epoch) -> Int {
-        var request: [UInt8] = [Operation.sweep.rawValue, 0]
+        var request: [UInt8] = []
+        request.reserveCapacity(key.count + 24)
+        request.append(Operation.sweep.rawValue)
+        request.append(0)
         request.append(littleEndian: Slot(key: key).rawValue)
         request.append(lengthPrefixed: key)
         request.append(varint: version)

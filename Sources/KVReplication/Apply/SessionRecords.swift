@@ -34,6 +34,16 @@ enum RecordRows {
         return key[2...].reduce(0) { $0 << 8 | UInt64($1) }
     }
 
+    static func isSession(_ key: UnsafeRawBufferPointer) -> Bool {
+        key.count == sessionKeyBytes && key.starts(with: sessionPrefix)
+    }
+
+    /// When a session or a token expires; 0 for any other row.
+    static func expiry(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) throws(DecodingError) -> UInt64 {
+        if isSession(key) { return try SessionRecord.expiry(of: value) }
+        return key.starts(with: tokenPrefix) ? try TokenRecord(value).expiresAt : 0
+    }
+
     /// Whether a row is a session or a token that is expired.
     static func isExpired(
         _ key: [UInt8],
@@ -110,6 +120,14 @@ struct SessionRecord: Equatable {
     }
 
     func isExpired(at time: UInt64) -> Bool { time >= lastUsed && time - lastUsed >= lifeMilliseconds }
+
+    /// When the session in a row expires, without decoding its results.
+    static func expiry(of row: UnsafeRawBufferPointer) throws(DecodingError) -> UInt64 {
+        var reader = ByteReader(row)
+        guard try reader.readByte() == version else { return 0 }
+        let (life, lastUsed) = (try reader.readVarint(), try reader.readVarint())
+        return lastUsed + min(life, .max - lastUsed)
+    }
 
     func hasResult(_ sequence: UInt64) -> Bool { results.contains { $0.sequence == sequence } }
 

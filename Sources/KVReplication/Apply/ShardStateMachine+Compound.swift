@@ -18,6 +18,7 @@ extension ShardStateMachine {
         var records: [[UInt8]: [UInt8]?]
         var collections: CollectionStage
         var eventBytes: Int
+        var expiredCount: UInt64
         var changeBytes: Int
     }
 
@@ -31,6 +32,7 @@ extension ShardStateMachine {
             records: records,
             collections: collections,
             eventBytes: events.bytes.count,
+            expiredCount: expiredCount,
             changeBytes: recordedChanges.count
         )
     }
@@ -43,6 +45,7 @@ extension ShardStateMachine {
         known = savepoint.known
         records = savepoint.records
         events.rollBack(toByteCount: savepoint.eventBytes)
+        expiredCount = savepoint.expiredCount
         recordedChanges.removeLast(recordedChanges.count - savepoint.changeBytes)
     }
 
@@ -252,6 +255,7 @@ extension ShardStateMachine {
             put(destination, .set($0, .empty, expiresAt: from.expiresAt), kind: from.kind, by: .rename, &answer)
         }
         guard answer.changed else { return answer }
+        noteIfExpired(destination, to)
         track(destination, count, answer, kind: from.kind)
         guard !options.contains(.keepsSource) else { return answer }
         var removal = StagedReply(outcome: .done)

@@ -13,20 +13,23 @@ package struct EventDemand: OptionSet, Sendable {
     package static let changes = EventDemand(rawValue: 1)
     /// A plain SET reads its key to find that out.
     package static let newKeys = EventDemand(rawValue: 2)
-    /// Keys that expire soon are removed on time, instead of when the sweeper comes by.
+    /// A plain SET reads its key if that may have expired, since the sweeper will not see it any more.
     package static let expiries = EventDemand(rawValue: 4)
 }
 
 extension ShardStateMachine {
     /// Whether a request reads its key's row for the sake of its events alone.
     @inline(__always)
-    func looksForNewKey(_ request: Request) -> Bool { demand.contains(.newKeys) && request.operation == .put }
+    func looksForNewKey(_ request: Request) -> Bool {
+        guard demand.contains(.newKeys) || demand.contains(.expiries), request.operation == .put else { return false }
+        return demand.contains(.newKeys) || mark.flags.contains(.holdsExpiries)
+    }
 
     /// Records the events of a write to one key that has just been staged; `known` still has the row from before.
     func recordEvents(of request: Request, _ answer: StagedReply) {
         let key = request.key
         let before = known[BorrowedKey(key)].flatMap { $0.state == .present || $0.state == .absent ? $0 : nil }
-        if let before, before.state == .present, !isLive(before) { events.append(.expired, key) }
+        if let before { noteIfExpired(key, before) }
         guard answer.version != 0 else {
             if before.map(isLive) != false { events.append(.del, key) }
             return
@@ -44,11 +47,12 @@ extension ShardStateMachine {
         }
     }
 
-    func expectExpiry(of key: UnsafeRawBufferPointer, at moment: UInt64) {
-        guard demand.contains(.expiries), moment != 0, moment < staged.loggedTime + DueKeys.horizonMilliseconds else {
-            return
-        }
-        expiring.append(DueKeys.Key(shard: shard, key: Array(key), moment: moment))
+    /// Reports the expiry of a key whose row is being removed or replaced.
+    @inline(__always)
+    func noteIfExpired(_ key: @autoclosure () -> UnsafeRawBufferPointer, _ before: KnownRow) {
+        guard before.state == .present, !isLive(before) else { return }
+        expiredCount += 1
+        if demand.contains(.changes) { events.append(.expired, key()) }
     }
 }
 

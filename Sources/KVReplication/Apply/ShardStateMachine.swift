@@ -70,7 +70,8 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     /// The events that this entry shall record, and those that it has recorded.
     var demand: EventDemand = []
     var events = KeyEvents()
-    var expiring: [DueKeys.Key] = []
+    /// How many expired keys this entry removes or replaces.
+    var expiredCount: UInt64 = 0
     /// The changes of this entry for the history, as its rows hold them.
     var recordedChanges: [UInt8] = []
     /// Holds the header of a row of the history.
@@ -184,7 +185,8 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     /// Forgets what was staged, and starts on an entry.
     func begin(_ entry: EntryStamp) {
         collections = CollectionStage()
-        if !events.isEmpty || !expiring.isEmpty { (events, expiring) = (KeyEvents(), []) }
+        if !events.isEmpty { events = KeyEvents() }
+        expiredCount = 0
         if !recordedChanges.isEmpty {
             recordedChanges.removeAll(keepingCapacity: recordedChanges.capacity <= Self.arenaBytesKept)
         }
@@ -206,7 +208,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         if case .failure = prepared { fetched = FetchedRows() }
         let entry = try prepared.get()
         (staged, batch, arena, replies, faults) = (entry.mark, entry.batch, entry.arena, entry.replies, entry.faults)
-        (collections.pages, events, expiring) = (entry.pages, entry.events, entry.expiring)
+        (collections.pages, events, expiredCount) = (entry.pages, entry.events, entry.expiredCount)
         return .ready
     }
 
@@ -375,8 +377,11 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
                 )
             }
         }
-        if demand.contains(.changes), answer.changed { recordEvents(of: request, answer) }
-        if demand.contains(.expiries), answer.changed { expectExpiry(of: request.key, at: answer.expiresAt) }
+        if demand.contains(.changes), answer.changed {
+            recordEvents(of: request, answer)
+        } else if answer.changed {
+            noteIfExpired(request.key, row)
+        }
         if isTracked, answer.changed {
             track(request.key, rowCount, answer, kind: kind)
             // The new value is the answer.

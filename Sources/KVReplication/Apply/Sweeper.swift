@@ -1,132 +1,138 @@
 import KVBase
-package import KVService
+import KVService
 import KVStorage
 
-/// Looks for expired keys of one shard, a bounded piece at a time, so that the leader can log their removal.
+/// Follows one tablet's expiry index, so that the leader can log the removal of each row that has expired.
 ///
-/// The leader runs a `round` on a worker with its logged time, proposes a sweep command for each key found
-/// (`EntryBuilder.appendSweep`), and goes on with the sweeper that the round left. What is removed is decided when the command is
-/// applied, from the row as it is then: a key that was written meanwhile has another version and stays.
-package struct Sweeper: Sendable {
-    /// A key that was expired when it was looked at.
-    package struct Expired: Sendable, Equatable {
-        /// The user's key.
-        package let key: [UInt8]
-        /// Its version.
-        package let version: UInt64
-        /// If not nil, only fields of this hash have expired, and the key stays.
-        package var fieldsOf: ValueKind?
+/// It moves forward in time from its first round. It also goes back once through all earlier time, for the rows that the
+/// previous leader left. The index still lists many rows there that are long removed, so that search starts with the
+/// latest moments and has its own budget.
+///
+/// Every replica decides again from the row when it applies a removal: a key that was written meanwhile stays.
+struct Sweeper: Sendable {
+    /// The first period that the search of the past covers; each further one is four times as long.
+    private static let firstPeriodMilliseconds: UInt64 = 500
+    private static let retryMilliseconds: UInt64 = 10_000
+
+    private enum Past {
+        /// Everything after `end` is covered once `scan` has ended.
+        case searching(ExpiryScan?, end: UInt64, period: UInt64)
+        /// Tables without an index get one, in the order of their numbers.
+        case indexing(after: UInt64)
+        case done
     }
 
-    /// How many rows a round looks at, at most.
-    package static let rowsMax = 20_000
-    /// How many keys a round finds, at most.
-    package static let foundMax = 1024
-    /// How many bytes the keys found have, at most, the last one aside: they go into one entry.
-    package static let foundBytesMax = 128 << 10
+    let shard: ShardID
+    let epoch: Epoch
+    let tablet: Tablet
+    /// The moment through which the forward search is complete.
+    private(set) var sweptThrough: UInt64
+    private var seenSequence: UInt64
+    private var present: (scan: ExpiryScan, through: UInt64)?
+    private var past: Past
+    /// Whether a scan has missed rows, so that the past must be searched again.
+    private var hasGaps = false
+    private var retryAt: UInt64 = 0
+    /// The row keys of the hashes whose purge is on its way, until `recheck`.
+    private var purging: Set<[UInt8]> = []
 
-    /// Where the next round starts: a row's key.
-    private var position: [UInt8] = [TabletRows.userPrefix]
-    /// Where the next round starts among the records.
-    private var recordPosition: [UInt8] = RecordRows.sessionPrefix
+    init(_ tablet: Tablet, shard: ShardID, epoch: Epoch, time: UInt64) {
+        (self.tablet, self.shard, self.epoch) = (tablet, shard, epoch)
+        (sweptThrough, seenSequence) = (time, tablet.lastSequence)
+        past = .searching(nil, end: time, period: Self.firstPeriodMilliseconds)
+    }
 
-    /// A sweeper at the start of a shard.
-    package init() {}
+    /// Finds rows that have expired since the last call, until `work` is used up; returns whether it has reached `time`.
+    mutating func advance(to time: UInt64, work: inout Int, into removals: inout Removals) -> Bool {
+        while work > 0 {
+            let query = ExpiryQuery(after: sweptThrough, through: time, seenSequence: seenSequence)
+            var (scan, through) = present.take() ?? (ExpiryScan(tablet, query), time)
+            guard run(&scan, time, &work, &removals) else {
+                present = (scan, through)
+                break
+            }
+            (sweptThrough, seenSequence) = (through, scan.sequence)
+            if through == time { return true }
+        }
+        return false
+    }
 
-    /// Looks at the next piece of the shard's sessions and tokens.
-    ///
-    /// For a worker thread. A shard that never held one is not looked at.
-    ///
-    /// - Parameters:
-    ///   - shard: The shard, always the same one.
-    ///   - time: What is expired by then is found.
-    ///   - rowsMax: How many rows to look at.
-    /// - Returns: The row keys of those that are expired.
-    /// - Throws: where a row is damaged or a file cannot be read.
-    package mutating func recordRound<Store: RowStore>(
-        _ shard: PinnedShard<Store>,
-        time: UInt64,
-        rowsMax: Int = Self.rowsMax
-    ) throws(ApplyError) -> [[UInt8]] {
-        guard shard.mark.flags.contains(.holdsRecords) else { return [] }
-        var found: [[UInt8]] = []
-        do {
-            var cursor = try shard.reader.store.makeCursor(at: shard.snapshot)
-            try cursor.seek(to: recordPosition)
-            var rows = 0
-            while cursor.isValid, cursor.key.first == TabletRows.internalPrefix {
-                let key = [UInt8](cursor.key)
-                guard rows < rowsMax, found.count < Self.foundMax else {
-                    recordPosition = key
-                    return found
+    /// Finds rows that expired earlier, until `work` is used up; returns whether none are left for now.
+    mutating func catchUp(at time: UInt64, work: inout Int, into removals: inout Removals) -> Bool {
+        while work > 0 {
+            switch past {
+            case .searching(var scan?, let end, let period):
+                past = .searching(run(&scan, time, &work, &removals) ? nil : scan, end: end, period: period)
+            case .searching(nil, 0, _): past = .done
+            case .searching(nil, let end, let period):
+                let start = end - min(end, period)
+                let scan = ExpiryScan(tablet, ExpiryQuery(after: start, through: end))
+                past = .searching(scan, end: start, period: min(period, .max / 4) * 4)
+            case .indexing(let number):
+                if let next = tablet.indexExpiries(ofTableAfter: number) {
+                    (past, work) = (.indexing(after: next), 0)
+                } else {
+                    (hasGaps, retryAt) = (false, time + Self.retryMilliseconds)
+                    past = .searching(nil, end: time, period: Self.firstPeriodMilliseconds)
                 }
-                if try RecordRows.isExpired(key, cursor.value, at: time) { found.append(key) }
-                rows += 1
-                try cursor.next()
+            case .done:
+                guard hasGaps, time >= retryAt else { return true }
+                past = .indexing(after: 0)
             }
-        } catch let error as DecodingError {
-            throw .damagedRow(shard.shard, error)
-        } catch let error as StorageError {
-            throw .storage(shard.shard, error)
-        } catch {
-            preconditionFailure("an error of another kind: \(error)")
         }
-        recordPosition = RecordRows.sessionPrefix
-        return found
+        return false
     }
 
-    /// Looks at the next piece of the shard.
-    ///
-    /// For a worker thread. A shard that never held an expiry is not looked at.
-    ///
-    /// - Parameters:
-    ///   - shard: The shard, always the same one.
-    ///   - time: What is expired by then is found; a time that is logged.
-    ///   - rowsMax: How many rows to look at.
-    /// - Returns: What was found, and whether the end was reached (the next round starts over).
-    /// - Throws: where a row is damaged or a file cannot be read.
-    package mutating func round<Store: RowStore>(
-        _ shard: PinnedShard<Store>,
-        time: UInt64,
-        rowsMax: Int = Self.rowsMax
-    ) throws(ApplyError) -> (found: [Expired], isAtEnd: Bool) {
-        guard shard.mark.flags.contains(.holdsExpiries) else { return ([], true) }
-        var found: [Expired] = []
-        var walk = try ShardWalk(shard.reader, at: shard.snapshot, lower: position)
-        var rows = 0
-        var foundBytes = 0
-        while walk.isInside {
-            guard rows < rowsMax, found.count < Self.foundMax, foundBytes < Self.foundBytesMax else {
-                position = TabletRows.key(walk.userKey)
-                return (found, false)
+    /// Looks at a hash whose purge was applied; a purge removes only so many fields, and fails if its entry is full.
+    mutating func recheck(_ hash: Removals.Hash, at time: UInt64, into removals: inout Removals) {
+        purging.remove(hash.rowKey)
+        do throws(StorageError) {
+            guard let row = try tablet.get(hash.rowKey) else { return }
+            hash.rowKey.withUnsafeBytes { key in
+                row.withUnsafeBytes { remove(key, $0, at: time, purgedVersion: hash.version, &removals) }
             }
-            if let expired = Expired(walk.userKey, try walk.row(), at: time) {
-                found.append(expired)
-                foundBytes += walk.userKey.count
-            }
-            rows += 1
-            try walk.step()
+        } catch { hasGaps = true }
+    }
+
+    /// Returns whether the scan has ended.
+    private mutating func run(
+        _ scan: inout ExpiryScan,
+        _ time: UInt64,
+        _ work: inout Int,
+        _ removals: inout Removals
+    ) -> Bool {
+        while work > 0, !scan.isAtEnd {
+            let before = removals.cost
+            work -= scan.step { remove($0, $1, at: time, &removals) }
+            work -= (removals.cost - before) / Removals.costPerWork
         }
-        position = [TabletRows.userPrefix]
-        return (found, true)
+        if scan.hasGaps { hasGaps = true }
+        return scan.isAtEnd
     }
-}
 
-extension Sweeper.Expired {
-    /// Nil unless the key, or one of its fields, has expired.
-    init?(_ key: UnsafeRawBufferPointer, _ stored: StoredValue, at time: UInt64) {
-        guard stored.isExpired(at: time) || stored.kind.hasExpiredFields(at: time) else { return nil }
-        self.init(key: [UInt8](key), version: stored.version, fieldsOf: stored.isExpired(at: time) ? nil : stored.kind)
-    }
-}
-
-extension EntryBuilder {
-    /// Adds the removal of a key, or of its expired fields.
-    mutating func append(_ expired: Sweeper.Expired, shard: ShardID, epoch: Epoch) {
-        if let hash = expired.fieldsOf {
-            appendPurge(expired.key, isSpread: hash.isSpread, shard: shard, epoch: epoch)
-        } else {
-            appendSweep(expired.key, version: expired.version, shard: shard, epoch: epoch)
+    private mutating func remove(
+        _ rowKey: UnsafeRawBufferPointer,
+        _ row: UnsafeRawBufferPointer,
+        at time: UInt64,
+        purgedVersion: UInt64? = nil,
+        _ removals: inout Removals
+    ) {
+        guard rowKey.first == TabletRows.userPrefix else {
+            // A session's row lists the results that go with it.
+            let extra = RecordRows.isSession(rowKey) ? row.count : 0
+            return removals.add(extraCost: extra) { $0.appendSweep(record: Array(rowKey), shard: shard, epoch: epoch) }
+        }
+        guard let stored = try? StoredValue(row) else { return }
+        let key = Array(UnsafeRawBufferPointer(rebasing: rowKey.dropFirst()))
+        if stored.isExpired(at: time) {
+            removals.add { $0.appendSweep(key, version: stored.version, shard: shard, epoch: epoch) }
+        } else if stored.kind.hasExpiredFields(at: time), purging.insert(Array(rowKey)).inserted {
+            let isStuck = purgedVersion == stored.version
+            let count = stored.kind.isSpread && purgedVersion != nil && !isStuck ? Removals.purgesMax : 1
+            let hash = Removals.Hash(shard: shard, rowKey: Array(rowKey), version: stored.version, isStuck: isStuck)
+            removals.add(hash, extraCost: count * Removals.purgeCost) { entry in
+                for _ in 0..<count { entry.appendPurge(key, shard: shard, epoch: epoch) }
+            }
         }
     }
 }

@@ -97,6 +97,22 @@ package enum TabletRows {
         return count
     }
 
+    /// The rule by which tablets index rows that expire; their tables store the result, so it is part of the format.
+    package static let expiry = RowExpiry(flags: [.holdsExpiries, .holdsRecords]) { key, keyCount, row, rowCount in
+        TabletRows.firstExpiry(.init(start: key, count: keyCount), .init(start: row, count: rowCount))
+    }
+
+    /// When a row or the first of its fields expires; 0 for never, and for a damaged row, which reads report.
+    @inline(__always)
+    private static func firstExpiry(_ key: UnsafeRawBufferPointer, _ row: UnsafeRawBufferPointer) -> UInt64 {
+        guard !key.isEmpty, !row.isEmpty else { return 0 }
+        if key[0] == internalPrefix { return (try? RecordRows.expiry(key, row)) ?? 0 }
+        guard key[0] == userPrefix, row[0] & (hasExpiry | hasFieldExpiries) != 0, let stored = try? StoredValue(row)
+        else { return 0 }
+        let (own, field) = (stored.expiresAt, stored.kind.firstFieldExpiry)
+        return own == 0 || field == 0 ? max(own, field) : min(own, field)
+    }
+
     /// The first byte after all rows that hold the users' data in a tablet with this mark.
     static func dataEnd(_ mark: TabletMark) -> UInt8 {
         mark.flags.contains(.holdsCollections) ? CollectionFormat.end : userEnd

@@ -15,6 +15,8 @@ package final class GroupHost: @unchecked Sendable {
     package let readers: any WorkerPool
     /// Runs jobs that read many rows, for which nothing else may have to wait.
     package let scanners: any WorkerPool
+    /// Where leaders search for expired rows.
+    package let sweepers: any WorkerPool
     /// Bounds the answers that readers and scanners hand to the home scheduler.
     let answerGate = AnswerGate()
     /// Time; the wall time is what the node takes for real.
@@ -32,6 +34,9 @@ package final class GroupHost: @unchecked Sendable {
 
     /// Where the time of requests goes.
     package var timings = GroupTimings(slowNanoseconds: 0)
+
+    /// How many expired keys the replicas on this node have removed or replaced.
+    package internal(set) var expiredKeys: UInt64 = 0
 
     /// When ticks pass.
     package var pace = TickPace()
@@ -77,6 +82,7 @@ package final class GroupHost: @unchecked Sendable {
         home: any Scheduler,
         readers: any WorkerPool,
         scanners: any WorkerPool,
+        sweepers: any WorkerPool,
         clock: any Clock,
         randomness: any Randomness,
         log: NodeLog,
@@ -87,6 +93,7 @@ package final class GroupHost: @unchecked Sendable {
         self.home = home
         self.readers = readers
         self.scanners = scanners
+        self.sweepers = sweepers
         self.clock = SteadyClock(clock)
         self.randomness = randomness
         self.log = log

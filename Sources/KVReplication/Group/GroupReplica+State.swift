@@ -33,7 +33,7 @@ extension GroupReplica {
     /// Whether writes wait because memtables are not flushed fast enough.
     package var isStorageBehind: Bool { pressure.local.isBehind }
     /// As leader: the last complete count of the group's keys, if it has one.
-    package var keyCounts: KeyCounts? { core.role == .leader ? expirySweep.census.counts : nil }
+    package var keyCounts: KeyCounts? { core.role == .leader ? orphanSearch.census.counts : nil }
 
     // MARK: Counters since the node started
 

@@ -54,6 +54,7 @@ package final class GroupReplica: @unchecked Sendable {
     var pipeline = ApplyPipeline()
     var handover = ShardHandover()
     var expirySweep = ExpirySweep()
+    var orphanSearch = OrphanSearch()
     var historyUpkeep = HistoryUpkeep()
 
     // Time.

@@ -122,6 +122,8 @@ package struct NodeStatus: Sendable, Equatable {
         package var tableBytes: UInt64 = 0
         /// Bytes of tables and of the memtables that take writes, including deleted data that is not compacted yet.
         package var dataBytes: UInt64 = 0
+        /// Expired keys that were removed or replaced.
+        package var expiredKeys: UInt64 = 0
         /// Snapshots installed from a peer.
         package var snapshotsInstalled: UInt64 = 0
 

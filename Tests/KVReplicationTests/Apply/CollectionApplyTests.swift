@@ -144,11 +144,9 @@ private func members(_ count: Int) -> [String] { (0..<count).map { "member\($0)"
             batch.command(.hpexpire, "h 10 FIELDS 1 a")
             batch.command(.hpexpire, "h 20 FIELDS 1 b")
         }
-        var sweeper = Sweeper()
-        let shard = try #require(bench.applier[ShardID(0)]).pin()
-        #expect(try sweeper.round(shard, time: bench.time + 9).found.isEmpty)
-        #expect(try sweeper.round(shard, time: bench.time + 10).found.map(\.fieldsOf?.type) == [.hash])
-        #expect(try sweeper.round(shard, time: bench.time + 20).found.map(\.fieldsOf) == [nil])
+        #expect(try SweepBench.sweep(store, at: bench.time + 9).operations == [])
+        #expect(try SweepBench.sweep(store, at: bench.time + 10).operations == [.collectionWrite])
+        #expect(try SweepBench.sweep(store, at: bench.time + 20).operations == [.sweep])
         bench.time += 20
         #expect(try bench.run { $0.put("h", "text", .absent) }[0].reply.outcome == .done)
     }

@@ -16,7 +16,7 @@ import Testing
     private func events(_ fill: (inout RequestBatch) -> Void) throws -> String {
         try bench.run(fill)
         var found: [String] = []
-        bench.applier.takeEvents().events.visit { found.append("\($0.name) \(String(decoding: $1, as: UTF8.self))") }
+        bench.applier.takeEvents().visit { found.append("\($0.name) \(String(decoding: $1, as: UTF8.self))") }
         return found.joined(separator: ", ")
     }
 
@@ -75,13 +75,13 @@ import Testing
         }
     }
 
-    @Test func `keys are due only after their moment, and their memory is bounded`() {
-        var due = DueKeys()
-        let key = [UInt8](repeating: 0, count: 4_032)
-        for _ in 0..<5_000 { due.add(DueKeys.Key(shard: ShardID(0), key: key, moment: 1_050)) }
-        #expect(due.take(at: 1_050).isEmpty)
-        var count = 0
-        while !due.isEmpty { count += due.take(at: 1_100).count }
-        #expect(count == DueKeys.bytesMax / 4_096)
+    @Test func `a write that replaces an expired key reports the expiry`() throws {
+        bench.applier.demand = [.changes, .expiries]
+        try bench.run { for key in ["k", "l", "{k}2"] { $0.put(key, "1", .none, .after(milliseconds: 5)) } }
+        bench.time += 10
+        #expect(try events { $0.put("k", "2") } == "expired k, new k, set k")
+        #expect(try events { $0.collection(.rpush, [[0x6c], [1]], tag: 0) } == "expired l, new l, rpush l")
+        #expect(try events { $0.rename("k", "{k}2", []) } == "expired {k}2, new {k}2, rename_from k, rename_to {k}2")
+        #expect(bench.applier.expiredCount == 1)
     }
 }

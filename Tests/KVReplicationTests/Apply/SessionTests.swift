@@ -244,14 +244,10 @@ extension RequestBatch {
             $0.once("a")
         }
         let rows = store.rows.count
-        let machine = try #require(bench.applier[ShardID(0)])
-        var sweeper = Sweeper()
-        #expect(try sweeper.recordRound(machine.pin(), time: 1_999) == [])
-        let found = try sweeper.recordRound(machine.pin(), time: 2_000)
-        #expect(found.count == 2)
-        var entry = EntryBuilder()
-        for record in found { entry.appendSweep(record: record, shard: ShardID(0), epoch: Epoch(1)) }
-        let payload = entry.take()
+        #expect(try SweepBench.sweep(store, at: 1_999).keys == [])
+        let found = try SweepBench.sweep(store, at: 2_000)
+        #expect(found.operations == [.sweepRecord, .sweepRecord])
+        let payload = found.payload
         // The log's time decides, not the sweeper's.
         try bench.apply(payload)
         #expect(store.rows.count == rows)

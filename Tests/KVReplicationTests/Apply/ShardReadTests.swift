@@ -172,30 +172,19 @@ private let keys = (0..<20).map { "k" + String($0 + 10) } + ["a", "mortal1", "mo
     #expect(throws: ApplyError.self) { try read(0, 0, 0, memoryOnly: false) }
 }
 
-@Test func `a sweeper goes through a shard in pieces and starts over`() throws {
+@Test func `a new sweeper goes back in pieces, the latest expiries first, and finds each key once`() throws {
     let store = MemoryRowStore()
-    let bench = ApplyBench([store])
-    for place in 10..<30 {
-        try bench.run { $0.put("k\(place)", "v", .none, place % 4 == 0 ? .at(milliseconds: 2000) : .none) }
+    try ApplyBench([store]).run {
+        for moment: UInt64 in [2_000, 98_000, 100_000, 100_001] {
+            $0.put("\(moment)", "v", .none, .at(milliseconds: moment))
+        }
+        $0.put("never", "v")
     }
-    let shard = try #require(bench.applier[ShardID(0)])
-    var sweeper = Sweeper()
-    var found: [String] = []
-    var rounds = 0
-    while rounds < 10 {
-        let (part, isAtEnd) = try sweeper.round(shard.pin(), time: 2000, rowsMax: 7)
-        found += part.map { String(decoding: $0.key, as: UTF8.self) }
-        rounds += 1
-        if isAtEnd { break }
-    }
-    #expect(found == ["k12", "k16", "k20", "k24", "k28"])
-    #expect(rounds == 3)
-    #expect(
-        try sweeper.round(shard.pin(), time: 2000, rowsMax: 7).found.map(\.key) == [
-            Array("k12".utf8), Array("k16".utf8),
-        ]
-    )
-    #expect(try sweeper.round(shard.pin(), time: 1999).found.isEmpty)
+    var sweep = try SweepBench(store)
+    let rounds = try (0..<20).map { _ in try sweep.round(at: 100_000, workMax: 1) }
+    #expect(rounds.map(\.keys).filter { !$0.isEmpty } == [["100000"], ["98000"], ["2000"]])
+    #expect(rounds.last?.isComplete == true)
+    #expect(try sweep.round(at: 100_001).keys == ["100001"])
 }
 
 @Test func `a sweeper's piece is bounded by the bytes of the keys it finds`() throws {
@@ -203,24 +192,17 @@ private let keys = (0..<20).map { "k" + String($0 + 10) } + ["a", "mortal1", "mo
     let bench = ApplyBench([store])
     let long = String(repeating: "x", count: 2000)
     for place in 100..<200 { try bench.run { $0.put("\(place)" + long, "v", .none, .at(milliseconds: 2000)) } }
-    let shard = try #require(bench.applier[ShardID(0)])
-    var sweeper = Sweeper()
-    let (first, isFirstAtEnd) = try sweeper.round(shard.pin(), time: 2000)
-    let (second, isSecondAtEnd) = try sweeper.round(shard.pin(), time: 2000)
-    #expect(first.count == (Sweeper.foundBytesMax + 2002) / 2003)
-    #expect(!isFirstAtEnd && isSecondAtEnd)
-    #expect(Set((first + second).map(\.key)).count == 100)
+    var sweep = try SweepBench(store)
+    let (first, second) = (try sweep.round(at: 2000, workMax: 2048), try sweep.round(at: 2000, workMax: 2048))
+    #expect(first.payload.count <= 128 << 10)
+    #expect(!first.isComplete && second.isComplete)
+    #expect(Set(first.keys + second.keys).count == 100)
 }
 
 @Test func `a shard without expiries is not swept`() throws {
     let store = MemoryRowStore()
-    let bench = ApplyBench([store])
-    try bench.run { $0.put("k", "v") }
-    // A row that cannot be read would be noticed.
-    store.change { $0.rows[[1, 1]] = [0xff] }
-    let shard = try #require(bench.applier[ShardID(0)])
-    var sweeper = Sweeper()
-    #expect(try sweeper.round(shard.pin(), time: .max).isAtEnd)
+    try ApplyBench([store]).run { $0.put("k", "v") }
+    #expect(!TabletRows.expiry.applies(to: store.mark))
 }
 
 extension RequestBatch {

@@ -297,16 +297,10 @@ import Testing
     #expect(try bench.apply(builder.take()) == [.done(0, 0)])
     #expect(store.mark.loggedTime == 2000)
     #expect(store.rows.count == 2)
-    let shard = try #require(bench.applier[ShardID(0)])
-    var sweeper = Sweeper()
-    let (found, isAtEnd) = try sweeper.round(shard.pin(), time: 2000)
-    #expect(found.map(\.key) == [Array("a".utf8), Array("b".utf8)])
-    #expect(isAtEnd)
+    let found = try SweepBench.sweep(store, at: 2000)
+    #expect(found.keys == ["a", "b"] && found.isComplete)
     try bench.run { $0.put("b", "again") }
-    for expired in found {
-        builder.appendSweep(expired.key, version: expired.version, shard: ShardID(0), epoch: Epoch(1))
-    }
-    #expect(try bench.apply(builder.take()).map(\.reply.outcome) == [.done, .absent])
+    #expect(try bench.apply(found.payload).map(\.reply.outcome) == [.done, .absent])
     #expect(try bench.get("a") == OwnedReply(.absent))
     #expect(try bench.get("b")?.value == Array("again".utf8))
 }

@@ -1,20 +1,59 @@
 import KVBase
+import KVService
+import KVStorage
 import Testing
 
 @testable import KVReplication
 
 struct ExpirySweepTests {
-    @Test func `the sweep stays in a shard while it finds many keys there`() {
-        var sweep = ExpirySweep()
-        let visited = [(16, false), (15, false), (16, true), (0, true)].map { found, isAtEnd in
-            let index = sweep.beginRound(shardCount: 3)
-            let keys = Array(repeating: Sweeper.Expired(key: [1], version: 1), count: found)
-            sweep.endRound(
-                in: ShardID(UInt32(index)),
-                .init(sweeper: Sweeper(), keys: keys, isAtEnd: isAtEnd, records: [])
-            )
-            return index
+    private let shards: [ShardStateMachine<Tablet>.Seed]
+
+    /// A shard with 2 MB of keys that expire at 2,000.
+    init() throws {
+        let store = MemoryRowStore()
+        let long = String(repeating: "x", count: 4_000)
+        try ApplyBench([store]).run {
+            for number in 0..<500 { $0.put("\(number)" + long, "v", .none, .at(milliseconds: 2_000)) }
         }
-        #expect(visited == [1, 1, 2, 0])
+        shards = [ShardStateMachine(shard: ShardID(0), store: try SweepBench(store).tablet, epoch: Epoch(1)).seed]
+    }
+
+    /// Runs rounds while the sweep wants them, and returns how many bytes it has logged.
+    private func drive(_ sweep: inout ExpirySweep) -> Int {
+        var bytes = 0
+        while sweep.wantsRound, var round = sweep.beginRound(over: shards) {
+            round.run()
+            sweep.endRound(round, number: sweep.roundNumber)
+        }
+        while let payload = sweep.nextPayload {
+            bytes += payload.count
+            sweep.proposed(at: 1)
+        }
+        return bytes
+    }
+
+    @Test func `removals go on as fast as they are applied, and their memory is bounded`() {
+        var sweep = ExpirySweep()
+        sweep.tick(term: 1, time: 1_999)
+        #expect(drive(&sweep) == 0 && !sweep.hasWork)
+        sweep.tick(term: 1, time: 2_000)
+        var total = 0
+        while sweep.hasWork {
+            let bytes = drive(&sweep)
+            #expect(bytes < 1 << 20)
+            #expect(drive(&sweep) == 0)
+            total += bytes
+            sweep.applied(through: 1)
+        }
+        #expect((2_000_000..<2_010_000).contains(total))
+    }
+
+    @Test func `removals get more of the log than busy clients, and a new term finds lost ones again`() {
+        var sweep = ExpirySweep()
+        for term: Term in [1, 2] {
+            sweep.tick(term: term, time: 2_000)
+            sweep.noteWrites(bytes: 1 << 20)
+            #expect(drive(&sweep) > 2_000_000)
+        }
     }
 }

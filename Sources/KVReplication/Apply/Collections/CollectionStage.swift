@@ -47,7 +47,7 @@ struct PreparedEntry: Sendable {
     let replies: [StagedReply]
     let faults: [ServiceError]
     let events: KeyEvents
-    let expiring: [DueKeys.Key]
+    let expiredCount: UInt64
 }
 
 extension PageKey {

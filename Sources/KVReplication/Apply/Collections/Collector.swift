@@ -81,9 +81,6 @@ package struct Collector: Sendable {
 }
 
 extension EntryBuilder {
-    /// A spread hash can have any number of expired fields, and one purge removes only some.
-    private static let purgesOfSpreadHash = 8
-
     /// Adds the removal of an orphan; every replica checks again that no key names it.
     package mutating func append(_ orphan: Collector.Orphan, shard: ShardID, epoch: Epoch) {
         var request: [UInt8] = [Operation.collect.rawValue, 0]
@@ -99,11 +96,10 @@ extension EntryBuilder {
     }
 
     /// Adds the removal of a hash's expired fields.
-    package mutating func appendPurge(_ key: [UInt8], isSpread: Bool, shard: ShardID, epoch: Epoch) {
+    package mutating func appendPurge(_ key: [UInt8], shard: ShardID, epoch: Epoch) {
         var batch = RequestBatch()
         batch.collection(.purge, [key], tag: 0)
-        let count = isSpread && size < Sweeper.foundBytesMax ? Self.purgesOfSpreadHash : 1
-        for _ in 0..<count { append(batch.items[0], of: batch, shard: shard, epoch: epoch) }
+        append(batch.items[0], of: batch, shard: shard, epoch: epoch)
     }
 }
 

@@ -21,11 +21,7 @@ extension ShardStateMachine {
             (row?.bytes ?? []).withUnsafeBytes { deferWrite($0, row?.kind, row?.expiresAt ?? 0, at: index(of: key)) }
         }
         staged.revision = max(staged.revision, lastID)
-        guard !demand.isEmpty else { return true }
         if demand.contains(.changes) { events.append(changes.events) }
-        for (key, row) in changes.keys where row?.kind.firstFieldExpiry ?? 0 != 0 {
-            key.withUnsafeBytes { expectExpiry(of: $0, at: row?.kind.firstFieldExpiry ?? 0) }
-        }
         return true
     }
 
@@ -105,6 +101,7 @@ extension ShardStateMachine {
     ) {
         staged.revision += 1
         let (before, count) = (known.values[index], bytes.count)
+        noteIfExpired(known.keys[index].bytes, before)
         var (start, capacity) = (before.bytes.lowerBound, before.deferredCapacity ?? -1)
         if capacity < count || start < collections.arenaFloor {
             // A row that changes twice in one entry is likely to grow further.

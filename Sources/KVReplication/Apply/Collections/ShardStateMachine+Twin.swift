@@ -25,7 +25,7 @@ extension ShardStateMachine {
                     replies: replies,
                     faults: faults,
                     events: events,
-                    expiring: expiring
+                    expiredCount: expiredCount
                 )
             )
         } catch {

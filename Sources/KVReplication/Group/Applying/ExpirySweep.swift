@@ -1,50 +1,129 @@
+import DequeModule
 import KVBase
+import KVStorage
 
-/// Chooses the shard in which a leader looks for expired keys next, and remembers its position in each shard.
+/// Paces a leader's removal of expired rows, within one term.
+///
+/// A worker finds removals in *rounds*. They wait here until they are proposed, and count until they are applied. A leader
+/// loses no entry of its own term, so each row needs to be found only once.
 struct ExpirySweep {
-    /// The result of one round.
-    struct Findings {
-        /// The position after the round.
-        let sweeper: Sweeper
-        let keys: [Sweeper.Expired]
-        /// Whether the round reached the shard's last key.
-        let isAtEnd: Bool
-        /// The row keys of expired sessions and tokens.
-        let records: [[UInt8]]
-        /// The position among the collections after the round, and what was found there.
-        var collector = Collector()
-        var orphans: [Collector.Orphan] = []
+    /// One piece of the search, for a worker.
+    struct Round: Sendable {
+        /// The budget of each direction, in look-ups of one row.
+        static let workMax = 8_192
+
+        var sweepers: [Sweeper]
+        let time: UInt64
+        var purged: [Removals.Hash] = []
+        var removals = Removals()
+        var isComplete = true
+
+        mutating func run(workMax: Int = Self.workMax) {
+            var (forward, backward) = (workMax, workMax)
+            for index in sweepers.indices {
+                for hash in purged where hash.shard == sweepers[index].shard {
+                    sweepers[index].recheck(hash, at: time, into: &removals)
+                }
+                if !sweepers[index].advance(to: time, work: &forward, into: &removals) { isComplete = false }
+                if !sweepers[index].catchUp(at: time, work: &backward, into: &removals) { isComplete = false }
+            }
+        }
     }
 
-    private(set) var isRunning = false
-    /// Whether the last round found so many keys that the next round stays in the same shard.
-    private(set) var hasBacklog = false
-    /// Advances along with the sweep, on the same worker.
-    var census = TypeCensus()
-    var due = DueKeys()
-    private var shardsVisited = 0
+    /// Clients wait behind the removals in the log, so only this much is on its way while they write little.
+    static let windowMin = 256 << 10
+    static let windowMax = 8 << 20
+    /// A search that cannot go on for this long starts over, because it keeps memtables and files from being freed.
+    private static let stallMillisecondsMax: UInt64 = 5_000
+
+    /// The term in which this replica leads; nil if it does not.
+    private(set) var term: Term?
+    /// Rounds find the rows that have expired by this moment.
+    ///
+    /// It advances only with ticks, so that rounds come to an end.
+    private(set) var time: UInt64 = 0
+    /// Tells the running round from one that started before a reset.
+    private(set) var roundNumber = 0
+    private var isRunning = false
+    private var isRoundDue = false
+    private var lastRoundTime: UInt64 = 0
+    private var sweptThrough: UInt64?
     private var sweepers: [ShardID: Sweeper] = [:]
-    private var collectors: [ShardID: Collector] = [:]
+    private var waiting: Deque<Removals.Batch> = []
+    private var logged: Deque<(index: LogIndex, hashes: [Removals.Hash], cost: Int)> = []
+    private var purged: [Removals.Hash] = []
+    /// The cost of `waiting` and `logged`.
+    private var cost = 0
+    /// The most bytes that clients recently had on their way.
+    private var clientBytes = 0
 
-    /// Starts a round and returns the index of its shard.
-    mutating func beginRound(shardCount: Int) -> Int {
-        isRunning = true
-        if !hasBacklog { shardsVisited += 1 }
-        return shardsVisited % shardCount
+    var hasWork: Bool { isRoundDue || cost > 0 }
+
+    /// How far the search is behind the last tick.
+    var delayMilliseconds: UInt64 { time - min(time, sweptThrough ?? time) }
+
+    /// Forgets everything; a new search finds all rows that are left.
+    mutating func reset() {
+        let number = roundNumber + 1
+        self = ExpirySweep()
+        roundNumber = number
     }
 
-    func sweeper(of shard: ShardID) -> Sweeper { sweepers[shard] ?? Sweeper() }
+    mutating func tick(term: Term, time: UInt64) {
+        if term != self.term || time < self.time { reset() }
+        if !isRunning, time - lastRoundTime > Self.stallMillisecondsMax { sweepers = [:] }
+        (self.term, self.time, isRoundDue) = (term, time, true)
+        clientBytes /= 2
+    }
 
-    func collector(of shard: ShardID) -> Collector { collectors[shard] ?? Collector() }
+    /// Removals get a larger share of the log than the clients, who therefore cannot outrun them.
+    mutating func noteWrites(bytes: Int) { clientBytes = max(clientBytes, bytes) }
 
-    /// Ends the round; `findings` is nil if the shard could not be read.
-    mutating func endRound(in shard: ShardID, _ findings: Findings?) {
-        isRunning = false
-        hasBacklog = false
-        guard let findings else { return }
-        sweepers[shard] = findings.sweeper
-        collectors[shard] = findings.collector
-        hasBacklog =
-            (!findings.isAtEnd && findings.keys.count * 64 >= Sweeper.foundMax) || findings.collector.hasBacklog
+    var wantsRound: Bool { isRoundDue && !isRunning && cost < min(Self.windowMin + 2 * clientBytes, Self.windowMax) }
+
+    /// Starts a round over the shards that have expiries; nil if there are none.
+    mutating func beginRound(over shards: [ShardStateMachine<Tablet>.Seed]) -> Round? {
+        let (known, purged) = (exchange(&sweepers, with: [:]), exchange(&self.purged, with: []))
+        (isRoundDue, lastRoundTime) = (false, time)
+        guard !shards.isEmpty else {
+            sweptThrough = nil
+            return nil
+        }
+        isRunning = true
+        roundNumber += 1
+        // The shards take turns at being the first to use the budget.
+        let first = roundNumber % shards.count
+        let sweepers = (shards[first...] + shards[..<first]).map { seed in
+            if let old = known[seed.shard], old.tablet === seed.store, old.epoch == seed.mark.epoch { return old }
+            return Sweeper(seed.store, shard: seed.shard, epoch: seed.mark.epoch, time: time)
+        }
+        return Round(sweepers: sweepers, time: time, purged: purged)
+    }
+
+    mutating func endRound(_ round: Round, number: Int) {
+        guard number == roundNumber else { return }
+        (isRunning, lastRoundTime) = (false, time)
+        if !round.isComplete { isRoundDue = true }
+        for sweeper in round.sweepers { sweepers[sweeper.shard] = sweeper }
+        sweptThrough = round.sweepers.map(\.sweptThrough).min()
+        waiting += round.removals.batches
+        cost += round.removals.cost
+    }
+
+    var nextPayload: [UInt8]? { waiting.first?.entry.payload }
+
+    /// Notes that `nextPayload` is in the log.
+    mutating func proposed(at index: LogIndex) {
+        let batch = waiting.removeFirst()
+        logged.append((index, batch.hashes, batch.cost))
+    }
+
+    mutating func applied(through index: LogIndex) {
+        while let first = logged.first, first.index <= index {
+            logged.removeFirst()
+            cost -= first.cost
+            purged += first.hashes
+            if first.hashes.contains(where: { !$0.isStuck }) { isRoundDue = true }
+        }
     }
 }

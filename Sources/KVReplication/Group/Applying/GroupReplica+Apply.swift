@@ -13,6 +13,7 @@ extension GroupReplica {
         serveReads()
         dropAppliedTrial()
         if lane.holdsWrites { advanceLane() }
+        if expirySweep.hasWork { continueSweep() }
         // The core may now hand over the next page of entries, or leave a joint configuration.
         if core.peek({ $0.hasEffects }) { host.turnEnd.ask() }
     }
@@ -121,10 +122,8 @@ extension GroupReplica {
         }
         pipeline.commandsApplied()
         if !moving.isEmpty { returnMoving(moving, entry, origins) }
-        if !demand.isEmpty, let (events, expiring) = shards?.takeEvents() {
-            for key in expiring { expirySweep.due.add(key) }
-            if !events.isEmpty { observer?.keysChanged(self, events) }
-        }
+        host.expiredKeys += shards?.expiredCount ?? 0
+        if !demand.isEmpty, let events = shards?.takeEvents(), !events.isEmpty { observer?.keysChanged(self, events) }
         return true
     }
 

@@ -91,7 +91,9 @@ package final class ShardGroupMachine: GroupStateMachine {
     /// Says which events the next entries shall record.
     func record(_ demand: EventDemand) { applier.demand = demand }
 
-    func takeEvents() -> (events: KeyEvents, expiring: [DueKeys.Key]) { applier.takeEvents() }
+    func takeEvents() -> KeyEvents { applier.takeEvents() }
+
+    var expiredCount: UInt64 { applier.expiredCount }
 
     /// Whether requests that were routed by `epoch` are served here now.
     package func serves(_ shard: ShardID, _ epoch: Epoch) -> Bool { applier[shard]?.serves(epoch) ?? false }

@@ -104,6 +104,7 @@ extension GroupReplica {
         guard isLeader, !isQuarantined else { return giveBack() }
         if isValid { proposeEntry(of: round) }
         for payload in postponed { proposeUpkeep(payload) }
+        proposeRemovals()
         if !mayBeReplaced { proposeWrites(isUrgent: true) }
         lane.lastCount = lane.lastTrial != nil && core.lastIndex == round.stamp.index ? round.outcomes.count : nil
     }

@@ -14,7 +14,7 @@ struct Lane {
 
     private var waiting: [HeldRequest] = []
     private var waitingBytes = 0
-    /// Entries of the sweeper that would have spoiled the running round.
+    /// Collections and trims that would have spoiled the running round.
     private var postponed: [[UInt8]] = []
     private(set) var isRunning = false
     /// The trial of the last round, while its entry is not applied.
@@ -75,7 +75,7 @@ struct Lane {
         if let round = logging?.round { postponed = endRound(unfinished: round.programs) }
     }
 
-    /// Keeps the entries of one sweep; later sweeps find the same rows again.
+    /// Keeps two entries at most; later searches find the same rows again.
     mutating func postpone(_ payload: [UInt8]) { if postponed.count < 2 { postponed.append(payload) } }
 
     /// Refuses the programs whose time is up; they have not run.

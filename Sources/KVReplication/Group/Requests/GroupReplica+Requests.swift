@@ -108,6 +108,7 @@ extension GroupReplica {
     @discardableResult
     func propose(_ kind: EntryKind, _ payload: [UInt8], time: UInt64? = nil) throws -> (index: LogIndex, term: Term) {
         let time = time ?? logTime
+        expirySweep.noteWrites(bytes: max(proposals.bytes, payload.count))
         catchUp()
         let proposed = try core.propose([ProposedEntry(kind: kind, time: time, payload: payload, group: id)])
         return (proposed.first, proposed.term)

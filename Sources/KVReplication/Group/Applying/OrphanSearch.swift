@@ -1,0 +1,28 @@
+import KVBase
+
+/// Chooses the shard in which a leader looks for orphaned collections next, and remembers its position in each shard.
+struct OrphanSearch {
+    private(set) var isRunning = false
+    /// Whether the last round found so much that the next round stays in the same shard.
+    private(set) var hasBacklog = false
+    /// Advances along with the search, on the same worker.
+    var census = TypeCensus()
+    private var shardsVisited = 0
+    private var collectors: [ShardID: Collector] = [:]
+
+    /// Starts a round and returns the index of its shard.
+    mutating func beginRound(shardCount: Int) -> Int {
+        isRunning = true
+        if !hasBacklog { shardsVisited += 1 }
+        return shardsVisited % shardCount
+    }
+
+    func collector(of shard: ShardID) -> Collector { collectors[shard] ?? Collector() }
+
+    /// Ends the round; `collector` is nil if the shard could not be read.
+    mutating func endRound(in shard: ShardID, _ collector: Collector?) {
+        isRunning = false
+        hasBacklog = collector?.hasBacklog ?? false
+        if let collector { collectors[shard] = collector }
+    }
+}
