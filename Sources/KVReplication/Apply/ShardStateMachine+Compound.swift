@@ -86,7 +86,9 @@ extension ShardStateMachine {
         case .endSession(let session): return try endSession(session)
         case .sweepRecord: return try sweepRecord([TabletRows.internalPrefix] + [UInt8](request.key))
         case .collect(let fields): return try collect(fields, in: request.slot)
-        case .rows(let fields): return missing.isEmpty ? try store(fields, in: request.slot) : nil
+        case .rows(let fields):
+            try readRowsThatMayHaveExpired(replacedBy: fields)
+            return missing.isEmpty ? try store(fields, in: request.slot) : nil
         case .runParts: return try leavePartsToWorker()
         case .history(let fields): return try obeyHistoryOrder(fields)
         case .claim(let stamp, let bytes): return try claim(decoded(bytes), stamp)
@@ -96,6 +98,15 @@ extension ShardStateMachine {
             guard try hasRows(for: request) else { return nil }
             return try performOnKeys(request)
         }
+    }
+
+    /// The sweeper never sees a replaced row, so logged rows must report its expiry, as a plain SET does.
+    private func readRowsThatMayHaveExpired(replacedBy fields: UnsafeRawBufferPointer) throws(ApplyError) {
+        guard demand.contains(.expiries), mark.flags.contains(.holdsExpiries) else { return }
+        var keys: [UnsafeRawBufferPointer] = []
+        // `store` reports fields that cannot be decoded.
+        try? LoggedRows.forEachKey(in: fields) { keys.append($0) }
+        for key in keys { _ = try present(key) }
     }
 
     /// Whether every row that a request on keys needs is at hand; otherwise they are in `missing`.

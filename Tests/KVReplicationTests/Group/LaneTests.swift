@@ -118,6 +118,18 @@ private final class LaneBench {
         #expect(try lane.call(.scard, "{b}copy") == .integer(300))
     }
 
+    @Test func `a command over several slots reports the expiry of the key that it replaces`() throws {
+        try lane.call(.sadd, "{a}set m")
+        try lane.run { $0.put("{b}old", "1", .none, .after(milliseconds: 5)) }
+        lane.bench.time += 10
+        lane.bench.applier.demand = [.changes, .expiries]
+        try lane.run { $0.across(.sunionstore, "{b}old {a}set") }
+        var found: [String] = []
+        lane.bench.applier.takeEvents().visit { found.append("\($0.name) \(String(decoding: $1, as: UTF8.self))") }
+        #expect(found.first == "expired {b}old")
+        #expect(lane.bench.applier.expiredCount == 1)
+    }
+
     @Test func `a collection from another shard never shares its id with a later one`() throws {
         for round in 0..<5 { try lane.call(.rpush, "{a}list \(round)") }
         try lane.call(.sadd, "{a}set \(many)")
