@@ -26,7 +26,7 @@ extension EndToEnd {
         }
 
         @Test func `scripts at all nodes are atomic among plain writes to the same key`() throws {
-            try TestCluster.run { cluster in
+            try TestCluster.run(settings: ["limits.atomic_read_bytes=4MiB"]) { cluster in
                 let script = "return redis.call('RPUSH', KEYS[1], redis.call('LLEN', KEYS[1]))"
                 let clients = try cluster.nodes.map { try RESPConnection(port: $0.resp, within: 30) }
                 let commands = [["EVAL", script, "1", "list"], ["RPUSH", "list", "plain"]]
@@ -43,7 +43,8 @@ extension EndToEnd {
                 #expect(elements.enumerated().count { $1 == .text("\($0)") } == 90)
                 let greedy =
                     "redis.call('DEL', KEYS[1]) redis.call('SADD', KEYS[1], '') redis.call('SRANDMEMBER', KEYS[1], -8000000)"
-                #expect(try clients[0].ask("EVAL", greedy, "1", "list").description.contains("read over 256 MiB"))
+                let refusal = try clients[0].ask("EVAL", greedy, "1", "list").description
+                #expect(refusal.contains("read over 4194304 bytes") && refusal.contains("limits.atomic_read_bytes"))
                 #expect(try clients[1].ask("LLEN", "list") == .number(180))
                 try cluster.expectEqualReplicas(askingNode: 1)
             }
