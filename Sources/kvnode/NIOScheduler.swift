@@ -1,4 +1,5 @@
 import KVEnvironment
+import KVListening
 import NIOCore
 
 /// A NIO event loop as the home scheduler: groups and the connections of that loop then share one thread.
@@ -14,7 +15,7 @@ final class NIOScheduler: Scheduler, @unchecked Sendable {
     var isCurrent: Bool { loop.inEventLoop }
 
     func execute(_ job: @escaping @Sendable () -> Void) {
-        loop.execute(job)
+        loop.executeFairly(job)
     }
 
     func schedule(afterNanoseconds nanoseconds: UInt64, _ job: @escaping @Sendable () -> Void) -> any ScheduledJob {

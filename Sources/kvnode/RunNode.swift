@@ -4,6 +4,7 @@ import KVConfiguration
 import KVEnvironment
 import KVGRPC
 import KVHTTP
+import KVListening
 import KVNode
 import KVPeer
 import KVPosix
@@ -33,7 +34,10 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
     log[metadataKey: "node"] = "\(configuration.node.id)"
 
     let clock = PosixClock()
-    let group = MultiThreadedEventLoopGroup(numberOfThreads: configuration.loopCount)
+    let group = MultiThreadedEventLoopGroup(
+        numberOfThreads: configuration.loopCount,
+        metricsDelegate: SocketTurns.Observer()
+    )
     let machine = Machine(configuration, home: group.next(), clock: clock)
     var settings = configuration.nodeSettings
     settings.process = UInt64.random(in: 1...(.max))

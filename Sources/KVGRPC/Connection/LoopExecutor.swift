@@ -1,3 +1,4 @@
+import KVListening
 import NIOCore
 
 /// Runs tasks on an event loop, so that a call, its connection and its answer stay on one thread.
@@ -10,6 +11,6 @@ final class LoopExecutor: TaskExecutor, @unchecked Sendable {
 
     func enqueue(_ job: consuming ExecutorJob) {
         let job = UnownedJob(job)
-        loop.execute { [self] in job.runSynchronously(on: asUnownedTaskExecutor()) }
+        loop.executeFairly { [self] in job.runSynchronously(on: asUnownedTaskExecutor()) }
     }
 }

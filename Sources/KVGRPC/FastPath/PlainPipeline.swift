@@ -1,6 +1,7 @@
 import GRPCCore
 import GRPCProtobuf
 import KVAccess
+import KVListening
 import KVService
 import KVTelemetry
 import NIOCore
@@ -75,7 +76,7 @@ final class PlainPipeline: @unchecked Sendable {
                     waiting = message.calls[...]
                     continue
                 }
-                guard let room = sink.room(orWake: { [self] in eventLoop.execute { [self] in readOn() } }) else {
+                guard let room = sink.room(orWake: { [self] in eventLoop.executeFairly { [self] in readOn() } }) else {
                     return
                 }
                 guard room > 0 else { return }
@@ -118,7 +119,7 @@ final class PlainPipeline: @unchecked Sendable {
     private func writeOn() {
         guard !isWriting, !isFinished else { return }
         // The answers of one commit come one after the other: the turn after has them all.
-        switch sink.ready(orWake: { [self] in eventLoop.execute { [self] in writeOn() } }) {
+        switch sink.ready(orWake: { [self] in eventLoop.executeFairly { [self] in writeOn() } }) {
         case .none: break
         case .over(let failure): finish(failure)
         case .answers(let answers):

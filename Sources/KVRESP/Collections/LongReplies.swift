@@ -1,4 +1,5 @@
 import KVAccess
+import KVListening
 import KVService
 import KVTelemetry
 import NIOCore
@@ -61,7 +62,7 @@ extension RESPConnection {
         var batch = RequestBatch()
         batch.readOn(part.next, source.slot, tag: 0, consistency: source.consistency)
         let sink = GatheringSink(count: 1) { [self] results in
-            loop.eventLoop.execute { [self] in receivePart(results[0], of: sequence) }
+            loop.eventLoop.executeFairly { [self] in receivePart(results[0], of: sequence) }
         }
         service.submit(batch, to: sink)
     }

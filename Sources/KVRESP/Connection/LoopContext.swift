@@ -1,3 +1,4 @@
+import KVListening
 import KVTelemetry
 import NIOCore
 
@@ -67,7 +68,10 @@ final class LoopContext: @unchecked Sendable {
     private func schedule() {
         if isScheduled { return }
         isScheduled = true
-        eventLoop.execute { self.endTurn() }
+        // The same as `executeFairly`, without its allocation.
+        eventLoop.execute { [self] in
+            if let turns = SocketTurns.due { turns.hold(on: eventLoop) { self.endTurn() } } else { endTurn() }
+        }
     }
 
     private func endTurn() {

@@ -1,5 +1,6 @@
 import KVAccess
 import KVBase
+import KVListening
 import KVService
 import NIOCore
 
@@ -49,7 +50,7 @@ final class KeysCollector: @unchecked Sendable {
             if page.hasMore {
                 // Hop through the loop, so that a service that answers synchronously does not recurse for each page.
                 let next = page.rows.last.map { $0.key + [0] } ?? start
-                connection.loop.eventLoop.execute {
+                connection.loop.eventLoop.executeFairly {
                     // Stop if the client has disconnected.
                     guard self.connection.channel?.isActive == true else { return }
                     self.readPage(from: next)

@@ -1,5 +1,6 @@
 import KVAccess
 import KVBase
+import KVListening
 import KVService
 import NIOCore
 
@@ -45,7 +46,7 @@ final class SlotCollector: @unchecked Sendable {
             }
             if page.hasMore, limit.map({ self.keys.count < $0 }) ?? true {
                 let next = page.rows.last.map { $0.key + [0] } ?? start
-                return connection.loop.eventLoop.execute {
+                return connection.loop.eventLoop.executeFairly {
                     // Stop if the client has disconnected.
                     guard self.connection.channel?.isActive == true else { return }
                     self.readPage(from: next)

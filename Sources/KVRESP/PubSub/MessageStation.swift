@@ -1,4 +1,5 @@
 import KVAccess
+import KVListening
 import KVService
 import KVTelemetry
 import NIOCore
@@ -38,7 +39,7 @@ final class MessageStation: @unchecked Sendable {
 
     init(_ eventLoop: any EventLoop, _ center: MessageCenter) {
         let bell = Bell()
-        let outlet = center.hub.attach(isPeer: false) { eventLoop.execute { bell.station?.drain() } }
+        let outlet = center.hub.attach(isPeer: false) { eventLoop.executeFairly { bell.station?.drain() } }
         self.eventLoop = eventLoop
         self.center = center
         self.outlet = outlet
@@ -75,7 +76,7 @@ final class MessageStation: @unchecked Sendable {
             tracked.sendInvalidations()
             center.hub.settle(outlet, through: batch.end)
         }
-        eventLoop.execute { self.drain() }
+        eventLoop.executeFairly { self.drain() }
     }
 
     private func handle(_ record: MessageRecord) {

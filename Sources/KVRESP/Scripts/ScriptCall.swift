@@ -1,5 +1,6 @@
 import KVAccess
 import KVBase
+import KVListening
 import KVScript
 import KVService
 import KVTelemetry
@@ -70,7 +71,7 @@ final class ScriptCall: @unchecked Sendable {
         isInGate = true
         // Never inside `enter`, which the script before calls at its end: many that fail at once would nest.
         connection.shared.scriptGate.enter(slot) { [self] in
-            connection.loop.eventLoop.execute { [self] in read(Array(Set(keys))) }
+            connection.loop.eventLoop.executeFairly { [self] in read(Array(Set(keys))) }
         }
     }
 

@@ -8,8 +8,10 @@ import KVStorage
 extension ShardReader {
     /// How many bytes a read may touch on the home scheduler.
     private static var homeWorkBytesMax: Int { 128 << 10 }
-    /// A longer listing is sent in parts of about this size.
+    /// A longer listing is sent in parts; the first has about this size.
     private static var partBytes: Int { 1 << 20 }
+    /// Later parts are smaller, because other clients wait while an event loop encodes one for each reader.
+    private static var laterPartBytes: Int { 256 << 10 }
 
     /// Runs a command; with `isInParts`, a long listing pauses and its rest is returned.
     func run(
@@ -62,7 +64,7 @@ extension ShardReader {
     /// Reads the next part of a listing, and returns the rest after that part.
     func resume(_ listing: Listing, loggedTime: UInt64, _ body: (borrowing Reply) -> Void) throws -> Listing? {
         var context = CommandContext(time: loggedTime)
-        context.partBytes = Self.partBytes
+        context.partBytes = Self.laterPartBytes
         let rows = ReadRows(self, context, memoryOnly: false)
         let outcome = try CollectionEngine.resume(listing, on: rows, context)
         rows.answer(outcome, body)
