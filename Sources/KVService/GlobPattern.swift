@@ -1,92 +1,135 @@
 /// A Redis glob: `*`, `?`, `[abc]`, `[a-z]`, `[^…]`, `\` escapes.
 package struct GlobPattern: Sendable {
-    /// How long one may be: each key is held against it, byte by byte from each star on.
+    /// The longest pattern.
     package static let bytesMax = 1_024
 
-    private let pattern: [UInt8]
-    /// What every match starts with.
-    package let prefix: [UInt8]
+    /// Matches one byte.
+    private enum Element {
+        case byte(UInt8)
+        case any
+        /// An index into `classes`.
+        case among(UInt16)
+    }
 
-    /// - Throws: where it is longer than `bytesMax`.
+    /// One bit for each value of a byte.
+    private typealias ByteSet = SIMD4<UInt64>
+
+    private var elements: [Element] = []
+    private var classes: [ByteSet] = []
+    /// For each run of stars, the number of elements before it.
+    private var stars: [UInt16] = []
+    /// What every match starts with.
+    package private(set) var prefix: [UInt8] = []
+    package let byteCount: Int
+
+    /// - Throws: if it is longer than `bytesMax`.
     package init(_ pattern: [UInt8]) throws(ServiceError) {
         guard pattern.count <= Self.bytesMax else {
             throw ServiceError(.tooLarge, "the pattern has \(pattern.count) bytes; the limit is \(Self.bytesMax)")
         }
-        self.pattern = pattern
-        var prefix: [UInt8] = []
-        var index = 0
-        loop: while index < pattern.count {
-            switch pattern[index] {
-            case UInt8(ascii: "*"), UInt8(ascii: "?"), UInt8(ascii: "["): break loop
-            case UInt8(ascii: "\\") where index + 1 < pattern.count:
-                prefix.append(pattern[index + 1])
-                index += 2
+        byteCount = pattern.count
+        var rest = pattern[...]
+        while let byte = rest.popFirst() {
+            switch byte {
+            case UInt8(ascii: "*"): if stars.last != UInt16(elements.count) { stars.append(UInt16(elements.count)) }
+            case UInt8(ascii: "?"): elements.append(.any)
+            case UInt8(ascii: "["):
+                elements.append(.among(UInt16(classes.count)))
+                classes.append(Self.readClass(&rest))
             default:
-                prefix.append(pattern[index])
-                index += 1
+                let literal = byte == UInt8(ascii: "\\") ? rest.popFirst() ?? byte : byte
+                if stars.isEmpty, prefix.count == elements.count { prefix.append(literal) }
+                elements.append(.byte(literal))
             }
         }
-        self.prefix = prefix
     }
 
-    package var byteCount: Int { pattern.count }
+    /// A class that is not closed ends with the pattern, as in Redis.
+    private static func readClass(_ rest: inout ArraySlice<UInt8>) -> ByteSet {
+        let isNegated = rest.first == UInt8(ascii: "^")
+        if isNegated { rest.removeFirst() }
+        var set = ByteSet.zero
+        while let byte = rest.popFirst(), byte != UInt8(ascii: "]") {
+            let first = byte == UInt8(ascii: "\\") ? rest.popFirst() ?? byte : byte
+            var last = first
+            if rest.count >= 2, rest.first == UInt8(ascii: "-") {
+                rest.removeFirst()
+                last = rest.removeFirst()
+            }
+            for member in min(first, last)...max(first, last) { set[Int(member >> 6)] |= 1 << UInt64(member & 63) }
+        }
+        return isNegated ? ~set : set
+    }
 
     /// Whether it matches all of `text`.
-    /// - Complexity: O(pattern × text): a star is tried again only from the last one, never all of them.
+    /// - Complexity: O(text × pattern / 64), plus O(pattern) for each distinct byte of the text.
     package func matches(_ text: [UInt8]) -> Bool {
-        var position = 0
-        var index = 0
-        var star: (pattern: Int, text: Int)?
-        while index < text.count {
-            if position < pattern.count, pattern[position] == UInt8(ascii: "*") {
-                position += 1
-                star = (position, index)
-            } else if let next = matchOne(text[index], at: position) {
-                position = next
-                index += 1
-            } else if let last = star {
-                star = (last.pattern, last.text + 1)
-                position = last.pattern
-                index = last.text + 1
-            } else {
-                return false
-            }
+        guard text.count >= elements.count else { return false }
+        guard let first = stars.first, let last = stars.last else {
+            return text.count == elements.count && agreement(of: elements.indices, text, at: 0) == text.count
         }
-        while position < pattern.count, pattern[position] == UInt8(ascii: "*") { position += 1 }
-        return position == pattern.count
+        let (head, tail) = (0..<Int(first), Int(last)..<elements.count)
+        var (start, end) = (head.count, text.count - tail.count)
+        guard agreement(of: head, text, at: 0) == head.count, agreement(of: tail, text, at: end) == tail.count else {
+            return false
+        }
+        for (from, to) in zip(stars, stars.dropFirst()) {
+            guard let next = search(Int(from)..<Int(to), text, in: start..<end) else { return false }
+            start = next
+        }
+        return true
     }
 
-    /// Matches one byte against the element at `position`.
-    /// - Returns: the position of the next element, or nil.
-    private func matchOne(_ byte: UInt8, at position: Int) -> Int? {
-        guard position < pattern.count else { return nil }
-        switch pattern[position] {
-        case UInt8(ascii: "?"): return position + 1
-        case UInt8(ascii: "["): return matchClass(byte, from: position + 1)
-        case UInt8(ascii: "\\") where position + 1 < pattern.count:
-            return pattern[position + 1] == byte ? position + 2 : nil
-        default: return pattern[position] == byte ? position + 1 : nil
+    private func accepts(_ byte: UInt8, at index: Int) -> Bool {
+        switch elements[index] {
+        case .byte(let wanted): byte == wanted
+        case .any: true
+        case .among(let number): classes[Int(number)][Int(byte >> 6)] >> UInt64(byte & 63) & 1 != 0
         }
     }
 
-    private func matchClass(_ byte: UInt8, from start: Int) -> Int? {
-        var position = start
-        let isNegated = position < pattern.count && pattern[position] == UInt8(ascii: "^")
-        if isNegated { position += 1 }
-        var isIn = false
-        while position < pattern.count, pattern[position] != UInt8(ascii: "]") {
-            if pattern[position] == UInt8(ascii: "\\"), position + 1 < pattern.count { position += 1 }
-            var low = pattern[position]
-            var high = low
-            if position + 2 < pattern.count, pattern[position + 1] == UInt8(ascii: "-") {
-                high = pattern[position + 2]
-                if low > high { swap(&low, &high) }
-                position += 2
+    /// How many of the first elements of a run match the text from `start` on.
+    private func agreement(of run: Range<Int>, _ text: [UInt8], at start: Int) -> Int {
+        var count = 0
+        while count < run.count, accepts(text[start + count], at: run.lowerBound + count) { count += 1 }
+        return count
+    }
+
+    /// The end of the first match of a run of elements.
+    private func search(_ run: Range<Int>, _ text: [UInt8], in range: Range<Int>) -> Int? {
+        var (start, wasted) = (range.lowerBound, 0)
+        while start + run.count <= range.upperBound {
+            let count = agreement(of: run, text, at: start)
+            if count == run.count { return start + count }
+            (start, wasted) = (start + 1, wasted + count)
+            if wasted > 256 + 4 * (start - range.lowerBound) {
+                return searchByBits(run, text[start..<range.upperBound])
             }
-            if byte >= low && byte <= high { isIn = true }
-            position += 1
         }
-        // A class that is not closed ends with the pattern, as in Redis.
-        return isIn != isNegated ? min(position + 1, pattern.count) : nil
+        return nil
+    }
+
+    /// The shift-and algorithm, for texts with many near matches: bit i says that the first i + 1 elements end here.
+    private func searchByBits(_ run: Range<Int>, _ text: ArraySlice<UInt8>) -> Int? {
+        let wordCount = (run.count + 63) / 64
+        var state = [UInt64](repeating: 0, count: wordCount)
+        var (masks, offsets) = ([UInt64](), [Int](repeating: -1, count: 256))
+        for (index, byte) in zip(text.indices, text) {
+            if offsets[Int(byte)] < 0 {
+                offsets[Int(byte)] = masks.count
+                masks += repeatElement(0, count: wordCount)
+                for bit in 0..<run.count where accepts(byte, at: run.lowerBound + bit) {
+                    masks[offsets[Int(byte)] + bit / 64] |= 1 << UInt64(bit % 64)
+                }
+            }
+            var carry: UInt64 = 1
+            for word in 0..<wordCount {
+                let before = state[word]
+                state[word] = (before << 1 | carry) & masks[offsets[Int(byte)] + word]
+                carry = before >> 63
+            }
+            if state[wordCount - 1] >> UInt64((run.count - 1) % 64) != 0 { return index + 1 }
+        }
+        return nil
     }
 }
