@@ -224,6 +224,8 @@ package struct NodeConfiguration: Sendable, Equatable {
         package var scriptTime = Duration.zero
         /// The value of `limits.loaded_script_bytes`.
         package var loadedScriptBytes = 0
+        /// The value of `limits.watched_keys`.
+        package var watchedKeys = 0
         /// The value of `limits.connections`.
         package var connections = 0
         /// The value of `limits.pipeline`.

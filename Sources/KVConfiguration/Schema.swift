@@ -395,6 +395,13 @@ enum Schema {
             "The maximum number of connections per listener. Further ones are refused, or wait (HTTP)."
         ),
         .count(
+            "limits.watched_keys",
+            \.limits.watchedKeys,
+            "65536",
+            1...99_000,
+            "The maximum number of keys that one connection can WATCH."
+        ),
+        .count(
             "limits.pipeline",
             \.limits.pipeline,
             "1024",

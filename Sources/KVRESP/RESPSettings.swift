@@ -43,7 +43,7 @@ package struct RESPSettings: Sendable {
     /// How many bytes of commands that did not run yet all clients of a listener may leave here together before one is refused.
     package var inputBytesTotalMax = 512 << 20
     /// How many keys a client may watch.
-    package var watchedKeysMax = 1_024
+    package var watchedKeysMax = 65_536
     /// How many slow commands are remembered unless CONFIG SET says otherwise.
     package var slowLogLengthDefault = 128
     /// From how many microseconds on a command is slow unless CONFIG SET says otherwise.

@@ -141,6 +141,7 @@ extension NodeConfiguration {
         settings.writeTimeout = respLimits.writeTimeout
         settings.connectionsMax = limits.connections
         settings.requestsInFlightMax = limits.pipeline
+        settings.watchedKeysMax = limits.watchedKeys
         return settings
     }
 

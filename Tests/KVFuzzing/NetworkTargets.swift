@@ -56,6 +56,14 @@ enum NetworkTargets {
                 case .malformed(let text):
                     parsed.problem = text
                     return parsed
+                case .oversized(let reason):
+                    parsed.commands.append([Array(reason.utf8)])
+                    parser.skipCommand()
+                    continue
+                case .skipped(let size):
+                    require(size > 0 && start + size <= end, "\(size) bytes skipped of \(end - start)")
+                    start += size
+                    continue
                 case .command(let size):
                     require(size > 0 && start + size <= end, "a command of \(size) bytes in \(end - start)")
                     let bytes = stream[start..<(start + size)]

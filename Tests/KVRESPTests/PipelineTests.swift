@@ -262,9 +262,10 @@ import Testing
         #expect(try harness.call("GET", "big") == "$1048576\r\n\(value)\r\n")
         #expect(
             try harness.send("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1048577\r\n")
-                == "-ERR Protocol error: invalid bulk length: an argument may have at most 1048576 bytes\r\n"
+                == "-ERR an argument of 1048577 bytes is over limits.value_bytes (1048576);"
+                + " raise that setting, or split the value\r\n"
         )
-        #expect(!harness.channel.isActive)
+        #expect(harness.channel.isActive)
     }
 
     @Test(arguments: [
@@ -292,7 +293,7 @@ import Testing
         let harness = try RESPHarness { $0.commandBytesMax = 1_000 }
         #expect(
             try harness.send("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$2000\r\n")
-                == "-ERR Protocol error: the command exceeds the limit of 1000 bytes\r\n"
+                == "-ERR the command exceeds the limit of 1000 bytes; send it in parts\r\n"
         )
     }
 

@@ -96,12 +96,12 @@ import Testing
             let count = service.requestLimits.valueBytesMax + 1
             let command = Array("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$\(count)\r\n".utf8)
             client.send(command + [UInt8](repeating: 0x61, count: count) + [0x0d, 0x0a])
-            let answer = "-ERR Protocol error: invalid bulk length: an argument may have at most \(count - 1) bytes\r\n"
+            client.send(encode(line: "PING"))
+            let answer =
+                "-ERR an argument of \(count) bytes is over limits.value_bytes (\(count - 1));"
+                + " raise that setting, or split the value\r\n+PONG\r\n"
             let received = try await client.receive(answer.utf8.count)
             #expect(received == answer)
-            // Its end follows; the client's own end follows that, since it allows no half-closed connection.
-            let failure = try await client.failure()
-            #expect(failure == nil)
         }
     }
 

@@ -120,7 +120,8 @@ final class StreamWatch: ChannelDuplexHandler, RemovableChannelHandler {
             let count = progress.count
             if case .byteBuffer(let bytes) = data.data { progress.take(bytes.readableBytesView) }
             if progress.longest > messageBytesMax {
-                let text = "a message of \(progress.longest) bytes is over the limit of \(messageBytesMax)"
+                let text =
+                    "a message of \(progress.longest) bytes is over the limit of \(messageBytesMax); see limits.value_bytes"
                 return refuse(context, .resourceExhausted, text)
             }
             if data.endStream, !progress.hasBegun, !mayBeSilent {

@@ -262,7 +262,10 @@ struct RequestReader: Sendable {
     func check(value: Data) throws(GRPCFailure) {
         guard value.count <= limits.valueBytesMax else {
             throw GRPCFailure(
-                ServiceError(.tooLarge, "the value has \(value.count) bytes; the limit is \(limits.valueBytesMax)")
+                ServiceError(
+                    .tooLarge,
+                    "the value has \(value.count) bytes; the limit is \(limits.valueBytesMax) (limits.value_bytes)"
+                )
             )
         }
     }

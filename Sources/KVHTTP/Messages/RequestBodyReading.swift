@@ -58,7 +58,11 @@ func readBody(
 }
 
 private func tooLarge(_ bytesMax: Int) -> HTTPFailure {
-    var failure = HTTPFailure(.contentTooLarge, "too_large", "the body is over the limit of \(bytesMax) bytes")
+    var failure = HTTPFailure(
+        .contentTooLarge,
+        "too_large",
+        "the body is over the limit of \(bytesMax) bytes; for data, see limits.value_bytes"
+    )
     failure.closesConnection = true
     return failure
 }

@@ -75,11 +75,11 @@ extension RESPConnection {
         guard queue == nil else { throw .line("ERR WATCH inside MULTI is not allowed") }
         let parts = arguments.count - 1
         guard watch.count + parts <= shared.settings.watchedKeysMax else {
-            throw .line("ERR at most \(shared.settings.watchedKeysMax) keys can be watched")
+            throw .line("ERR at most \(shared.settings.watchedKeysMax) keys can be watched; see limits.watched_keys")
         }
         var keys: [[UInt8]] = []
         for index in 1...parts { keys.append(Array(try key(arguments, index))) }
-        let slots = Set((watch.keys.map(\.key) + keys).map { Slot(key: $0) })
+        let slots = Set((watch.keys.prefix(1).map(\.key) + keys).map { Slot(key: $0) })
         if slots.count > 1 { try requireSpanning() }
         let tag = expect(parts: parts, .watched, .read)
         pending[tag >> 20].aggregate?.versions = Array(repeating: 0, count: parts)

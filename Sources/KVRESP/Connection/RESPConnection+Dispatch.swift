@@ -81,6 +81,19 @@ extension RESPConnection {
         replyError(line)
     }
 
+    /// Answers a command that is too large to be read; returns false if it must wait for earlier ones.
+    func refuseOversized(_ reason: String) -> Bool {
+        if isAuthenticating || isScripting || isTakenByLoneCommand { return false }
+        guard !service.isLocked else {
+            refuse("Protocol error: too many bytes before authentication")
+            return true
+        }
+        current.command = CommandTable.Index(shared.table.commands.count)
+        queue?.isRefused = true
+        if replyMode == .on { replyError("ERR \(reason)") } else if replyMode == .skip { replyMode = .on }
+        return true
+    }
+
     /// Records the subcommand for CLIENT LIST, and returns an error if it is unknown or has the wrong arity.
     private func refusalOfPart(_ command: Command, _ arguments: Arguments) -> RESPError? {
         let part = arguments.count > 1 ? command.indexOfSubcommand(arguments[1]) : nil

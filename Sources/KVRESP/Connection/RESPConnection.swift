@@ -241,6 +241,10 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
                 let size: Int
                 switch end {
                 case .incomplete, .malformed: return consumed
+                case .oversized(let reason):
+                    (size, isTaken) = (0, refuseOversized(reason))
+                    if isTaken { parser.skipCommand() }
+                case .skipped(let count): (size, isTaken) = (count, true)
                 case .command(let count):
                     size = count
                     isTaken = parser.ranges.isEmpty || execute(bytes)

@@ -1,6 +1,7 @@
 /// The keys of a client's WATCH and the versions that they had.
 struct WatchedKeys {
     private(set) var keys: [(key: [UInt8], version: UInt64)] = []
+    private var names: Set<[UInt8]>
     private var asked: [[UInt8]] = []
     /// Whether a version could not be read: EXEC must not go ahead.
     private(set) var isBroken = false
@@ -8,7 +9,10 @@ struct WatchedKeys {
     private(set) var byteCount = 0
 
     /// Starts with keys whose versions are already known.
-    init(seen keys: [(key: [UInt8], version: UInt64)] = []) { self.keys = keys }
+    init(seen keys: [(key: [UInt8], version: UInt64)] = []) {
+        self.keys = keys
+        names = Set(keys.map(\.key))
+    }
 
     /// Whether versions are on their way.
     var isAsking: Bool { !asked.isEmpty }
@@ -17,7 +21,7 @@ struct WatchedKeys {
 
     mutating func ask(_ keys: [[UInt8]]) {
         asked = keys
-        byteCount += keys.reduce(0) { $0 + $1.count + 64 }
+        byteCount += keys.reduce(0) { $0 + $1.count + 80 }
     }
 
     /// Records the versions that were read.
@@ -32,7 +36,7 @@ struct WatchedKeys {
             }
             isBroken = true
         }
-        for (key, version) in zip(asked, aggregate.versions) where !keys.contains(where: { $0.key == key }) {
+        for (key, version) in zip(asked, aggregate.versions) where names.insert(key).inserted {
             keys.append((key, version))
         }
         asked = []

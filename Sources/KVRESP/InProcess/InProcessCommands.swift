@@ -22,7 +22,9 @@ struct InProcessCommands: CommandRunner {
             series.watched.allSatisfy({ shared.limits.allows(key: series.database.stored($0.name)) })
         else {
             let limits = "\(shared.settings.watchedKeysMax) keys of at most \(shared.limits.keyBytesMax) bytes"
-            return completion(.failure(ServiceError(.badRequest, "at most \(limits) can be watched")))
+            return completion(
+                .failure(ServiceError(.badRequest, "at most \(limits) can be watched; see limits.watched_keys"))
+            )
         }
         loop.eventLoop.execute { start(series, completion) }
     }

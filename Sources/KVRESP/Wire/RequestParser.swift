@@ -16,7 +16,14 @@ struct RequestParser {
         case inlineCommand(size: Int)
         /// The bytes are no command. Redis's text, without `ERR Protocol error: `.
         case malformed(String)
+        /// The command is over a size limit, for this reason. Call `skipCommand` to go on behind it.
+        case oversized(String)
+        /// So many bytes belong to a command that is being skipped.
+        case skipped(size: Int)
     }
+
+    /// Redis's own limit for an argument; a greater length is taken for a broken stream.
+    private static let skippedBytesMax = 512 << 20
 
     /// The longest argument.
     let bulkBytesMax: Int
@@ -35,6 +42,8 @@ struct RequestParser {
     private var argumentCount = -1
     /// Up to where the command has been read.
     private var position = 0
+    /// The rest of a command that is being skipped: bytes of the present argument, and further arguments.
+    private var skipping: (bytes: Int, arguments: Int)?
 
     init(_ settings: RESPSettings, valueBytesMax: Int) {
         bulkBytesMax = valueBytesMax
@@ -51,12 +60,19 @@ struct RequestParser {
         position = 0
     }
 
+    /// Drops an oversized command as it arrives, so that it takes no memory.
+    mutating func skipCommand() {
+        skipping = (position, argumentCount - ranges.count)
+        reset()
+    }
+
     /// Reads on.
     ///
     /// `bytes` starts where the command does.
     mutating func parse(_ bytes: UnsafeRawBufferPointer) -> Step {
         guard bytes.count > position else { return .incomplete }
         if argumentCount < 0 {
+            if let skipping { return skip(bytes, skipping) }
             guard bytes[0] == UInt8(ascii: "*") else { return parseInline(bytes) }
             switch readLine(bytes, from: 1, tooLong: "too big mbulk count string") {
             case .incomplete: return .incomplete
@@ -78,13 +94,11 @@ struct RequestParser {
             case .malformed(let text): return .malformed(text)
             case .number(let length, let start):
                 guard let length, length >= 0 else { return .malformed("invalid bulk length") }
-                guard length <= bulkBytesMax else {
-                    return .malformed("invalid bulk length: an argument may have at most \(bulkBytesMax) bytes")
-                }
+                guard length <= bulkBytesMax else { return refusal(ofLength: length) }
                 // `start` is at most what was received and `length` at most `bulkBytesMax`: the sum cannot overflow.
                 let end = start + length + 2
                 guard end <= commandBytesMax else {
-                    return .malformed("the command exceeds the limit of \(commandBytesMax) bytes")
+                    return .oversized("the command exceeds the limit of \(commandBytesMax) bytes; send it in parts")
                 }
                 guard end <= bytes.count else { return .incomplete }
                 guard bytes[end - 2] == UInt8(ascii: "\r"), bytes[end - 1] == UInt8(ascii: "\n") else {
@@ -95,6 +109,39 @@ struct RequestParser {
             }
         }
         return .command(size: position)
+    }
+
+    private func refusal(ofLength length: Int) -> Step {
+        guard length <= Self.skippedBytesMax else {
+            return .malformed("invalid bulk length: an argument may have at most \(bulkBytesMax) bytes")
+        }
+        let remedy = length <= Limits.valueBytesMax ? "raise that setting, or split the value" : "split the value"
+        return .oversized("an argument of \(length) bytes is over limits.value_bytes (\(bulkBytesMax)); \(remedy)")
+    }
+
+    private mutating func skip(_ bytes: UnsafeRawBufferPointer, _ before: (bytes: Int, arguments: Int)) -> Step {
+        var rest = before
+        if rest.bytes == 0 {
+            guard bytes[0] == UInt8(ascii: "$") else { return .malformed("expected '$', got '\(printable(bytes[0]))'") }
+            switch readLine(bytes, from: 1, tooLong: "too big bulk count string") {
+            case .incomplete: return .incomplete
+            case .malformed(let text): return .malformed(text)
+            case .number(let length, let start):
+                guard let length, (0...Self.skippedBytesMax).contains(length) else {
+                    return .malformed("invalid bulk length")
+                }
+                rest = (start + length + 2, rest.arguments - 1)
+            }
+        }
+        let size = min(rest.bytes, bytes.count)
+        // After a wrong length, the rest of a value would otherwise run as commands.
+        for (index, byte) in [(rest.bytes - 2, UInt8(ascii: "\r")), (rest.bytes - 1, UInt8(ascii: "\n"))]
+        where (0..<size).contains(index) && bytes[index] != byte {
+            return .malformed("expected CRLF after a bulk string")
+        }
+        rest.bytes -= size
+        skipping = rest == (0, 0) ? nil : rest
+        return .skipped(size: size)
     }
 
     private enum Line {
