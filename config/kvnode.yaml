@@ -369,6 +369,9 @@ limits:
   # The maximum number of connections per listener. Further ones are refused, or wait (HTTP).
   # Takes a number from 1 to 1000000. Environment: KVNODE_LIMITS_CONNECTIONS.
   connections: 10000
+  # The maximum number of keys that one connection can WATCH.
+  # Takes a number from 1 to 99000. Environment: KVNODE_LIMITS_WATCHED_KEYS.
+  watched_keys: 65536
   # The maximum number of unanswered requests per connection. At the limit, the node pauses reading from the
   # connection.
   # Takes a number from 1 to 65536. Environment: KVNODE_LIMITS_PIPELINE.

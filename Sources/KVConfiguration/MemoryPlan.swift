@@ -22,8 +22,12 @@ package struct MemoryPlan: Sendable, Equatable {
     package let blockCacheBytes: Int
     /// The bound of the indexes and filters of open tables.
     package let indexBytes: Int
-    /// The bound of all clients' unfinished requests and unread replies.
+    /// The bound of all clients' unfinished requests.
     package let bufferBytes: Int
+    /// Large results wait while they take this much; more would not make sockets faster.
+    package var replyBytes: Int { min(limitBytes / 6, 256 << 20) }
+    /// The bound of the large values that one atomic write reads and writes; each is copied several times.
+    package var touchedBytes: Int { limitBytes / 5 }
     /// The bound of the recent log entries of all groups.
     package let logBytes: Int
     /// The bound of a group's uncommitted writes; the queue of the log holds twice as much.

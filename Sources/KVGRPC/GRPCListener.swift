@@ -59,7 +59,10 @@ package final class GRPCListener: Sendable {
     package func run() async throws {
         let socket = try await SharedSocket(listeningOn: host, port, for: loops.count, by: loops[0])
         let services: [any RegistrableRPCService] = [edge, HealthService(edge), ReflectionService(edge)]
-        let unread = ByteBudget(bytesMax: edge.settings.unreadBytesMax, partOf: edge.settings.buffers)
+        let unread = ByteBudget(
+            bytesMax: edge.settings.unreadBytesMax,
+            partOf: edge.settings.replies?.unread ?? edge.settings.buffers
+        )
         let servers = loops.indices.map { makeServer($0, socket.descriptors[$0], services, unread) }
         edge.logger.info("serving gRPC", metadata: .keys([.address: "\(socket.address)"]))
         onListening(socket.address)

@@ -15,6 +15,8 @@ package struct GRPCSettings: Sendable {
     package var unfinishedBytesMax = 512 << 20
     /// The memory for buffers that all listeners of the node share; nil if only this listener's limits apply.
     package var buffers: ByteBudget?
+    /// The node's memory for replies; nil if replies never wait for memory.
+    package var replies: ReplyBudget?
     /// How many calls may watch the health at once; everybody may, so that they must not take all connections.
     package var watchesMax = 1_024
     /// How long a connection may be without a call.

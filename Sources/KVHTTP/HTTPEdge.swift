@@ -193,6 +193,18 @@ struct HTTPEdge: HTTPResponder {
         self.text(status, text + "\n", contentType: "application/json")
     }
 
+    /// Copies a document only once, which matters for long ones.
+    func json(_ status: HTTPResponse.Status, _ document: JSONText) -> Response {
+        var bytes = ByteBufferAllocator().buffer(capacity: document.utf8.count + 1)
+        bytes.writeBytes(document.utf8)
+        bytes.writeStaticString("\n")
+        return Response(
+            status: status,
+            headers: [.contentType: "application/json"],
+            body: ResponseBody(byteBuffer: bytes)
+        )
+    }
+
     func text(
         _ status: HTTPResponse.Status,
         _ text: String,

@@ -34,6 +34,8 @@ package struct HTTPSettings: Sendable {
     package var bodyBytesTotalMax = 512 << 20
     /// The memory for buffers that all listeners of the node share; nil if only this listener's limits apply.
     package var buffers: ByteBudget?
+    /// The node's memory for replies; nil if replies never wait for memory.
+    package var replies: ReplyBudget?
     /// How many connections may be open at once; further ones wait in the listen queue.
     package var connectionsMax = 10_000
     /// From how many nanoseconds on a request is logged as slow, with its id; 0 for never.

@@ -36,6 +36,7 @@ package final class Node: KeyValueService, @unchecked Sendable {
     var peers: Peers
     var parked: ParkedRequests
     var gate = FeatureGate()
+    let memory: MemoryGate?
     /// The cluster's feature level and the layout of its shards, for other threads.
     let clusterLevel = Atomic<UInt8>(0)
     let sharedLayout = Mutex(ShardLayout())
@@ -112,6 +113,7 @@ package final class Node: KeyValueService, @unchecked Sendable {
         )
         messages = MessageHub(keyspaceFlags: settings.keyspaceFlags)
         messageLinks = MessageLinks(messages, home: environment.home)
+        memory = parts.host.replyBudget.map { MemoryGate($0, environment) }
         let firstID = environment.randomness.next()
         proxies = OutgoingProxies(
             countMax: settings.proxiedRequestsMax,

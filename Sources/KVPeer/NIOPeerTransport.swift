@@ -162,6 +162,8 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
 
     // MARK: PeerTransport
 
+    package func queuedBytes(to node: NodeID) -> Int { links[node]?.queuedBytes ?? 0 }
+
     package func isConnected(_ node: NodeID) -> Bool {
         loop.preconditionInEventLoop()
         return links[node]?.isUp == true

@@ -128,6 +128,16 @@ package final class RESPServer: Sendable {
         }
         let connection = RESPConnection(shared, loop(of: channel.eventLoop), info)
         if shared.settings.secure == nil { connection.socketWriter = SocketWriter(channel) }
+        if let budget = shared.settings.replies {
+            let output = QueuedOutput {
+                _ = budget.unread.add($0)
+            } evicts: { [shared] in
+                guard budget.needsRoom else { return false }
+                shared.patienceEnds["slow_reader"]?.add()
+                return true
+            }
+            try channel.pipeline.syncOperations.addHandler(output, position: .first)
+        }
         try channel.pipeline.syncOperations.addHandler(connection)
         connection.activity.commandAt = NIODeadline.now().uptimeNanoseconds
         shared.attach(connection)

@@ -82,6 +82,8 @@ package struct RESPSettings: Sendable {
     package var outputBytesTotalMax = 512 << 20
     /// The memory for buffers that all listeners of the node share; nil if only this listener's limits apply.
     package var buffers: ByteBudget?
+    /// The node's memory for replies; nil if replies never wait for memory.
+    package var replies: ReplyBudget?
     /// How many bytes may wait for a subscriber or a tracking client before the next push disconnects it.
     package var pushBytesMax = 32 << 20
     /// How many keys are tracked unless CONFIG SET says otherwise.

@@ -123,7 +123,11 @@ final class RESPShared: Sendable {
         self.authenticator = authenticator
         self.settings = settings
         heldBytes = ByteBudget(bytesMax: settings.inputBytesTotalMax, partOf: settings.buffers)
-        unreadBytes = ByteBudget(bytesMax: settings.outputBytesTotalMax, partOf: settings.buffers)
+        // `QueuedOutput` charges the reply budget, so that unread replies do not take the room of requests.
+        unreadBytes = ByteBudget(
+            bytesMax: min(settings.outputBytesTotalMax, settings.replies?.unread.bytesMax ?? .max),
+            partOf: settings.replies == nil ? settings.buffers : nil
+        )
         self.logger = logger
         limits = service.requestLimits
         table = commandTable

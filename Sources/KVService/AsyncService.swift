@@ -62,8 +62,13 @@ extension KeyValueService {
     /// The tags of the items must be 0, 1, 2, …. Not ended by cancellation: a request that was submitted is answered.
     package func replies(to batch: RequestBatch) async -> [Result<OwnedReply, ServiceError>] {
         guard !batch.items.isEmpty else { return [] }
+        // The sink's charges last until this task runs again.
+        var kept: GatheringSink?
+        defer { withExtendedLifetime(kept) {} }
         return await withCheckedContinuation { continuation in
-            submit(batch, to: GatheringSink(count: batch.items.count) { continuation.resume(returning: $0) })
+            let sink = GatheringSink(count: batch.items.count) { continuation.resume(returning: $0) }
+            kept = sink
+            submit(batch, to: sink)
         }
     }
 
@@ -187,6 +192,7 @@ package final class GatheringSink: ReplySink {
     private struct State {
         var replies: [Result<OwnedReply, ServiceError>?]
         var missing: Int
+        var charges: [ReplyCharge] = []
     }
 
     private let state: Mutex<State>
@@ -197,6 +203,12 @@ package final class GatheringSink: ReplySink {
         state = Mutex(State(replies: Array(repeating: nil, count: count), missing: count))
         self.completion = completion
     }
+
+    package func demand(for tag: UInt64, bytes: Int) -> ReplyDemand {
+        state.withLock { $0.charges.isEmpty ? .ready : .blocked }
+    }
+
+    package func keep(_ charge: ReplyCharge, for tag: UInt64) { state.withLock { $0.charges.append(charge) } }
 
     package func complete(_ tag: UInt64, _ reply: borrowing Reply) {
         let result: Result<OwnedReply, ServiceError>

@@ -248,6 +248,8 @@ package struct ScanPage: Sendable, Equatable {
     package var rows: [Row]
     /// Whether keys after the last row may exist; the next page starts just behind its key.
     package var hasMore: Bool
+    /// Counts it against the node's memory while it lives.
+    package var charge: ReplyCharge?
 
     /// A page with these rows.
     package init(rows: [Row], hasMore: Bool) {

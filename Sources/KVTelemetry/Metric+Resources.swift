@@ -22,6 +22,12 @@ extension Metric {
         .bytes,
         help: "Memory used by unfinished requests and unread replies."
     )
+    /// Requests with large results that wait for memory, or for their client to read.
+    package static let memoryWaiters = Metric(
+        "kv_memory_waiting_requests",
+        .gauge,
+        help: "Requests with large results that wait for memory, or for their client to read."
+    )
     /// Time that a loop worked for groups in parallel rounds; loop 0 is the home loop.
     package static let loopBusySecondsTotal = Metric(
         "kv_loop_busy_seconds_total",

@@ -34,6 +34,8 @@ final class MemoryKeeper: Sendable {
     /// By default it keeps blocks of up to 32 MiB for reuse, in each thread's heap, which a small limit has no room for.
     static func fitAllocator(toLimit bytes: Int) { kv_malloc_map_from(Int32(min(bytes / 1024, 32 << 20))) }
 
+    var replies: ReplyBudget? { node.replyBudget }
+
     /// How much of `buffers` the clients use.
     var bufferedBytes: Int { max(0, buffers.bytes - withheldBytes.load(ordering: .relaxed)) }
 

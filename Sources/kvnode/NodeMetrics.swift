@@ -111,7 +111,8 @@ final class NodeMetrics: Sendable {
         registry.gauge(.certificateExpiry).set(Double(certificates?.expiry.ends ?? 0))
         registry.gauge(.memoryLimitBytes).set(Double(host.memoryLimitBytes))
         registry.gauge(.memoryPlannedBytes).set(Double(memory.plan.limitBytes))
-        registry.gauge(.clientBufferBytes).set(Double(memory.bufferedBytes))
+        registry.gauge(.clientBufferBytes).set(Double(memory.bufferedBytes + (memory.replies?.bytes ?? 0)))
+        registry.gauge(.memoryWaiters).set(Double(memory.replies?.waitingCount ?? 0))
         for disk in host.disks {
             registry.gauge(.diskFreeBytes, disk.location).set(Double(disk.free))
             registry.gauge(.diskSizeBytes, disk.location).set(Double(disk.size))

@@ -85,7 +85,7 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
         operations: operations,
         commands: resp[0].makeCommandRunner(machine.home),
         relay: { relay.send($0, to: $1, isChange: $2, completion: $3) },
-        settings: configuration.httpSettings(security, memory.buffers),
+        settings: configuration.httpSettings(security, memory.buffers, replies: node.replyBudget),
         metrics: metrics,
         on: group,
         host: configuration.http.listen.host,
@@ -166,6 +166,7 @@ private func makeRESPServices(
 ) -> [RESPService] {
     let clock = node.steadyClock
     var settings = configuration.respSettings(security, buffers) { clock.wallMilliseconds }
+    settings.replies = node.replyBudget
     let makeServer = { settings in
         RESPServer(
             service: node,

@@ -153,7 +153,8 @@ struct GRPCService: Service {
         _ log: Logger
     ) {
         address = configuration.grpc.listen
-        let settings = configuration.grpcSettings(security, buffers)
+        var settings = configuration.grpcSettings(security, buffers)
+        settings.replies = node.replyBudget
         stopDeadline = settings.stopDeadline
         listener = GRPCListener(
             service: node,

@@ -48,6 +48,8 @@ extension NodeConfiguration {
         settings.indexBytes = memory.indexBytes
         settings.logBytesInMemory = memory.logBytes
         settings.waitingBytesMax = memory.waitingBytes
+        settings.replyBytesMax = memory.replyBytes
+        settings.touchedBytesMax = memory.touchedBytes
         apply(to: &settings.group)
         settings.group.uncommittedBytesMax = memory.uncommittedBytes
         settings.group.lane.bytesMax = memory.atomicBytes
@@ -145,8 +147,9 @@ extension NodeConfiguration {
         return settings
     }
 
-    func httpSettings(_ security: Security, _ buffers: ByteBudget?) -> HTTPSettings {
+    func httpSettings(_ security: Security, _ buffers: ByteBudget?, replies: ReplyBudget? = nil) -> HTTPSettings {
         var settings = HTTPSettings()
+        settings.replies = replies
         settings.buffers = buffers
         if tls.isOnHTTP, let contexts = security.contexts {
             settings.secure = { try contexts.secureClients($0) }

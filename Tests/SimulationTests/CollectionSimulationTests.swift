@@ -43,7 +43,7 @@ struct CollectionSimulationTests {
 
     @Test func `a long reply stays whole while its set is deleted and collected`() throws {
         let outcome = try LargeCollectionRun.run(seed: 1)
-        #expect(outcome.parts == 2)
+        #expect(outcome.parts == 4)
         let isWhole = outcome.members.sorted() == LargeCollectionRun.members.sorted()
         #expect(isWhole, "\(outcome.members.count) members came")
         // The leader alone has about 3,000 of them. Above 1,024 pages, the collector removes a range.

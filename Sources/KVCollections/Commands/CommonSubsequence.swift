@@ -13,19 +13,23 @@ private struct CommonSubsequence {
     private(set) var matches: [Match] = []
 
     init(_ a: [UInt8], _ b: [UInt8]) {
-        let width = b.count + 1
-        // The length for the first i bytes of a and the first j bytes of b is at i * width + j.
-        var lengths = [UInt32](repeating: 0, count: (a.count + 1) * width)
+        // One row of lengths, and one bit for each pair of bytes: whether the way back drops the byte of a.
+        // The limit on the number of pairs keeps the shorter string, and so each length, within 16 bits.
+        var lengths = [UInt16](repeating: 0, count: a.isEmpty ? 0 : b.count)
+        var dropsFirst = [UInt8](repeating: 0, count: (a.count * b.count + 7) / 8)
         for i in a.indices {
+            var (diagonal, left): (UInt16, UInt16) = (0, 0)
             for j in b.indices {
-                let (above, here) = (i * width + j + 1, (i + 1) * width + j + 1)
-                lengths[here] = a[i] == b[j] ? lengths[above - 1] + 1 : max(lengths[above], lengths[here - 1])
+                let above = lengths[j]
+                if above > left { dropsFirst.setBit(i * b.count + j, to: true) }
+                left = a[i] == b[j] ? diagonal + 1 : max(above, left)
+                (lengths[j], diagonal) = (left, above)
             }
         }
         var (i, j) = (a.count, b.count)
         while i > 0, j > 0 {
             guard a[i - 1] == b[j - 1] else {
-                if lengths[(i - 1) * width + j] > lengths[i * width + j - 1] { i -= 1 } else { j -= 1 }
+                if dropsFirst.bit((i - 1) * b.count + j - 1) { i -= 1 } else { j -= 1 }
                 continue
             }
             let continued = matches.last?.first == i && matches.last?.second == j ? matches.removeLast().length : 0

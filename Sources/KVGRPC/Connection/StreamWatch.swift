@@ -17,6 +17,11 @@ final class StreamWatch: ChannelDuplexHandler, RemovableChannelHandler {
     /// How long a client that was answered early may take to notice.
     static let refusalGrace = TimeAmount.seconds(2)
 
+    /// How long a client may read nothing while other requests wait for memory.
+    private static let stallMax = TimeAmount.seconds(2)
+    /// A long message is written in pieces of this size, so that a slow reader shows progress.
+    private static let pieceBytes = 64 << 10
+
     private let sweeper: StreamSweeper
     private let settings: GRPCSettings
     /// The answers of all calls that their clients have not taken.
@@ -69,8 +74,9 @@ final class StreamWatch: ChannelDuplexHandler, RemovableChannelHandler {
     func look(_ now: NIODeadline) {
         guard let context else { return }
         let isOverdue = (inputDeadline.map { $0 <= now } ?? false) || (outputDeadline.map { $0 <= now } ?? false)
+        let isStalled = outputDeadline.map { $0 - settings.writeTimeout.amount + Self.stallMax <= now } ?? false
         // Closing a stream's channel resets the stream.
-        if isOverdue { context.close(promise: nil) }
+        if isOverdue || (isStalled && settings.replies?.needsRoom == true) { context.close(promise: nil) }
     }
 
     /// The number of the call's stream; nil where it has none.
@@ -191,6 +197,22 @@ final class StreamWatch: ChannelDuplexHandler, RemovableChannelHandler {
             }
         }
         hasAnswered = true
+        guard count > Self.pieceBytes, case .data(let whole) = frame, case .byteBuffer(var rest) = whole.data else {
+            return send(data, freeing: count, context, promise)
+        }
+        while rest.readableBytes > Self.pieceBytes, let piece = rest.readSlice(length: Self.pieceBytes) {
+            send(wrapOutboundOut(.data(.init(data: .byteBuffer(piece)))), freeing: 0, context, nil)
+        }
+        let last = HTTP2Frame.FramePayload.data(.init(data: .byteBuffer(rest), endStream: whole.endStream))
+        send(wrapOutboundOut(last), freeing: count, context, promise)
+    }
+
+    private func send(
+        _ data: NIOAny,
+        freeing count: Int,
+        _ context: ChannelHandlerContext,
+        _ promise: EventLoopPromise<Void>?
+    ) {
         let written = promise ?? context.eventLoop.makePromise()
         unread += 1
         if unread == 1 { outputDeadline = .now() + settings.writeTimeout.amount }

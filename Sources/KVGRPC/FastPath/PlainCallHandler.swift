@@ -7,6 +7,7 @@ import NIOCore
 import NIOHPACK
 import NIOHTTP2
 import SwiftProtobuf
+import Synchronization
 
 /// Answers plain calls on the connection's event loop, without a task; passes all others on to gRPC's own server behind it.
 ///
@@ -32,6 +33,8 @@ final class PlainCallHandler: ChannelDuplexHandler, ReplySink, @unchecked Sendab
 
     private let edge: GRPCEdge
     private let eventLoop: any EventLoop
+    /// The memory for the reply that is awaited.
+    private let charge = Mutex<ReplyCharge?>(nil)
     private var context: ChannelHandlerContext?
     private var state = State.idle
     private var gathered: [HTTP2Frame.FramePayload] = []
@@ -168,6 +171,8 @@ final class PlainCallHandler: ChannelDuplexHandler, ReplySink, @unchecked Sendab
         }
     }
 
+    func keep(_ charge: ReplyCharge, for tag: UInt64) { self.charge.withLock { $0 = charge } }
+
     func complete(_ tag: UInt64, _ reply: borrowing Reply) {
         let result: Result<[UInt8], GRPCFailure>
         do throws(GRPCFailure) {
@@ -190,6 +195,7 @@ final class PlainCallHandler: ChannelDuplexHandler, ReplySink, @unchecked Sendab
     // MARK: Answering
 
     private func finish(_ result: Result<[UInt8], GRPCFailure>) {
+        charge.withLock { $0 = nil }
         // The deadline and the reply may both come; the first is the answer.
         guard case .serving(let call, let session) = state else { return }
         edge.slowCalls(of: session).note(call.method.rawValue, since: startedAt)

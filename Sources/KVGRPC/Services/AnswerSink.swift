@@ -11,9 +11,13 @@ final class AnswerSink<Answer: Sendable>: ReplySink {
     }
 
     private let state = Mutex(State.idle)
+    /// The memory for the reply that is awaited.
+    private let charge = Mutex<ReplyCharge?>(nil)
     private let make: @Sendable (borrowing Reply) throws(GRPCFailure) -> Answer
 
     init(_ make: @escaping @Sendable (borrowing Reply) throws(GRPCFailure) -> Answer) { self.make = make }
+
+    func keep(_ charge: ReplyCharge, for tag: UInt64) { self.charge.withLock { $0 = charge } }
 
     func complete(_ tag: UInt64, _ reply: borrowing Reply) {
         do throws(GRPCFailure) {

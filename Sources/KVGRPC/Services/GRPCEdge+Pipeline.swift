@@ -36,6 +36,7 @@ extension GRPCEdge {
                 } catch {
                     // Who reads may wait for room, or for what never comes.
                     sink.stop(error)
+                    sink.abandon()
                     group.cancelAll()
                     throw error
                 }

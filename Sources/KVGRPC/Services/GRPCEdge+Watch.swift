@@ -41,6 +41,7 @@ extension GRPCEdge {
 
     /// Sends a page in messages of a bounded size; only the last one has the position.
     private func send(_ page: ChangePage, to writer: RPCWriter<Kv_V1_WatchResponse>) async throws {
+        defer { page.charge?.end() }
         var message = Kv_V1_WatchResponse()
         var bytes = 0
         for event in page.events {

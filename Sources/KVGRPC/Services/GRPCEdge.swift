@@ -34,7 +34,7 @@ final class GRPCEdge: Sendable {
         self.settings = settings
         self.logger = logger
         metrics = GRPCMetrics(registry)
-        unread = ByteBudget(bytesMax: settings.unreadBytesMax, partOf: settings.buffers)
+        unread = ByteBudget(bytesMax: settings.unreadBytesMax, partOf: settings.replies?.unread ?? settings.buffers)
         unfinished = ByteBudget(bytesMax: settings.unfinishedBytesMax, partOf: settings.buffers)
         reader = RequestReader(limits: service.requestLimits)
     }
@@ -115,6 +115,8 @@ final class GRPCEdge: Sendable {
         }
         let sink = AnswerSink<Answer> { (reply: borrowing Reply) throws(GRPCFailure) in try make(reply, asked) }
         call.session.submit(batch, to: sink)
+        // The sink holds the answer's charge.
+        defer { withExtendedLifetime(sink) {} }
         return try await wait(for: sink, call)
     }
 

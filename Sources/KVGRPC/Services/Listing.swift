@@ -68,6 +68,7 @@ struct Listing: Sendable {
             }
             if isOver() { throw call.endedEarly }
             try await send(page.rows, position.take(), writer)
+            page.charge?.end()
             if let wanted = left {
                 left = wanted - min(wanted, UInt64(page.rows.count))
                 if left == 0 { return }

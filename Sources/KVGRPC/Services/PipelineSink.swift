@@ -25,6 +25,7 @@ final class PipelineSink: ReplySink {
         var asked: Asked
         var started: NIODeadline
         var key: KeyStart?
+        var charge: ReplyCharge?
     }
 
     private struct State {
@@ -38,12 +39,17 @@ final class PipelineSink: ReplySink {
         var reader: Wake?
         var isInputOver = false
         var isStopped = false
+        /// Whether nobody will write further answers.
+        var isAbandoned = false
         /// Whether too much waits to be read.
         var isUnread = false
         var failure: (any Error)?
 
         var unanswered: Int { underWay.count + ready.count + leaving }
     }
+
+    /// Large replies wait while the client has this much to read.
+    private static let aheadBytesMax = 4 << 20
 
     private let countMax: Int
     private let bytesMax: Int
@@ -125,6 +131,15 @@ final class PipelineSink: ReplySink {
 
     // MARK: The service's side
 
+    func demand(for tag: UInt64, bytes: Int) -> ReplyDemand {
+        state.withLock { state in
+            if state.isAbandoned { return .gone }
+            return state.readyBytes + state.leavingBytes < Self.aheadBytesMax ? .ready : .later
+        }
+    }
+
+    func keep(_ charge: ReplyCharge, for tag: UInt64) { state.withLock { $0.underWay[tag]?.charge = charge } }
+
     func complete(_ tag: UInt64, _ reply: borrowing Reply) {
         let (taken, isUnread) = state.withLock { ($0.underWay.removeValue(forKey: tag), $0.isUnread) }
         guard let request = taken else { return }
@@ -155,6 +170,7 @@ final class PipelineSink: ReplySink {
 
     private func push(_ answer: Kv_V1_PipelineResponse.Answer, bytes: Int) {
         let writer = state.withLock { state -> Wake? in
+            guard !state.isAbandoned else { return nil }
             state.ready.append(answer)
             state.readyBytes += bytes
             let isWithin = all.add(bytes)
@@ -169,6 +185,15 @@ final class PipelineSink: ReplySink {
     }
 
     // MARK: The writer's side
+
+    /// Drops all answers from now on, because the call has ended.
+    func abandon() {
+        state.withLock { state in
+            all.remove(state.readyBytes + state.leavingBytes)
+            (state.ready, state.readyBytes, state.leavingBytes, state.isAbandoned) = ([], 0, 0, true)
+            state.writer = nil
+        }
+    }
 
     /// Takes all answers that are there, those taken before having been written; where there are none, `wake` is called when there is more.
     func ready(orWake wake: Wake?) -> Ready {

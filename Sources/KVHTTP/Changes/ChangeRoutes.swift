@@ -93,7 +93,7 @@ extension HTTPEdge {
             $0.field("events", objects: page.events) { $1.writeFields(to: &$0) }
             page.writeProgress(page.position.text, to: &$0)
         }
-        return json(.ok, body.text)
+        return json(.ok, body)
     }
 
     private func retention(_ method: HTTPRequest.Method, _ target: Target) async throws(HTTPFailure) -> ChangeStatus {

@@ -74,6 +74,7 @@ struct EventStream: Sendable {
     }
 
     static func events(of page: ChangePage) -> ByteBuffer {
+        defer { page.charge?.end() }
         var buffer = ByteBuffer()
         // Keys and values are sent twice: in base64, and as text.
         buffer.reserveCapacity(page.events.reduce(512) { $0 + 96 + $1.pageBytes * 7 / 3 })

@@ -1,6 +1,7 @@
 import Hummingbird
 import HummingbirdCore
 import KVListening
+import KVService
 import Logging
 import NIOCore
 import NIOHTTP1
@@ -24,6 +25,10 @@ struct ClientChannel: ServerChildChannel {
     func setup(channel: any Channel, logger: Logger) -> EventLoopFuture<Value> {
         channel.eventLoop.makeCompletedFuture {
             try KeepAlive.start(on: channel, after: KeepAlive.usualDelay)
+            if let budget = edge.settings.replies {
+                let output = QueuedOutput(count: { _ = budget.unread.add($0) }, evicts: { budget.needsRoom })
+                try channel.pipeline.syncOperations.addHandler(output)
+            }
             if let secure = edge.settings.secure {
                 try secure(channel)
             } else {

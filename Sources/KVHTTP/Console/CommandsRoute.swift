@@ -28,6 +28,7 @@ extension HTTPEdge {
             series.address = "\(host):\(address.port ?? 0)"
         }
         let results = try await value { [series] in commands.run(series, completion: $0) }
+        defer { withExtendedLifetime(results.charges) {} }
         var text = JSONText()
         text.object { json in
             json.key("replies")
@@ -38,7 +39,7 @@ extension HTTPEdge {
                 json.field("version", String(watched.version))
             }
         }
-        return json(.ok, text.text)
+        return json(.ok, text)
     }
 }
 

@@ -4,6 +4,7 @@ import KVService
 import KVTelemetry
 import NIOCore
 import NIOHTTP1
+import Synchronization
 
 /// Answers requests for one key on the connection's event loop, without a task; passes all others on to the server behind it.
 ///
@@ -49,6 +50,8 @@ final class PlainRequestHandler: ChannelDuplexHandler, ReplySink, @unchecked Sen
     private var request: PlainRequest?
     private var startedAt = NIODeadline.now()
     private var batch = RequestBatch()
+    /// The memory for the reply that is awaited.
+    private let charge = Mutex<ReplyCharge?>(nil)
     private var isServing = false
     private var held: CircularBuffer<Held> = []
     private var isReleasing = false
@@ -205,6 +208,8 @@ final class PlainRequestHandler: ChannelDuplexHandler, ReplySink, @unchecked Sen
         whole.withUnsafeReadableBytes(use)
     }
 
+    func keep(_ charge: ReplyCharge, for tag: UInt64) { self.charge.withLock { $0 = charge } }
+
     func complete(_ tag: UInt64, _ reply: borrowing Reply) {
         guard let request else { preconditionFailure("received a reply without a matching request") }
         let requestID = request.requestID ?? RequestID.make()
@@ -222,6 +227,7 @@ final class PlainRequestHandler: ChannelDuplexHandler, ReplySink, @unchecked Sen
         edge.noteIfSlow(request.operation.method, .key, session, elapsed, key: KeyStart(request.key))
         edge.logIfNotable(request.operation.method, .key, answer.status, requestID, elapsed)
         self.request = nil
+        charge.withLock { $0 = nil }
         isServing = false
         guard let context, let encoder else { return }
         stalledReader.noteWritten(answer.bytes.readableBytes)

@@ -48,7 +48,7 @@ extension HTTPEdge {
                 }
             }
         }
-        return json(.ok, body.text)
+        return json(.ok, body)
     }
 }
 

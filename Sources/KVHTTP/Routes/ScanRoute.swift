@@ -25,6 +25,7 @@ extension HTTPEdge {
             cursor == nil ? try await service.listingPosition(asked.consistency) : nil
         }
         let page = try await serve { service throws(ServiceError) in try await service.scan(asked) }
+        defer { page.charge?.end() }
         var next: ScanCursor?
         if page.hasMore {
             if let last = page.rows.last {
@@ -59,7 +60,7 @@ extension HTTPEdge {
         _ next: ScanCursor?,
         _ position: ChangePosition?,
         _ request: ScanRequest
-    ) -> String {
+    ) -> JSONText {
         var json = JSONText()
         json.object {
             $0.key("items")
@@ -79,6 +80,6 @@ extension HTTPEdge {
             if let next { $0.field("cursor", next.text) } else { $0.null("cursor") }
             if let position { $0.field("position", position.text) }
         }
-        return json.text
+        return json
     }
 }

@@ -27,6 +27,8 @@ final class OpenChangeQuery: @unchecked Sendable {
     /// The revision that each shard had when this query last read it.
     private var newest: [ShardID: UInt64] = [:]
     private var fillingReads = 0
+    /// The memory for the page; a query that waits for changes has none.
+    private var reserved: ReplyCharge?
     private var timer: (any ScheduledJob)?
     private var isTimeUp: Bool
     /// Whether the caller has ended the wait.
@@ -98,7 +100,7 @@ final class OpenChangeQuery: @unchecked Sendable {
             return answer(hasMore: false)
         }
         guard behind.isEmpty else { return read(behind) }
-        phase = .waiting
+        (phase, reserved) = (.waiting, nil)
         node.changeFeed.waiting.add(id, filter)
         if node.changeFeed.rounds.isEmpty { node.followChanges() }
     }
@@ -133,6 +135,13 @@ final class OpenChangeQuery: @unchecked Sendable {
     // MARK: Reading
 
     private func read(_ wanted: [ShardID], isLinearizable: Bool = false) {
+        if reserved == nil, let memory = node.memory {
+            return memory.reservePage(of: ChangeLimits.pageBytesMax) { [self] charge in
+                guard phase == .working else { return }
+                reserved = charge
+                self.read(wanted, isLinearizable: isLinearizable)
+            }
+        }
         let starts = wanted.map {
             ChangeRead.Start(shard: $0, after: draft.position[$0], reached: max(draft.position[$0], reached($0)))
         }
@@ -194,13 +203,16 @@ final class OpenChangeQuery: @unchecked Sendable {
 
     private func answer(hasMore: Bool) {
         node.changeFeed.counts.events += UInt64(draft.events.count)
-        finish(.success(ChangePage(events: draft.events, position: draft.position, hasMore: hasMore)))
+        var page = ChangePage(events: draft.events, position: draft.position, hasMore: hasMore)
+        page.charge = node.memory?.charge(forPageOf: page.events.reduce(0) { $0 + $1.pageBytes })
+        finish(.success(page))
     }
 
     private func finish(_ result: Result<ChangePage, ChangeFailure>) {
         guard phase != .answered else { return }
         _ = wake()
-        phase = .answered
+        (phase, reserved) = (.answered, nil)
+        node.memory?.lookSoon()
         timer.take()?.cancel()
         node.changeFeed.queries[id] = nil
         if mayWait { node.changeFeed.wantedAt = node.clock.monotonicNanoseconds }

@@ -4,6 +4,7 @@ import KVEnvironment
 import KVLog
 import KVRaft
 import KVReplication
+import KVService
 import KVStorage
 import Logging
 
@@ -82,6 +83,7 @@ struct NodeOpener {
             outbox: outbox,
             turnEnd: TurnEnd(environment.home)
         )
+        host.replyBudget = settings.replyBytesMax.map { ReplyBudget(bytesMax: $0) }
         let shared = SharedResources(
             blockCacheBytes: settings.blockCacheBytes,
             tablesOpenMax: settings.tablet.tablesOpenMax,

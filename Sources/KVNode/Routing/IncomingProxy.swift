@@ -9,12 +9,14 @@ final class IncomingProxy: ReplySink, @unchecked Sendable {
     /// The group that owns the keys, according to the sender.
     let group: GroupID
     private let id: UInt64
-    private let from: NodeID
+    let from: NodeID
+    /// Keeps the replies for which the link has no room; without it, the replies to a batch have a fixed bound.
+    var backlog: ForwardedReplies?
     private let outbox: Outbox
     private let turnEnd: TurnEnd
     private let enlist: (IncomingProxy) -> Void
     private var encoded: [UInt8] = []
-    private var sentBytes = 0
+    private(set) var sentBytes = 0
     private var isEnlisted = false
 
     /// Collects the replies to batch `id` of node `from`; `enlist` is called when replies are ready; the caller calls `sendReplies` at the end of the turn.
@@ -37,7 +39,7 @@ final class IncomingProxy: ReplySink, @unchecked Sendable {
     func complete(_ tag: UInt64, _ reply: borrowing Reply) {
         let start = encoded.count
         ProxyFormat.append(reply, tag: tag, to: &encoded)
-        if sentBytes + encoded.count > ProxyFormat.repliesBytesMax {
+        if sentBytes + encoded.count > ProxyFormat.repliesBytesMax, backlog == nil {
             // The caller hears so at once; more than that the connection between the nodes would not take.
             encoded.removeLast(encoded.count - start)
             ProxyFormat.append(.failed(Self.error(insteadOf: reply.outcome)), tag: tag, to: &encoded)
@@ -71,7 +73,12 @@ final class IncomingProxy: ReplySink, @unchecked Sendable {
     private func send() {
         guard !encoded.isEmpty else { return }
         sentBytes += encoded.count
-        outbox.add(.replies(ProxiedReplies(id: id, payload: encoded)), to: from)
+        let replies = ProxiedReplies(id: id, payload: encoded)
+        if let backlog, backlog.hasUnsent(for: from) {
+            backlog.keep(replies, for: from)
+        } else {
+            outbox.add(.replies(replies), to: from)
+        }
         encoded = []
     }
 }

@@ -81,6 +81,9 @@ final class JoinedReads: ReplySink, @unchecked Sendable {
         Self.send(view.items[0], of: view, to: self, deadline: deadline, at: node)
     }
 
+    /// The sink and the tag of the next reply.
+    var nextReader: (sink: any ReplySink, tag: UInt64) { (sink, unanswered.first?.tag ?? 0) }
+
     func complete(_ tag: UInt64, _ reply: borrowing Reply) {
         if let error = reply.error { return error.isApart ? divideAgain() : fail(error) }
         let before = unanswered.count
@@ -93,6 +96,11 @@ final class JoinedReads: ReplySink, @unchecked Sendable {
         }
         var request = RequestBatch()
         request.readOn(reply.integer, next.slot, tag: 0, consistency: next.consistency)
+        if let memory = node.memory {
+            let bytes = max(reply.value?.count ?? 0, Limits.valueBytesDefault)
+            memory.read(request.bytes, request.items[0], replyBytes: bytes, for: self, 0, at: node)
+            return memory.lookSoon()
+        }
         let deadline = node.clock.monotonicNanoseconds + node.settings.group.requestTimeoutNanoseconds
         Self.send(request.items[0], of: request, to: self, deadline: deadline, at: node)
     }

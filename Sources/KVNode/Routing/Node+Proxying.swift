@@ -10,6 +10,7 @@ extension Node {
         let proxy = IncomingProxy(requests.id, group: requests.group, from: node, outbox: outbox, turnEnd: turnEnd) {
             [unowned self] in repliesReady.append($0)
         }
+        proxy.backlog = memory?.forwarded
         var batch = RequestBatch()
         do {
             try requests.payload.withUnsafeBufferPointer { (bytes) throws(DecodingError) in
@@ -103,6 +104,11 @@ extension Node {
     }
 
     private func answered(_ id: UInt64, _ position: UInt64, _ reply: borrowing Reply) {
+        if let bytes = ForwardedReplies.refusedBytes(in: reply), let memory {
+            proxies.extend(id, until: clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds)
+            guard let (origin, item) = proxies.answer(id, position) else { return }
+            return memory.read(proxies.bytes(id, item), item, replyBytes: bytes, for: origin.sink, origin.tag, at: self)
+        }
         if reply.error?.code == .notLeader || reply.error?.code == .unavailable {
             // Refused before anything was done, as it leads no more or is about to stop: safe to try again, writes too.
             return proxies.noteReturned(id, position)
@@ -117,6 +123,11 @@ extension Node {
             turnEnd.ask()
         } else if reply.error?.code == .moving {
             proxies.bytes(id, item).withUnsafeBytes { hold($0, item: item, origin: origin) }
+        } else if let bytes = reply.value?.count, bytes >= ReplyBudget.chargedBytesMin, !item.isWrite, let memory {
+            let isAdmitted = proxies.bytes(id, item).withUnsafeBytes {
+                memory.admitsReply(of: bytes, to: $0, item, origin, at: self)
+            }
+            if isAdmitted { origin.complete(reply) }
         } else {
             origin.complete(reply)
         }

@@ -45,6 +45,11 @@ extension Node {
     }
 
     private func route(_ batch: borrowing RequestBatch, to sink: any ReplySink) {
+        if let memory, memory.writes.takes(copy batch, for: sink, memory, at: self) { return }
+        routeAdmitted(batch, to: sink)
+    }
+
+    func routeAdmitted(_ batch: borrowing RequestBatch, to sink: any ReplySink) {
         if batch.featureLevel > 0 || !gate.isEmpty, stopsAtGate(batch, to: sink) { return }
         routePastGate(batch, to: sink)
     }

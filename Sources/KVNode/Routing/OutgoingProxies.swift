@@ -10,7 +10,7 @@ struct OutgoingProxies {
         var requests: RequestBatch
         var origins: [Origin?]
         var open: Int
-        let deadline: UInt64
+        var deadline: UInt64
         /// Whether its writes may come back although the target still leads the group.
         var mayBeRefused = false
         /// The positions of the requests that came back undone, and that still count as unanswered.
@@ -217,6 +217,9 @@ struct OutgoingProxies {
     func sent(to node: NodeID) -> [UInt64] {
         sent.filter { $0.value.target == node }.keys.sorted()
     }
+
+    /// Gives more time to a batch whose leader is still working through large reads.
+    mutating func extend(_ id: UInt64, until deadline: UInt64) { sent[id]?.deadline = deadline }
 
     /// The batches whose time is up.
     func expired(at now: UInt64) -> [UInt64] {

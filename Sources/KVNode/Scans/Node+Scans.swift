@@ -13,11 +13,29 @@ extension Node {
     /// Pins shards of a query at a moment that its consistency allows.
     private typealias Pinning = @Sendable (ShardQuery, @escaping @Sendable (Pinned) -> Void) -> Void
 
+    /// The memory that is reserved for a row without its value.
+    private static let usualKeyBytes = 128
+
     package func scan(
         _ request: ScanRequest,
         completion: @escaping @Sendable (Result<ScanPage, ServiceError>) -> Void
     ) {
-        query(request, request.consistency, in: request.slots) { completion($0.map(\.page)) }
+        guard let memory else {
+            return query(request, request.consistency, in: request.slots) { completion($0.map(\.page)) }
+        }
+        let keyBytes = min(max(request.limit, 1), ScanRequest.limitMax) * Self.usualKeyBytes
+        onHome { [self] in
+            guard memory.hold(bytes: request.start.count) else { return completion(.failure(MemoryGate.overloaded)) }
+            memory.reservePage(of: request.keysOnly ? keyBytes : ScanRequest.pageBytesMax) { [self] reserved in
+                memory.release(bytes: request.start.count)
+                query(request, request.consistency, in: request.slots) { result in
+                    defer { reserved.end() }
+                    guard case .success(var page) = result.map(\.page) else { return completion(result.map(\.page)) }
+                    page.charge = memory.charge(forPageOf: page.rows.reduce(0) { $0 + $1.pageBytes })
+                    completion(.success(page))
+                }
+            }
+        }
     }
 
     package func census(

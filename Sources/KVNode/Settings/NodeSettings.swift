@@ -64,6 +64,10 @@ package struct NodeSettings: Sendable {
     package var proxiedRequestsMax: Int
     /// How many bytes of requests may be on their way to other nodes, and how many may wait in each queue.
     package var waitingBytesMax = Int.max
+    /// The memory for large results; nil if requests never wait for memory.
+    package var replyBytesMax: Int?
+    /// How many bytes of large values one atomic write may read and write, if `replyBytesMax` is set.
+    package var touchedBytesMax = Int.max
     /// From how many nanoseconds on a request is kept and logged as slow; 0 for never.
     package var slowRequestNanoseconds: UInt64
     /// Whether requests are timed stage by stage.

@@ -42,9 +42,11 @@ extension Node {
     /// Hands the turn's messages to the transport, after those of blocked clients that it refused earlier.
     func flushOutbox() {
         if !waits.unsent.isEmpty { resendWaits() }
+        memory?.forwarded.resend(through: outbox)
         outbox.flush { [self] node, message in
             switch message {
             case .requests(let requests): takeBack(requests)
+            case .replies(let replies): memory?.forwarded.keep(replies, for: node)
             case .call(let call) where UnsentWaits.concerns(call) && canCall(node): waits.unsent.append(call, for: node)
             default: break
             }

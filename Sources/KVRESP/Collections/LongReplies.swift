@@ -19,6 +19,8 @@ struct LongReplies {
     static let commandsMax = 16
 
     var commandCount = 0
+    /// The tag behind the last value that an unfinished MGET has written.
+    var sentTag: UInt64 = 0
     /// By the number of their commands.
     private var parts: [UInt64: Part] = [:]
     private(set) var heldBytes = 0
@@ -71,13 +73,19 @@ extension RESPConnection {
         guard !isClosed else { return }
         switch result {
         case .success(let part): part.lend { holdPart(sequence, $0) }
-        case .failure(let error):
-            // The length of the reply has been sent, and RESP cannot take it back.
-            shared.logger.warning(
-                "client disconnected: a long reply could not be completed",
-                metadata: .keys([.client: "\(info.id)", .error: error.message])
-            )
-            closeNow()
+        case .failure(let error): abandonReply(because: error.message)
         }
+    }
+
+    /// Closes the connection: the length of the reply has been sent, and RESP cannot take it back.
+    func abandonReply(because reason: String) {
+        guard ending != .cut else { return }
+        shared.logger.warning(
+            "client disconnected: a long reply could not be completed",
+            metadata: .keys([.client: "\(info.id)", .error: reason])
+        )
+        (isClosing, ending) = (true, .cut)
+        // Deferred, because a command may be running.
+        loop.eventLoop.execute { self.closeNow() }
     }
 }

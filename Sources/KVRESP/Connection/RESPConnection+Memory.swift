@@ -13,6 +13,10 @@ extension RESPConnection {
             || shared.unreadBytes.isHalfUsed
     }
 
+    func demand(for tag: UInt64, bytes: Int) -> ReplyDemand { charges?.demand(for: tag, bytes: bytes) ?? .ready }
+
+    func keep(_ charge: ReplyCharge, for tag: UInt64) { charges?.keep(charge, for: tag) }
+
     /// Takes no commands for a while from a client whose large requests were refused for lack of room.
     ///
     /// Clients that retry at once would otherwise keep the node busy with reading and refusing, so that it never catches up.
@@ -45,6 +49,7 @@ extension RESPConnection {
     /// Replies were written that the client does not read for now.
     func leaveUnread(_ count: Int) {
         unreadBytes += count
+        charges?.noteUnread(bytes: unreadBytes)
         noteLoad()
         guard !shared.unreadBytes.add(count), !hasOverflowed else { return }
         hasOverflowed = true
@@ -58,6 +63,7 @@ extension RESPConnection {
         guard unreadBytes > 0 else { return }
         shared.unreadBytes.remove(unreadBytes)
         unreadBytes = 0
+        charges?.noteUnread(bytes: 0)
         noteLoad()
     }
 

@@ -28,6 +28,8 @@ extension RESPConnection {
             }
         }
         guard entry.flags.contains(.write) else { return .now }
+        // FLUSHALL and its kind bypass the batch, and would overtake a write that waits for memory.
+        if entry.flags.contains(.alone), charges != nil, submitted.writes + batched.writes > 0 { return .later }
         return submitted.reads > 0 || (batched.reads > 0 && meets(writes: false, entry, arguments)) ? .later : .now
     }
 

@@ -158,12 +158,14 @@ extension RESPConnection {
                 )
             }
         }
+        // No budget counts what an idle connection keeps.
+        if letters.bytes.capacity > 64 << 10 { letters.bytes = [] }
         self.letters = letters
     }
 
     private func receive(_ tag: UInt64, _ reply: borrowing Reply) {
         let sequence = tag >> 20
-        guard !isClosed, pending.contains(sequence) else { return }
+        guard !isClosed, pending.contains(sequence) else { return charges?.noteDropped(tag) ?? () }
         let slot = pending[sequence]
         if reply.outcome == .failed, let moved = moved(reply.error) {
             return receive(tag, .failed(moved))
@@ -179,6 +181,7 @@ extension RESPConnection {
         if let aggregate = slot.aggregate {
             if slot.shape.isWhole { return finish(sequence, slot, aggregate, reply) }
             aggregate.take(part: Int(tag & 0xfffff), reply, bytesMax: shared.settings.outputBytesMax)
+            if slot.shape == .values, sendsValuesEarly(aggregate, sequence, slot) { return }
             guard aggregate.remaining == 0 else { return }
             if slot.shape == .watched { watch.take(aggregate) }
             let outcome: OperationOutcome = aggregate.errorLine == nil ? .ok : .failed

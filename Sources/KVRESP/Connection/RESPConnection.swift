@@ -83,6 +83,7 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
     // Output.
     var output = ByteBuffer()
     var longReplies = LongReplies()
+    let charges: ReplyCharges?
     /// Nil if the connection has TLS, or no socket.
     var socketWriter: SocketWriter?
     private var isDirty = false
@@ -118,6 +119,7 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
         self.info = info
         times = CommandTimes(shared.settings)
         service = ClientSession(shared.service, shared.authenticator?.control)
+        charges = shared.settings.replies.map { ReplyCharges($0, shareBytes: shared.settings.unreadBytesMax) }
         parser = RequestParser(shared.settings, valueBytesMax: shared.limits.valueBytesMax)
         batch.redirects = shared.settings.isRedirecting
     }
@@ -195,6 +197,7 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
         interruptBlocking(nil)
         loneCommand = nil
         longReplies = LongReplies()
+        charges?.close()
         queue = nil
         watch.removeAll()
         countInput()
@@ -325,6 +328,7 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
         guard let context, !isClosed, ending != .cut, ending != .flushing else { return }
         if listening != nil { continuePushes() }
         writeOutput(context)
+        charges?.noteWritten(before: max(pending.head << 20, longReplies.sentTag))
         if !longReplies.isEmpty { continueLongReply() }
         if loneCommand != nil { startLoneCommand() }
         if isPaused, !isClosing, requestsInFlight <= shared.settings.requestsInFlightMax / 2 || pending.isEmpty {

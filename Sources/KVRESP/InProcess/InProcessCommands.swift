@@ -39,6 +39,7 @@ struct InProcessCommands: CommandRunner {
         }
         let connection = RESPConnection(shared, loop, info)
         connection.begin(series)
+        connection.charges?.collect()
         let channel = CapturingChannel(on: loop.eventLoop, outputBytesMax: Self.replyBytesMax)
         let deadline = loop.eventLoop.scheduleTask(in: .seconds(Self.timeoutSeconds)) { channel.close(promise: nil) }
         channel.onClose = {
@@ -46,8 +47,11 @@ struct InProcessCommands: CommandRunner {
             let watched = connection.watch.keys.map {
                 CommandSeries.Watched(name: Array(Database.name(of: $0.key)), version: $0.version)
             }
+            let charges = connection.charges?.close() ?? []
             completion(
-                Self.replies(of: channel, count: series.commands.count).map { .init(replies: $0, watched: watched) }
+                Self.replies(of: channel, count: series.commands.count).map {
+                    .init(replies: $0, watched: watched, charges: charges)
+                }
             )
         }
         let pipeline = channel.pipeline.syncOperations

@@ -97,6 +97,7 @@ extension RESPConnection {
         if let waiting = try? channel?.syncOptions?.getOption(.bufferedWritableBytes), waiting < unreadBytes {
             shared.unreadBytes.remove(unreadBytes - waiting)
             unreadBytes = waiting
+            charges?.noteUnread(bytes: waiting)
         }
         guard unreadBytes + buffered + pending.stash.readableBytes > limit else { return true }
         shared.messages.slowSubscribers.add()

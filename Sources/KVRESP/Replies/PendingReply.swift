@@ -73,6 +73,10 @@ final class Aggregate {
     /// MGET, and EXEC over several slots: where each value stands in `bytes`; a negative count is "no value".
     var values: [ArgumentRange]
     var bytes: [UInt8] = []
+    /// One more than the highest part that has come.
+    var partEnd = 0
+    /// MGET: how many values have already been written.
+    var sentCount = 0
     /// GETRANGE: from where to where, counted from the end where negative; MEMORY USAGE: the key's length.
     var range: (start: Int64, end: Int64) = (0, -1)
     /// WATCH: the versions of the keys.

@@ -106,13 +106,17 @@ extension ByteBuffer {
         case .allOK, .watched: writeStaticString("+OK\r\n")
         default:
             writeArrayHead(aggregate.values.count)
-            aggregate.bytes.withUnsafeBytes { bytes in
-                for value in aggregate.values {
-                    if value.count < 0 {
-                        writeNull(isRESP3: isRESP3)
-                    } else {
-                        writeBulk(UnsafeRawBufferPointer(rebasing: bytes[value.offset..<(value.offset + value.count)]))
-                    }
+            writeValues(of: aggregate, aggregate.values.indices, isRESP3: isRESP3)
+        }
+    }
+
+    mutating func writeValues(of aggregate: Aggregate, _ parts: Range<Int>, isRESP3: Bool) {
+        aggregate.bytes.withUnsafeBytes { bytes in
+            for value in aggregate.values[parts] {
+                if value.count < 0 {
+                    writeNull(isRESP3: isRESP3)
+                } else {
+                    writeBulk(UnsafeRawBufferPointer(rebasing: bytes[value.offset..<(value.offset + value.count)]))
                 }
             }
         }
@@ -178,6 +182,7 @@ extension Aggregate {
     /// Takes the reply to one part; the first failure is the whole command's.
     func take(part: Int, _ reply: borrowing Reply, bytesMax: Int) {
         remaining -= 1
+        partEnd = max(partEnd, part + 1)
         if reply.outcome == .failed {
             // MGET takes a collection for no value.
             if reply.error?.code == .wrongType, part < values.count { return }

@@ -120,6 +120,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
                 throw .storage(touched[writtenCount].shard, error)
             }
             expiredCount &+= touched[writtenCount].expiredCount
+            if !wantsReplies { touched[writtenCount].dropLargeArena() }
             writtenCount += 1
         }
         writtenCount = -1

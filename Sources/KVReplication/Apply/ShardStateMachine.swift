@@ -248,7 +248,11 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
                 body(staged.ordinal, reply(staged, in: arena))
             }
         }
-        // An entry may be answered with hundreds of megabytes, and the next may be long in coming.
+        dropLargeArena()
+    }
+
+    /// An entry may have read or answered many megabytes, and the next may be long in coming.
+    func dropLargeArena() {
         if arena.capacity > Self.arenaBytesKept { (arena, replies) = ([], []) }
     }
 

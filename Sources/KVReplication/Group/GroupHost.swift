@@ -19,6 +19,8 @@ package final class GroupHost: @unchecked Sendable {
     package let sweepers: any WorkerPool
     /// Bounds the answers that readers and scanners hand to the home scheduler.
     let answerGate = AnswerGate()
+    /// Nil if the node has no memory limit.
+    package var replyBudget: ReplyBudget?
     /// Time; the wall time is what the node takes for real.
     package let clock: SteadyClock
     /// The nodes whose wall clocks are wrong, as far as a majority can tell; this one may be among them.
@@ -136,6 +138,8 @@ package protocol GroupObserver: AnyObject {
     func taking(_ shard: ShardID, _ epoch: Epoch, by group: GroupID) -> ShardTaking
     /// A request whose shard moves, or has moved: nothing was done.
     func shardMoves(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin)
+    /// Whether a large reply to a read may be delivered now; if not, the observer takes care of the read.
+    func admitsReply(of bytes: Int, to request: RoutedRequest, _ origin: Origin) -> Bool
     /// The shard map as it is now, for the lane; nil if there is none.
     var shardLocator: ShardLocator? { get }
     /// Returns whether the feature level allows writes in parts, and otherwise asks for that level.
@@ -156,6 +160,7 @@ package protocol GroupObserver: AnyObject {
 }
 
 extension GroupObserver {
+    package func admitsReply(of bytes: Int, to request: RoutedRequest, _ origin: Origin) -> Bool { true }
     package var shardLocator: ShardLocator? { nil }
     package func requestLargeWrites() throws(ServiceError) -> Bool { true }
     package func spannedSlots(_ group: GroupReplica, count: Int) {}

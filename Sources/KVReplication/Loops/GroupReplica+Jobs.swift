@@ -64,6 +64,11 @@ extension GroupReplica {
         let shift = momentShift
         for tried in lookups.tried {
             tried.visit { read, reply in
+                let count = reply.value?.count ?? 0
+                let isAdmitted = tried.batch.bytes.withUnsafeBytes {
+                    admitsReply(of: count, to: read.request(in: $0), read.origin)
+                }
+                guard isAdmitted else { return }
                 shift.complete(read.origin, reply, isOfTransaction: read.item.operation == .transaction)
             } unanswered: { request, origin in
                 serve(request, origin: origin, now: now)

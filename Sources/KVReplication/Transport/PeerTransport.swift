@@ -17,6 +17,12 @@ package protocol PeerTransport: AnyObject, Sendable {
     func removePeer(_ node: NodeID)
     /// Every node that it keeps connections to.
     var peers: [NodeID] { get }
+    /// How many bytes wait to be sent to a node.
+    func queuedBytes(to node: NodeID) -> Int
+}
+
+extension PeerTransport {
+    package func queuedBytes(to node: NodeID) -> Int { 0 }
 }
 
 /// Hears from other nodes.

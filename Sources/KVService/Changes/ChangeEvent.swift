@@ -64,6 +64,8 @@ package struct ChangePage: Sendable, Equatable {
     package var position: ChangePosition
     /// Whether more changes are known to be waiting, so that the next query returns immediately.
     package var hasMore: Bool
+    /// Counts it against the node's memory while it lives.
+    package var charge: ReplyCharge?
 
     package init(events: [ChangeEvent], position: ChangePosition, hasMore: Bool = false) {
         (self.events, self.position, self.hasMore) = (events, position, hasMore)

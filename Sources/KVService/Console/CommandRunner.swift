@@ -40,8 +40,11 @@ package struct CommandResults: Sendable, Equatable {
     package var replies: [CommandReply]
     /// The keys that were still watched at the end.
     package var watched: [CommandSeries.Watched]
+    /// Count the replies against the node's memory while they live.
+    package var charges: [ReplyCharge]
 
-    package init(replies: [CommandReply], watched: [CommandSeries.Watched]) {
+    package init(replies: [CommandReply], watched: [CommandSeries.Watched], charges: [ReplyCharge] = []) {
+        self.charges = charges
         self.replies = replies
         self.watched = watched
     }

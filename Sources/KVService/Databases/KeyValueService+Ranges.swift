@@ -42,7 +42,11 @@ private struct RangeScan: Sendable {
         scan(range, limit: isFull ? 1 : request.limit - rows.count, keysOnly: isFull) { page in
             if isFull, !page.rows.isEmpty { return completion(.success(ScanPage(rows: rows, hasMore: true))) }
             let rows = rows + page.rows
-            if page.hasMore { return completion(.success(ScanPage(rows: rows, hasMore: true))) }
+            guard !page.hasMore, ranges.count > 1 else {
+                var last = page
+                last.rows = rows
+                return completion(.success(last))
+            }
             if page.rows.isEmpty { skipEmpty(ranges.dropFirst(), rows) } else { read(ranges.dropFirst(), after: rows) }
         }
     }

@@ -65,4 +65,15 @@ package protocol ReplySink: AnyObject, Sendable {
     /// The reply to the request that was submitted with `tag`. Called exactly once for each, in any order, on the node's home
     /// scheduler or inside `submit` itself; copies what it needs of `reply.value` before it returns.
     func complete(_ tag: UInt64, _ reply: borrowing Reply)
+
+    /// Whether a reply of this size is welcome now; it is asked again until it is. On the home scheduler.
+    func demand(for tag: UInt64, bytes: Int) -> ReplyDemand
+
+    /// Holds a charge until the reply, which comes later, has been passed on. On the home scheduler.
+    func keep(_ charge: ReplyCharge, for tag: UInt64)
+}
+
+extension ReplySink {
+    package func demand(for tag: UInt64, bytes: Int) -> ReplyDemand { .ready }
+    package func keep(_ charge: ReplyCharge, for tag: UInt64) {}
 }

@@ -18,6 +18,9 @@ extension Tablet {
     /// Takes no lock while the workers keep up.
     package var isBehind: Bool { (mayBeBehind.load(ordering: .acquiring) || isOverBytes) && roomOutlook == .soon }
 
+    /// Whether a memtable is on its way to the disk, and can be expected to get there.
+    package var isFreeingMemory: Bool { background.withLock { !$0.sealed.isEmpty && $0.state == .healthy } }
+
     /// The error for work that is refused because the disk is full.
     package var noSpaceError: StorageError {
         .file(FileError(.space, path: options.directory, reason: .noSpace, isOutOfInodes: options.shared.isOutOfInodes))

@@ -34,6 +34,7 @@ struct ApplyPipeline {
     private(set) var items: [RequestBatch.Item] = []
     /// The bytes of the entries that a loop has applied in this turn.
     var bytesInRounds = 0
+    var brake = ApplyBrake()
 
     // MARK: Entries
 

@@ -42,6 +42,7 @@ extension GroupReplica {
             clockApplied(entry)
             noteHealth(entry.index, isOrder: handover.entryApplied(at: entry.index))
             observer?.entryApplied(self, AppliedEntry(entry))
+            pauseIfShortOfMemory()
         }
     }
 

@@ -183,6 +183,15 @@ package final class ShardGroupMachine: GroupStateMachine {
         }
     }
 
+    /// The size of a key's value, as far as memory tells.
+    package func storedValue(of key: UnsafeRawBufferPointer, in shard: ShardID) -> WriteScale.Stored {
+        var stored = WriteScale.Stored.assumed(Proposals.entryWeightMax)
+        let presence = try? applier[shard]?.reader.withRow(key, true) { bytes in
+            if let row = try? StoredValue(bytes) { stored = row.kind.isSpread ? .spread : .bytes(row.bytes.count) }
+        }
+        return presence == .absent ? .bytes(0) : stored
+    }
+
     /// Brings the values that these requests will get into the processor's cache.
     func prefetch(_ requests: some Sequence<RoutedRequest>) {
         for request in requests where request.item.operation == .get {

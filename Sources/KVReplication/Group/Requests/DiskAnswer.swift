@@ -37,8 +37,10 @@ struct DiskAnswer: Sendable {
     /// The outcome of a read, and the bytes of its value.
     static func sized(_ read: () throws -> DiskAnswer) -> (answer: Result<DiskAnswer, any Error>, bytes: Int) {
         let answer = Result(catching: read)
-        return (answer, (try? answer.get().reply?.get())?.value?.count ?? 0)
+        return (answer, (try? answer.get())?.byteCount ?? 0)
     }
+
+    var byteCount: Int { (try? reply?.get())?.value?.count ?? 0 }
 
     private static func copy(_ reply: borrowing Reply) -> Result<OwnedReply, ServiceError> {
         if let error = reply.error { .failure(error) } else { .success(OwnedReply(copying: reply)) }

@@ -70,6 +70,8 @@ extension GroupReplica {
                 bytes = reply.value?.count ?? 0
                 if reply.error?.code == .moving {
                     isMoving = true
+                } else if !admitsReply(of: bytes, to: request, origin) {
+                    bytes = ReplyBudget.chargedBytesMin
                 } else {
                     shift.complete(origin, reply, isOfTransaction: request.item.operation == .transaction)
                 }
@@ -106,6 +108,7 @@ extension GroupReplica {
             switch answer {
             case .failure(let error): origin.fail(ServiceError(.corruption, "the key cannot be read: \(error)"))
             case .success(var answer):
+                guard self?.admitsReply(of: answer.byteCount, to: held) != false else { break }
                 if let self { self.keepRest(of: &answer, reader, loggedTime: loggedTime) }
                 let shift = self?.momentShift ?? MomentShift(milliseconds: 0)
                 if !answer.deliver(to: origin, shift, isOfTransaction: held.item.operation == .transaction) {

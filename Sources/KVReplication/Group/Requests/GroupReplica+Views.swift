@@ -14,11 +14,14 @@ extension GroupReplica {
         do {
             var view = try GroupView(request.bytes, of: id, shards, locate)
             switch try view.readInMemory(into: &part, now: now) {
-            case .answered: send(part, next: 0, to: origin)
+            case .answered:
+                if admitsReply(of: part.replies.count, to: request, origin) { send(part, next: 0, to: origin) }
             case .needsTime: expiryReads.append(HeldRequest(request, origin))
             case .needsDisk:
                 view.pin()
-                readOnWorker(part, of: view, keptAs: nil, for: HeldRequest(request, origin), now: now)
+                // Nothing counts the memory of reads that wait for a worker, so a long beginning is read again.
+                let begun = part.replies.count < 16 << 10 ? part : GroupView.Part()
+                readOnWorker(begun, of: view, keptAs: nil, for: HeldRequest(request, origin), now: now)
             }
         } catch let error as ServiceError where error.code == .moving {
             observer?.shardMoves(request.bytes, item: request.item, origin: origin)
@@ -62,7 +65,8 @@ extension GroupReplica {
             switch part {
             case .failure(let error): origin.fail(ServiceError(.corruption, "a key cannot be read: \(error)"))
             case .success(nil): expiryReads.append(request)
-            case .success(let part?): send(part, of: view, keptAs: id, to: origin)
+            case .success(let part?):
+                if admitsReply(of: part.replies.count, to: request) { send(part, of: view, keptAs: id, to: origin) }
             }
         }
     }

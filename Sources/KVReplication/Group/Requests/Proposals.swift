@@ -93,6 +93,11 @@ struct Proposals {
     private var lastEntry = (count: 0, bytes: 0)
     /// How many transactions an entry takes.
     private static let transactionsMax = 16
+    /// How many bytes of stored values an entry touches, beyond those of its first heavy write.
+    static let entryWeightMax = 2 << 20
+    /// The weight of the last entry.
+    private var weight = 0
+    private var scale = WriteScale()
 
     init(entryBytesMax: Int, plantedBugs: PlantedBugs = []) {
         self.plantedBugs = plantedBugs
@@ -113,7 +118,21 @@ struct Proposals {
         bytes += request.bytes.count
     }
 
+    /// Begins a new entry if the last one is too heavy for a write, which the caller must add next.
+    mutating func weigh(_ request: RoutedRequest, _ stored: (UnsafeRawBufferPointer) -> WriteScale.Stored) {
+        let mayBegin = !request.item.joinsPrevious
+        if filling.last.map({ mayBegin && $0.isFull(at: entryBytesMax) }) ?? true { beginEntry() }
+        let added = scale.add(request.bytes, stored)
+        if mayBegin, weight > 0, added > 0, weight + added > Self.entryWeightMax {
+            beginEntry()
+            weight = scale.add(request.bytes, stored)
+        } else {
+            weight += added
+        }
+    }
+
     private mutating func beginEntry() {
+        if weight > 0 { (scale, weight, lastEntry) = (WriteScale(), 0, (0, 0)) }
         var next = Filling()
         next.entry.reserveCapacity(min(lastEntry.bytes, entryBytesMax))
         next.items.reserveCapacity(lastEntry.count)

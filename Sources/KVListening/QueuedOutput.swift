@@ -1,0 +1,68 @@
+import Glibc
+package import NIOCore
+
+/// Counts the large writes that a socket has not taken, and closes a connection that stalls while memory is needed.
+///
+/// It must be the handler next to the socket.
+package final class QueuedOutput: ChannelOutboundHandler {
+    package typealias OutboundIn = IOData
+    package typealias OutboundOut = IOData
+
+    private static let countedBytesMin = 4 << 10
+    private static let interval = TimeAmount.milliseconds(250)
+    /// A client that has taken nothing at so many looks in a row has stopped reading.
+    private static let idleLooksMax = 8
+
+    private let count: (Int) -> Void
+    private let evicts: () -> Bool
+    private var queuedBytes = 0
+    private var writtenBytes = 0
+    private var takenBytes = 0
+    private var idleLooks = 0
+    private var isLooking = false
+
+    /// `count` gets each change of the queued bytes; `evicts` says whether a stalled client must go now.
+    package init(count: @escaping (Int) -> Void, evicts: @escaping () -> Bool) {
+        (self.count, self.evicts) = (count, evicts)
+    }
+
+    package func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
+        let bytes = Self.unwrapOutboundIn(data).readableBytes
+        writtenBytes += bytes
+        guard bytes >= Self.countedBytesMin else { return context.write(data, promise: promise) }
+        let written = promise ?? context.eventLoop.makePromise()
+        queuedBytes += bytes
+        count(bytes)
+        written.futureResult.assumeIsolated().whenComplete { [self] _ in
+            (queuedBytes, idleLooks) = (queuedBytes - bytes, 0)
+            count(-bytes)
+        }
+        context.write(data, promise: written)
+    }
+
+    package func flush(context: ChannelHandlerContext) {
+        context.flush()
+        if queuedBytes > 0, !isLooking { lookLater(context) }
+    }
+
+    private func lookLater(_ context: ChannelHandlerContext) {
+        isLooking = true
+        context.eventLoop.assumeIsolated().scheduleTask(in: Self.interval) { [self] in
+            isLooking = false
+            guard queuedBytes > 0 else { return }
+            let taken = writtenBytes - unsentBytes(of: context.channel)
+            (idleLooks, takenBytes) = (taken == takenBytes ? idleLooks + 1 : 0, taken)
+            if idleLooks >= Self.idleLooksMax, evicts() { context.close(promise: nil) } else { lookLater(context) }
+        }
+    }
+
+    /// Includes the kernel's buffer, because a slow reader can take seconds to make its socket writable again.
+    private func unsentBytes(of channel: any Channel) -> Int {
+        guard let socket = channel as? any NIOTransportAccessibleChannelCore<NIOBSDSocket.Handle> else {
+            return queuedBytes
+        }
+        var inKernel: CInt = 0
+        _ = try? socket.withUnsafeTransport { ioctl($0, UInt(TIOCOUTQ), &inKernel) }
+        return Int(inKernel) + ((try? channel.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0)
+    }
+}

@@ -1,0 +1,60 @@
+import DequeModule
+import KVBase
+import KVReplication
+import KVService
+
+/// Keeps large replies to forwarded requests from overflowing the links to other nodes.
+///
+/// Home scheduler only.
+final class ForwardedReplies {
+    /// Reads are turned back while this much waits for their node; heartbeats share that queue.
+    private static let linkBytesMax = 4 << 20
+    private static let busy = ServiceError(.unavailable, "the leader's link is busy with large replies; try again")
+
+    private let budget: ReplyBudget
+    /// The bytes that were admitted since the outbox was last flushed.
+    private var admitted: [NodeID: Int] = [:]
+    /// Replies for which a link had no room; those to writes cannot be asked for again.
+    private var unsent: [NodeID: Deque<ProxiedReplies>] = [:]
+
+    init(_ budget: ReplyBudget) { self.budget = budget }
+
+    /// The answer that makes the sender repeat a read, once it has memory for so many bytes.
+    static func refusal(bytes: Int) -> Reply { Reply(.failed, integer: Int64(bytes), error: busy) }
+
+    /// The size in a `refusal`; nil for other replies.
+    static func refusedBytes(in reply: borrowing Reply) -> Int? {
+        guard reply.outcome == .failed, reply.integer > 0, reply.error?.code == busy.code else { return nil }
+        return min(Int(reply.integer), Limits.entryBytesMax)
+    }
+
+    func admits(_ bytes: Int, to node: NodeID, queuedBytes: Int) -> Bool {
+        guard unsent[node] == nil, queuedBytes + admitted[node, default: 0] < Self.linkBytesMax else { return false }
+        admitted[node, default: 0] += bytes
+        return true
+    }
+
+    /// Keeps replies for `resend` if there is memory; otherwise their requests time out.
+    func keep(_ replies: ProxiedReplies, for node: NodeID) {
+        guard budget.unread.add(replies.payload.count) else { return budget.unread.remove(replies.payload.count) }
+        unsent[node, default: []].append(replies)
+    }
+
+    /// Whether further replies must go to `keep`, to stay in order.
+    func hasUnsent(for node: NodeID) -> Bool { !unsent.isEmpty && unsent[node] != nil }
+
+    /// Call this before the outbox is flushed.
+    func resend(through outbox: Outbox) {
+        if !admitted.isEmpty { admitted.removeAll(keepingCapacity: true) }
+        guard !unsent.isEmpty else { return }
+        for node in unsent.keys.sorted() {
+            while let replies = unsent[node]?.first,
+                outbox.transport?.isConnected(node) != true || outbox.sendNow(.replies(replies), to: node)
+            {
+                budget.unread.remove(replies.payload.count)
+                unsent[node]?.removeFirst()
+            }
+            if unsent[node]?.isEmpty == true { unsent[node] = nil }
+        }
+    }
+}

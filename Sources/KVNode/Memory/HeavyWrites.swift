@@ -1,0 +1,95 @@
+import DequeModule
+import KVBase
+import KVReplication
+import KVService
+
+/// Holds back writes that touch large values until there is memory for them, and their clients' later writes with them.
+///
+/// Home scheduler only.
+final class HeavyWrites {
+    private static let weightMin = 64 << 10
+    /// The guess for a value whose group has no replica on this node.
+    private static let remoteValueBytes = 256 << 10
+
+    /// Each batch is one write, or several that are atomic together.
+    private var held: [ObjectIdentifier: Deque<RequestBatch>] = [:]
+
+    /// Whether the batch was taken over; otherwise the caller routes it.
+    func takes(_ batch: RequestBatch, for sink: any ReplySink, _ gate: MemoryGate, at node: Node) -> Bool {
+        let id = ObjectIdentifier(sink)
+        let isBehind = !held.isEmpty && held[id] != nil
+        var scale = WriteScale()
+        guard isBehind || weight(of: batch, on: &scale, at: node) >= Self.weightMin else { return false }
+        var (reads, rest) = (RequestBatch(), batch.items[...])
+        while let first = rest.first {
+            let end = rest.dropFirst().firstIndex { !$0.joinsPrevious } ?? rest.endIndex
+            var run = first.isWrite ? RequestBatch() : exchange(&reads, with: RequestBatch())
+            for item in rest[..<end] {
+                batch.withRequest(item) { run.append($0, like: item, tag: item.tag, joinsPrevious: item.joinsPrevious) }
+            }
+            rest = rest[end...]
+            if !first.isWrite {
+                reads = run
+            } else if gate.hold(bytes: run.bytes.count) {
+                held[id, default: []].append(run)
+            } else {
+                for item in run.items { sink.complete(item.tag, .failed(MemoryGate.overloaded)) }
+            }
+        }
+        if !reads.items.isEmpty { node.routeAdmitted(reads, to: sink) }
+        if !isBehind { proceed(sink, paid: nil, gate, at: node) }
+        return true
+    }
+
+    /// Routes a client's writes until one must wait; `paid` is for the first.
+    private func proceed(_ sink: any ReplySink, paid: ReplyCharge?, _ gate: MemoryGate, at node: Node) {
+        let id = ObjectIdentifier(sink)
+        var (scale, paid) = (WriteScale(), paid)
+        while let run = held[id]?.first {
+            let before = scale.certainBytes
+            let weight = weight(of: run, on: &scale, at: node)
+            let (certain, tag) = (scale.certainBytes - before, run.items[0].tag)
+            let fits = certain <= node.settings.touchedBytesMax
+            if fits, weight > 0 {
+                let bytes = max(certain, min(weight, Limits.valueBytesMax))
+                let claim = MemoryQueue.Claim(kind: .write, bytes: bytes, sink: sink, tag: tag)
+                guard let charge = paid ?? gate.grant(claim) else {
+                    return gate.wait(claim) { [unowned self, unowned gate, weak node] charge in
+                        if let node { proceed(sink, paid: charge, gate, at: node) }
+                    }
+                }
+                sink.keep(charge, for: tag)
+            }
+            paid = nil
+            held[id]?.removeFirst()
+            gate.release(bytes: run.bytes.count)
+            if fits {
+                node.routeAdmitted(run, to: sink)
+            } else {
+                scale = WriteScale()
+                let text =
+                    "the request touches \(certain) bytes of values, but memory.limit allows \(node.settings.touchedBytesMax);"
+                    + " split the request, or raise that setting"
+                for item in run.items { sink.complete(item.tag, .failed(ServiceError(.tooLarge, text))) }
+            }
+        }
+        held[id] = nil
+    }
+
+    private func weight(of batch: RequestBatch, on scale: inout WriteScale, at node: Node) -> Int {
+        batch.bytes.withUnsafeBytes { bytes in
+            var weight = 0
+            // EXPIRE is frequent and has a short reply, so it is enough that the leader divides its entries.
+            for item in batch.items where item.isWrite && item.operation != .expire {
+                let request = UnsafeRawBufferPointer(rebasing: bytes[Int(item.offset)..<Int(item.offset + item.length)])
+                guard WriteScale.mayWeigh(request, item.operation) else { continue }
+                weight += scale.add(request) { key in
+                    let shard = node.shardMap.shard(of: Slot(key: key))
+                    let machine = node.groups.shardMachine(of: node.shardMap.owner(of: shard).group)
+                    return machine?.storedValue(of: key, in: shard) ?? .assumed(Self.remoteValueBytes)
+                }
+            }
+            return weight
+        }
+    }
+}
