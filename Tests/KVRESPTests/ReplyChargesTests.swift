@@ -1,3 +1,4 @@
+import KVFakeService
 import KVService
 import Testing
 
@@ -17,6 +18,17 @@ struct ReplyChargesTests {
         #expect(budget.bytes == 0)
         charges.close()
         #expect(demands() == [.gone, .gone])
+    }
+
+    @Test(arguments: ["FLUSHALL", "KV.SESSION CLOSE 1"])
+    func `a command for all shards waits for earlier writes`(line: String) throws {
+        let harness = try RESPHarness { $0.replies = ReplyBudget(bytesMax: 64 << 20) }
+        harness.service.hold()
+        _ = try harness.pipeline("APPEND before 1", line, "SET after 1")
+        #expect(harness.service.value("after") == nil)
+        harness.service.release()
+        _ = try harness.received()
+        #expect(harness.service.value("after") != nil)
     }
 
     @Test func `a long MGET that leaves in parts is one reply`() throws {

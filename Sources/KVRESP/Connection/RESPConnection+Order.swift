@@ -28,8 +28,11 @@ extension RESPConnection {
             }
         }
         guard entry.flags.contains(.write) else { return .now }
-        // FLUSHALL and its kind bypass the batch, and would overtake a write that waits for memory.
-        if entry.flags.contains(.alone), charges != nil, submitted.writes + batched.writes > 0 { return .later }
+        // FLUSHALL, its kind and KV.SESSION CLOSE bypass the batch, and would overtake a write that waits for memory.
+        let bypasses =
+            entry.flags.contains(.alone)
+            || (entry.flags.contains(.transaction) && arguments.count == 3 && arguments.matches(1, "CLOSE"))
+        if bypasses, charges != nil, submitted.writes + batched.writes > 0 { return .later }
         return submitted.reads > 0 || (batched.reads > 0 && meets(writes: false, entry, arguments)) ? .later : .now
     }
 
