@@ -20,6 +20,20 @@ struct WriteScaleTests {
         #expect(weights((.bitfield, "a GET u8 9999999 set u16 #50000 1")) == [100_000])
     }
 
+    /// The weights of a read that a transaction has twice.
+    private func weights(ofRead command: CollectionCommand, _ words: [String], on stored: WriteScale.Stored) -> [Int] {
+        var (scale, batch) = (WriteScale(), RequestBatch())
+        batch.collection(command, words.map { Array($0.utf8) }, tag: 0)
+        let first: Int = batch.bytes.withUnsafeBytes { bytes in scale.add(bytes) { _ in stored } }
+        let second: Int = batch.bytes.withUnsafeBytes { bytes in scale.add(bytes) { _ in stored } }
+        return [first, second]
+    }
+
+    @Test func `a bitmap that is searched again weighs nothing more`() {
+        #expect(weights(ofRead: .bitcount, ["a"], on: .bytes(100_000)) == [100_000, 0])
+        #expect(weights(ofRead: .bitpos, ["a", "1"], on: .bytes(100_000)) == [100_000, 0])
+    }
+
     @Test func `small and invalid commands weigh nothing`() {
         #expect(weights((.setbit, "a 7 1"), (.setbit, "a -1 1"), (.setbit, "a 4000000000 1")) == [0, 0, 0])
         #expect(weights((.bitfield, "a SET"), (.bitfield, "a SET u9999999999999 #999999999 1")) == [0, 0])

@@ -57,6 +57,8 @@ package struct WriteScale {
             return weight
         case .collection(let collection) where Self.changesBitmap(collection.command):
             return addBitmap(collection, request.key, stored)
+        case .collection(let collection) where collection.command == .bitcount || collection.command == .bitpos:
+            return addBitmap(collection, request.key, stored)
         case .collection(let collection):
             guard !collection.command.isWrite, !collection.command.isQuick else { return 0 }
             let value = stored(request.key)
