@@ -34,6 +34,12 @@ struct WriteScaleTests {
         #expect(weights(ofRead: .bitpos, ["a", "1"], on: .bytes(100_000)) == [100_000, 0])
     }
 
+    @Test func `each read of an element weighs something, unless its collection is packed`() {
+        #expect(weights(ofRead: .hget, ["h", "a"], on: .spread) == [131_072, 131_072])
+        #expect(weights(ofRead: .hmget, ["h", "a", "b"], on: .spread) == [262_144, 262_144])
+        #expect(weights(ofRead: .lindex, ["l", "0"], on: .bytes(100)) == [0, 0])
+    }
+
     @Test func `small and invalid commands weigh nothing`() {
         #expect(weights((.setbit, "a 7 1"), (.setbit, "a -1 1"), (.setbit, "a 4000000000 1")) == [0, 0, 0])
         #expect(weights((.bitfield, "a SET"), (.bitfield, "a SET u9999999999999 #999999999 1")) == [0, 0])

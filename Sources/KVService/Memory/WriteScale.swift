@@ -14,6 +14,8 @@ package struct WriteScale {
     /// Shorter values weigh nothing.
     private static let valueBytesMin = 16 << 10
     private static let listingBytes = 1 << 20
+    /// The guess for an element of a spread collection, whose row does not give the sizes of its elements.
+    private static let elementBytes = 128 << 10
 
     /// The part of all weights so far that is not a guess.
     package private(set) var certainBytes = 0
@@ -43,6 +45,10 @@ package struct WriteScale {
         command == .setbit || command == .bitfield || command == .bitop
     }
 
+    private static func readsElements(_ command: CollectionCommand) -> Bool {
+        command == .hget || command == .hmget || command == .lindex
+    }
+
     /// Returns the weight of a further request, in bytes.
     package mutating func add(_ bytes: UnsafeRawBufferPointer, _ stored: (UnsafeRawBufferPointer) -> Stored) -> Int {
         guard let request = try? Request(bytes, from: .logged) else { return 0 }
@@ -59,6 +65,9 @@ package struct WriteScale {
             return addBitmap(collection, request.key, stored)
         case .collection(let collection) where collection.command == .bitcount || collection.command == .bitpos:
             return addBitmap(collection, request.key, stored)
+        case .collection(let collection) where Self.readsElements(collection.command):
+            if case .bytes = stored(request.key) { return 0 }
+            return min(Self.listingBytes, (collection.arguments.count - 1) * Self.elementBytes)
         case .collection(let collection):
             guard !collection.command.isWrite, !collection.command.isQuick else { return 0 }
             let value = stored(request.key)
