@@ -71,7 +71,7 @@ package struct WriteScale {
         case .collection(let collection):
             guard !collection.command.isWrite, !collection.command.isQuick else { return 0 }
             let value = stored(request.key)
-            if case .spread = value { return Self.listingBytes }
+            guard case .bytes = value else { return Self.listingBytes }
             return weigh(value)
         default: return 0
         }

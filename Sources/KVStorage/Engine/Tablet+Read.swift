@@ -1,6 +1,11 @@
 import Synchronization
 
 extension Tablet {
+    /// The size of the longest value on disk, if that has 16 KiB or more; otherwise 0. Tables of older releases do not count.
+    ///
+    /// Any thread.
+    package var longValueBytes: Int { currentView.version.longValueBytes }
+
     /// Looks a key up, as of `snapshot` or now, and gives `body` what it found, without a copy.
     ///
     /// Any thread. With `memoryOnly` it never reads the disk: where memory does not tell, `body` gets `.needsDisk`.

@@ -10,10 +10,13 @@ final class Version: Sendable {
     let levels: [Level]
     /// The tables whose expiries were unknown when they came in, with their levels.
     let olderTables: [(level: Int, file: SSTableFile)]
+    /// The largest `longValueBytes` of any table.
+    let longValueBytes: Int
 
     init(_ levels: [Level]) {
         precondition(levels.count == Self.levelCount, "a version of \(levels.count) levels")
         self.levels = levels
+        longValueBytes = levels.lazy.flatMap(\.files).reduce(0) { max($0, $1.metadata.longValueBytes) }
         olderTables = levels.enumerated().flatMap { number, level in
             level.files.filter { $0.metadata.expirySteps == nil }.map { (number, $0) }
         }

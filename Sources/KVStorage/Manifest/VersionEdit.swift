@@ -56,6 +56,7 @@ enum ManifestFormat {
         static let tombstoneCount: UInt64 = 3
         static let rangeCount: UInt64 = 5
         static let expirySteps: UInt64 = 7
+        static let longValueBytes: UInt64 = 9
     }
 
     static func name(_ number: UInt64) -> String { "MANIFEST-" + paddedNumber(number) }
@@ -148,6 +149,7 @@ extension VersionEdit.Added {
         TagLength.append(Tag.entryCount, table.entryCount, to: &bytes)
         TagLength.append(Tag.tombstoneCount, table.tombstoneCount, to: &bytes)
         TagLength.append(Tag.rangeCount, table.rangeCount, to: &bytes)
+        if table.longValueBytes > 0 { TagLength.append(Tag.longValueBytes, UInt64(table.longValueBytes), to: &bytes) }
         if let steps = table.expirySteps {
             var field: [UInt8] = []
             field.append(expirySteps: steps)
@@ -191,6 +193,7 @@ extension VersionEdit.Added {
             case Tag.entryCount: table.entryCount = try field.readVarint()
             case Tag.tombstoneCount: table.tombstoneCount = try field.readVarint()
             case Tag.rangeCount: table.rangeCount = try field.readVarint()
+            case Tag.longValueBytes: table.longValueBytes = Int(clamping: try field.readVarint())
             case Tag.expirySteps: table.expirySteps = try field.readExpirySteps()
             default:
                 guard tag % 2 == 1 else { throw .invalid(offset: at, what: "table tag \(tag)") }

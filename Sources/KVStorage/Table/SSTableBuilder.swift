@@ -17,6 +17,10 @@ struct SSTableMetadata: Equatable, Sendable {
     var rangeCount: UInt64
     /// The steps of its `ExpiryIndex`; empty if no row expires, and nil if that is unknown.
     var expirySteps: Range<UInt64>?
+    /// The size of its longest value; 0 if that is below `longValueBytesMin`, or unknown.
+    var longValueBytes = 0
+
+    static let longValueBytesMin = 16 << 10
 }
 
 /// Writes one table file.
@@ -58,6 +62,7 @@ final class SSTableBuilder {
     private var tombstoneCount: UInt64 = 0
     private var rawKeyBytes: UInt64 = 0
     private var rawValueBytes: UInt64 = 0
+    private var longValueBytes = 0
     private var sequenceMin = UInt64.max
     private var sequenceMax: UInt64 = 0
 
@@ -109,6 +114,7 @@ final class SSTableBuilder {
         if EntryTag.kind(tag) != EntryKind.put { tombstoneCount &+= 1 }
         rawKeyBytes &+= UInt64(key.count)
         rawValueBytes &+= UInt64(value.count)
+        if value.count >= SSTableMetadata.longValueBytesMin { longValueBytes = max(longValueBytes, value.count) }
         let sequence = EntryTag.sequence(tag)
         if sequence < sequenceMin { sequenceMin = sequence }
         if sequence > sequenceMax { sequenceMax = sequence }
@@ -141,6 +147,7 @@ final class SSTableBuilder {
         try output.synchronize()
         var result = metadata
         result.size = output.offset
+        result.longValueBytes = longValueBytes
         if settings.expiry != nil { result.expirySteps = expiryIndex.steps }
         return result
     }

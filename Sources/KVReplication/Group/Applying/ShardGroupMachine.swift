@@ -185,11 +185,12 @@ package final class ShardGroupMachine: GroupStateMachine {
 
     /// The size of a key's value, as far as memory tells.
     package func storedValue(of key: UnsafeRawBufferPointer, in shard: ShardID) -> WriteScale.Stored {
-        var stored = WriteScale.Stored.assumed(Proposals.entryWeightMax)
-        let presence = try? applier[shard]?.reader.withRow(key, true) { bytes in
+        guard let machine = applier[shard] else { return .bytes(0) }
+        var stored = WriteScale.Stored.bytes(0)
+        let presence = try? machine.reader.withRow(key, true) { bytes in
             if let row = try? StoredValue(bytes) { stored = row.kind.isSpread ? .spread : .bytes(row.bytes.count) }
         }
-        return presence == .absent ? .bytes(0) : stored
+        return presence == .needsDisk ? .assumed(min(machine.store.longValueBytes, Proposals.entryWeightMax)) : stored
     }
 
     /// Brings the values that these requests will get into the processor's cache.
