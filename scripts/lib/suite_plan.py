@@ -10,6 +10,8 @@ COMPUTING = {
     "CrashTests", "FuzzTests", "KVBenchTests", "KVCollectionsTests", "KVPlacementTests", "KVRaftTests",
     "KVReplicationTests", "KVScriptTests", "KVStandaloneTests", "KVStorageTests", "SimulationTests",
 }
+# This suite keeps seven nodes busy. Next to other clusters, their groups would lose one leader after another.
+ALONE = "long runs in short"
 # A seed repeats a run only if dictionaries always have the same order.
 REPEATABLE = {"SWIFT_DETERMINISTIC_HASHING": "1"}
 # More tests at a time would run out of threads.
@@ -62,4 +64,6 @@ def lanes(tests: list[str], clusters: int) -> list[Lane]:
     unit_parts = [Part("unit", "protocols, nodes and tools", units, NARROW)] if units else []
     computing_parts = [Part("simulation", "storage, Raft and whole clusters", computing, REPEATABLE, True)]
     # Unit tests take any free port, and so would take those of a node that an end-to-end test has stopped.
-    return [Lane(unit_parts), Lane(end_to_end, clusters, tuple(unit_parts)), Lane(computing_parts if computing else [])]
+    together = Lane([part for part in end_to_end if part.name != ALONE], clusters, tuple(unit_parts))
+    alone = Lane([part for part in end_to_end if part.name == ALONE], 1, (*unit_parts, *together.parts))
+    return [Lane(unit_parts), together, alone, Lane(computing_parts if computing else [])]
