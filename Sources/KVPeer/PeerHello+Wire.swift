@@ -99,7 +99,9 @@ extension WireEnvelope {
 }
 
 extension ClockReading {
-    /// The reading in the answer to a ping. Older releases send only their host's clock.
+    /// The reading in the answer to a ping.
+    ///
+    /// Older releases send only their host's clock.
     init(_ ping: WirePing) {
         self.init(
             wallMilliseconds: ping.wallMilliseconds,

@@ -114,7 +114,9 @@ package enum WrongClockRun {
         case correction
     }
 
-    /// One clock goes wrong. Its node is then told to lead while one lock is held, and hands over during another.
+    /// One clock goes wrong.
+    ///
+    /// Its node is then told to lead while one lock is held, and hands over during another.
     /// - Throws: `SimulationViolation` if the cluster does not come up, or an invariant does not hold.
     package static func runHandovers(
         seed: UInt64,

@@ -5,7 +5,9 @@ package import KVBase
 /// One clock alone cannot be judged. If a majority of the members show the same time, give or take the tolerance, that time is taken for right,
 /// and a clock that is further away for wrong.
 package struct ClockComparison: Sendable, Equatable {
-    /// By how much clocks may differ, in milliseconds. A whole second exceeds this even if a reading is inexact.
+    /// By how much clocks may differ, in milliseconds.
+    ///
+    /// A whole second exceeds this even if a reading is inexact.
     package static let toleranceMilliseconds: Int64 = 950
 
     /// What the majority's clocks show; nil if there is no majority, or too few clocks are known.

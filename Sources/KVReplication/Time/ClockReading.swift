@@ -1,4 +1,6 @@
-/// How well a node's time is supported by other clocks. The raw values are sent in pings (docs/formats/peer-frame.md).
+/// How well a node's time is supported by other clocks.
+///
+/// The raw values are sent in pings (docs/formats/peer-frame.md).
 package enum TimeConfidence: UInt32, Sendable, Comparable {
     /// The time comes from the host's clock alone.
     case unchecked = 0

@@ -1,7 +1,9 @@
 import Synchronization
 
 extension Tablet {
-    /// The size of the longest value on disk, if that has 16 KiB or more; otherwise 0. Tables of older releases do not count.
+    /// The size of the longest value on disk, if that has 16 KiB or more; otherwise 0.
+    ///
+    /// Tables of older releases do not count.
     ///
     /// Any thread.
     package var longValueBytes: Int { currentView.version.longValueBytes }
