@@ -119,7 +119,10 @@ package struct ReplicaStandings: Sendable {
             body.append(varint: shortfall.entries)
             body.append((shortfall.needsSnapshot ? 1 : 0) | (shortfall.isSilent ? 2 : 0))
         }
-        var note: [UInt8] = [Self.noteKind]
+        // Every round of reads sends a note, so it is allocated once, with room for the kind and the length.
+        var note: [UInt8] = []
+        note.reserveCapacity(body.count + 4)
+        note.append(Self.noteKind)
         note.append(lengthPrefixed: body)
         return note
     }
