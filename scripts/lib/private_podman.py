@@ -49,11 +49,19 @@ class Podman:
         for file in [program, *re.findall(r"/\S+", run("ldd", program))]:
             run("install", "-D", file, f"{self.work}/probe{file}")
         try:
+            # Podman keeps the addresses and names of containers here, whatever its other folders are.
+            run("mount", "--mkdir", "-t", "tmpfs", "tmpfs", "/run/containers")
             run("ip", "link", "set", "lo", "up")
             self("network", "create", NETWORK)
             self("run", "--rm", *self.run_flags, *ulimit_flags({}), "--rootfs", self.work / "probe", program)
         except CheckError as error:
             raise UnsupportedError(f"Podman cannot run a trivial container here: {error}") from error
+        # A bridge without its own hardware address borrows a container's. If that changes, the other containers
+        # cannot reach the name server for half a minute.
+        bridge = self("network", "inspect", "--format={{.NetworkInterface}}", NETWORK)
+        gateway = self("network", "inspect", "--format={{(index .Subnets 0).Gateway}}", NETWORK)
+        run("ip", "link", "add", bridge, "address", "02:00:00:00:00:01", "up", "type", "bridge")
+        run("ip", "address", "add", f"{gateway}/24", "dev", bridge)
 
     def build(self, tag: str) -> None:
         stage, context = self.work / "stage", self.work / "context"
