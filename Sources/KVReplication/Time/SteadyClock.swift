@@ -17,7 +17,7 @@ package final class SteadyClock: Clock {
         Int64(clamping: clock.wallMilliseconds) - Int64(clamping: clock.monotonicNanoseconds / 1_000_000)
     }
 
-    /// What the host's wall clock shows minus monotonic time, in milliseconds.
+    /// The host's wall time minus monotonic time, in milliseconds.
     package var hostOffset: Int64 { Self.offset(of: host) }
 
     /// Shows this many milliseconds beyond monotonic time from now on.

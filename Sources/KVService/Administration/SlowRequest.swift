@@ -38,7 +38,7 @@ package struct SlowRequest: Sendable, Equatable {
     package var group: GroupID
     /// Its shard.
     package var shard: ShardID
-    /// What it did at the leader; if nil, the group, shard, index and stages are unknown.
+    /// The operation at the leader; if nil, the group, shard, index and stages are unknown.
     package var operation: Operation?
     /// Nil if only the leader's part is known.
     package var served: ServedRequest?

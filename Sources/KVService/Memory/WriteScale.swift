@@ -2,7 +2,7 @@ import KVBase
 
 /// Estimates the memory that writes need beyond their own bytes: a short command can copy, grow or return a long value.
 package struct WriteScale {
-    /// What is known about a stored value without reading the disk.
+    /// The size of a stored value, as far as it is known without reading the disk.
     package enum Stored {
         case bytes(Int)
         /// A collection that is too large for its key's row.
