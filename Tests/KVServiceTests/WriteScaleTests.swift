@@ -35,9 +35,42 @@ struct WriteScaleTests {
     }
 
     @Test func `each read of an element weighs something, unless its collection is packed`() {
-        #expect(weights(ofRead: .hget, ["h", "a"], on: .spread) == [131_072, 131_072])
-        #expect(weights(ofRead: .hmget, ["h", "a", "b"], on: .spread) == [262_144, 262_144])
+        let hash = WriteScale.Stored.spread(count: 9, elementBytes: 100_000)
+        #expect(weights(ofRead: .hget, ["h", "a"], on: hash) == [100_000, 100_000])
+        #expect(weights(ofRead: .hmget, ["h", "a", "b"], on: hash) == [200_000, 200_000])
         #expect(weights(ofRead: .lindex, ["l", "0"], on: .bytes(100)) == [0, 0])
+    }
+
+    private static let reaches: [(CollectionCommand, String, Int)] = [
+        (.lpop, "k", 1), (.spop, "k 7", 7), (.zpopmin, "k 999", 50), (.lmove, "k to LEFT LEFT", 1),
+        (.lmpop, "1 k LEFT", 1), (.zmpop, "1 k MIN COUNT 3", 3), (.xreadgroup, "GROUP g c COUNT 4 STREAMS k >", 4),
+        (.xreadgroup, "GROUP g c STREAMS COUNT 1", 50), (.sunionstore, "to a b", 100), (.sort, "k", 50),
+        (.lrange, "k 0 9", 10), (.lrange, "k 0 -1", 50), (.zrange, "k 0 1 BYSCORE", 50),
+        (.zrangebyscore, "k 0 9 LIMIT 0 2 WITHSCORES", 2), (.lpush, "k x", 0), (.lpop, "k many", 0),
+    ]
+
+    @Test(arguments: reaches)
+    func `a command weighs as much as the elements that it can return or copy`(
+        command: CollectionCommand,
+        line: String,
+        count: Int
+    ) {
+        let words = line.split(separator: " ").map(String.init)
+        #expect(weights(ofRead: command, words, on: .spread(count: 50, elementBytes: 10_000))[0] == count * 10_000)
+    }
+
+    @Test func `no command on collections weighs more than the longest reply`() {
+        #expect(weights(ofRead: .lpop, ["k", "\(Int.max)"], on: .assumed(1 << 20))[0] == 16 << 20)
+        #expect(weights(ofRead: .sort, ["k", "GET", "*"], on: .bytes(100))[0] == 16 << 20)
+    }
+
+    @Test func `a pop of one element is not weighed while all elements are short`() {
+        func mayWeigh(_ words: String...) -> Bool {
+            var batch = RequestBatch()
+            batch.collection(.lpop, words.map { Array($0.utf8) }, tag: 0)
+            return batch.bytes.withUnsafeBytes { WriteScale.mayWeigh($0, .collectionWrite, hasLongElements: false) }
+        }
+        #expect(!mayWeigh("k") && mayWeigh("k", "100"))
     }
 
     @Test func `small and invalid commands weigh nothing`() {

@@ -34,6 +34,15 @@ package enum CollectionFormat {
     static let accessWorkBytes = 512
     /// The most bytes that one command may gather in memory.
     static let heldBytesMax = 256 << 20
+
+    /// The id and the number of elements in the row of a spread collection.
+    package static func summary(ofSpread row: UnsafeRawBufferPointer) throws -> (id: UInt64, count: Int) {
+        var reader = CellReader(row)
+        let id = try reader.readWord()
+        _ = try (reader.readWord(), reader.readCount(), reader.readCount())
+        let (members, _, ranked) = try (reader.readCount(), reader.readCount(), reader.readCount())
+        return (id, max(members, ranked))
+    }
 }
 
 /// When the pages of a tree are split; tests use small limits to get deep trees.

@@ -13,6 +13,7 @@ final class HeavyWrites {
 
     /// Each batch is one write, or several that are atomic together.
     private var held: [ObjectIdentifier: Deque<RequestBatch>] = [:]
+    private var recent = RecentLongWrites()
 
     /// Whether the batch was taken over; otherwise the caller routes it.
     func takes(_ batch: RequestBatch, for sink: any ReplySink, _ gate: MemoryGate, at node: Node) -> Bool {
@@ -76,18 +77,37 @@ final class HeavyWrites {
         held[id] = nil
     }
 
+    private func hasLongElements(_ slot: Slot, at node: Node) -> Bool {
+        if !recent.isEmpty, recent.bytes(in: slot, now: node.clock.monotonicNanoseconds) > 0 { return true }
+        let shard = node.shardMap.shard(of: slot)
+        return node.groups.shardMachine(of: node.shardMap.owner(of: shard).group)?.hasLongElements(in: shard) ?? true
+    }
+
     private func weight(of batch: RequestBatch, on scale: inout WriteScale, at node: Node) -> Int {
         batch.bytes.withUnsafeBytes { bytes in
             var weight = 0
             // EXPIRE is frequent and has a short reply, so it is enough that the leader divides its entries.
             for item in batch.items where item.isWrite && item.operation != .expire {
                 let request = UnsafeRawBufferPointer(rebasing: bytes[Int(item.offset)..<Int(item.offset + item.length)])
-                guard WriteScale.mayWeigh(request, item.operation) else { continue }
-                weight += scale.add(request) { key in
-                    let shard = node.shardMap.shard(of: Slot(key: key))
-                    let machine = node.groups.shardMachine(of: node.shardMap.owner(of: shard).group)
-                    return machine?.storedValue(of: key, in: shard) ?? .assumed(Self.remoteValueBytes)
+                var written = request.count
+                defer {
+                    if written >= RecentLongWrites.bytesMin {
+                        recent.note(bytes: written, in: item.slot, now: node.clock.monotonicNanoseconds)
+                    }
                 }
+                guard
+                    WriteScale.mayWeigh(request, item.operation, hasLongElements: hasLongElements(item.slot, at: node))
+                else { continue }
+                let certain = scale.certainBytes
+                weight += scale.add(request) { key in
+                    let slot = Slot(key: key)
+                    let shard = node.shardMap.shard(of: slot)
+                    let machine = node.groups.shardMachine(of: node.shardMap.owner(of: shard).group)
+                    let stored = machine?.storedValue(of: key, in: shard) ?? .assumed(Self.remoteValueBytes)
+                    guard !recent.isEmpty else { return stored }
+                    return stored.after(writeOf: recent.bytes(in: slot, now: node.clock.monotonicNanoseconds))
+                }
+                written = min(max(written, scale.certainBytes - certain), Limits.valueBytesMax)
             }
             return weight
         }

@@ -31,6 +31,8 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
 
     /// The highest time of an applied entry; what stale reads go by.
     package private(set) var loggedTime: UInt64
+    /// How many bytes of rows the entry applied last has written, or has read for commands on collections.
+    package private(set) var workBytes = 0
 
     /// Replaces the time of entries under `PlantedBugs.expiresByLocalClock`; nil otherwise.
     var localClock: (any Clock)?
@@ -101,6 +103,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
             guard missing.isEmpty else { return .blocked(missing) }
             writtenCount = 0
             expiredCount = 0
+            workBytes = touched.reduce(0) { $0 + $1.batch.byteCount + $1.collections.workBytes }
             preparedIndex = entry.index
             for machine in touched { machine.announce(to: &prefetch) }
             prefetch.run()

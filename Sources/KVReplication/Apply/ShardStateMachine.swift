@@ -54,6 +54,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     private(set) var missingHeads: Set<[UInt8]> = []
     var fetched = FetchedRows()
     var collections = CollectionStage()
+    var longPages = LongPages()
     /// Only a twin has one: in the lane, and for a write in parts.
     var allowance = Allowance()
     /// The chained hash that the lane saw, before the parts of its write were stored.
@@ -209,6 +210,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         let entry = try prepared.get()
         (staged, batch, arena, replies, faults) = (entry.mark, entry.batch, entry.arena, entry.replies, entry.faults)
         (collections.pages, events, expiredCount) = (entry.pages, entry.events, entry.expiredCount)
+        collections.hasLongRoot = entry.hasLongRoot
         return .ready
     }
 
@@ -223,6 +225,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         mark = staged
         isReady = false
         if !collections.pages.isEmpty { rememberPages() }
+        if collections.hasLongRoot { longPages.hasLongRoot = true }
         fetched = FetchedRows()
         // One large command must not keep its memory for good.
         if batch.byteCount > Self.arenaBytesKept { batch = WriteBatch() }

@@ -5,17 +5,18 @@ package struct WriteScale {
     /// The size of a stored value, as far as it is known without reading the disk.
     package enum Stored {
         case bytes(Int)
-        /// A collection that is too large for its key's row.
-        case spread
-        /// The size is a guess.
+        /// A collection that is too large for its key's row; no element is longer than `elementBytes`.
+        case spread(count: Int, elementBytes: Int)
+        /// A guess at the size of a string, or of one element.
         case assumed(Int)
     }
 
     /// Shorter values weigh nothing.
     private static let valueBytesMin = 16 << 10
-    private static let listingBytes = 1 << 20
-    /// The guess for an element of a spread collection, whose row does not give the sizes of its elements.
-    private static let elementBytes = 128 << 10
+    /// The guess for the answer of a script in a transaction.
+    private static let answerBytes = 1 << 20
+    /// Each element counts as this much, unless its collection is known to have longer ones.
+    package static let elementBytesMin = 4 << 10
 
     /// The part of all weights so far that is not a guess.
     package private(set) var certainBytes = 0
@@ -26,27 +27,37 @@ package struct WriteScale {
 
     /// A quick test that rules out most writes without decoding them.
     @inline(__always)
-    package static func mayWeigh(_ bytes: UnsafeRawBufferPointer, _ operation: Operation) -> Bool {
+    package static func mayWeigh(
+        _ bytes: UnsafeRawBufferPointer,
+        _ operation: Operation,
+        hasLongElements: @autoclosure () -> Bool = true
+    ) -> Bool {
         switch operation {
         case .put, .delete: RequestFlags(rawValue: bytes[1]).contains(.returnPrevious)
-        case .expire, .append, .setRange, .rename, .transaction, .inSession, .once, .across: true
-        case .collectionWrite: command(in: bytes).map(changesBitmap) ?? false
+        case .expire, .append, .setRange, .rename, .transaction, .inSession, .once, .across, .claim: true
+        case .collectionWrite: mayWeigh(collectionWrite: bytes, hasLongElements)
         default: false
         }
     }
 
-    private static func command(in bytes: UnsafeRawBufferPointer) -> CollectionCommand? {
+    private static func mayWeigh(collectionWrite bytes: UnsafeRawBufferPointer, _ hasLongElements: () -> Bool) -> Bool {
         var reader = ByteReader(bytes)
-        guard (try? reader.readBytes(4)) != nil, (try? reader.readLengthPrefixed()) != nil else { return nil }
-        return (try? reader.readByte()).flatMap(CollectionCommand.init(rawValue:))
+        guard (try? reader.readBytes(4)) != nil, (try? reader.readLengthPrefixed()) != nil,
+            let command = (try? reader.readByte()).flatMap(CollectionCommand.init(rawValue:))
+        else { return false }
+        switch command.reach {
+        case .nothing: return changesBitmap(command)
+        case .one: return hasLongElements()
+        case .countAfterKey:
+            // The three fields before the arguments, and the key.
+            _ = try? (reader.readByte(), reader.readVarint(), reader.readVarint(), reader.readLengthPrefixed())
+            return !reader.isAtEnd || hasLongElements()
+        default: return true
+        }
     }
 
     private static func changesBitmap(_ command: CollectionCommand) -> Bool {
         command == .setbit || command == .bitfield || command == .bitop
-    }
-
-    private static func readsElements(_ command: CollectionCommand) -> Bool {
-        command == .hget || command == .hmget || command == .lindex
     }
 
     /// Returns the weight of a further request, in bytes.
@@ -54,9 +65,15 @@ package struct WriteScale {
         guard let request = try? Request(bytes, from: .logged) else { return 0 }
         switch request.body {
         case .put, .delete: return request.flags.contains(.returnPrevious) ? weigh(stored(request.key)) : 0
-        case .get, .expire, .append, .rename: return weigh(stored(request.key))
+        case .rename(_, let options):
+            let value = stored(request.key)
+            // Only a copy needs the elements; renaming into another slot runs in the lane, one request at a time.
+            return max(weigh(value), options.contains(.keepsSource) ? Self.weigh(elements: .max, of: value) : 0)
+        case .program: return Self.answerBytes
+        case .get, .expire, .append: return weigh(stored(request.key))
         case .setRange(let offset, _): return weigh(stored(request.key), grownTo: Int(clamping: offset))
-        case .inSession(_, let inner), .once(_, _, let inner), .across(let inner): return add(inner, stored)
+        case .inSession(_, let inner), .once(_, _, let inner), .across(let inner), .claim(_, let inner):
+            return add(inner, stored)
         case .transaction(let all):
             var (reader, weight) = (ByteReader(all), 0)
             while !reader.isAtEnd, let inner = try? reader.readLengthPrefixed() { weight += add(inner, stored) }
@@ -65,16 +82,40 @@ package struct WriteScale {
             return addBitmap(collection, request.key, stored)
         case .collection(let collection) where collection.command == .bitcount || collection.command == .bitpos:
             return addBitmap(collection, request.key, stored)
-        case .collection(let collection) where Self.readsElements(collection.command):
-            if case .bytes = stored(request.key) { return 0 }
-            return min(Self.listingBytes, (collection.arguments.count - 1) * Self.elementBytes)
-        case .collection(let collection):
-            guard !collection.command.isWrite, !collection.command.isQuick else { return 0 }
-            let value = stored(request.key)
-            guard case .bytes = value else { return Self.listingBytes }
-            return weigh(value)
+        case .collection(let collection) where collection.command == .lcs: return weigh(stored(request.key))
+        case .collection(let collection) where collection.command.reach != .nothing:
+            return Self.weighElements(of: collection, stored)
         default: return 0
         }
+    }
+
+    /// The most that a command returns or copies of stored elements, up to the size of the longest reply.
+    private static func weighElements(
+        of request: CollectionRequest,
+        _ stored: (UnsafeRawBufferPointer) -> Stored
+    ) -> Int {
+        let (command, arguments) = (request.command, request.arguments)
+        // The patterns of SORT can name any keys.
+        if request.hasKeyPatterns, !SortKeys(count: arguments.count, { arguments[$0] }).patterns.isEmpty {
+            return Limits.valueBytesMax
+        }
+        let keys = command.keyIndices(count: arguments.count) { arguments[$0] }
+        let sources = command.reach == .one ? keys.prefix(1) : keys.dropFirst(command.storesInFirstKey ? 1 : 0)
+        let count = command.elementsReached(by: arguments)
+        let weight = sources.reduce(0) { $0 + weigh(elements: count, of: stored(arguments[$1])) }
+        return min(weight, Limits.valueBytesMax)
+    }
+
+    private static func weigh(elements wanted: Int, of stored: Stored) -> Int {
+        let (count, bytes) =
+            switch stored {
+            case .bytes: (0, 0)
+            case .spread(let count, let elementBytes): (min(wanted, count), elementBytes)
+            case .assumed(let guess): (wanted, guess)
+            }
+        // One short element is like any other small reply.
+        guard count > 1 || bytes > elementBytesMin else { return 0 }
+        return min(min(count, Limits.valueBytesMax) * max(bytes, elementBytesMin), Limits.valueBytesMax)
     }
 
     private mutating func addBitmap(

@@ -27,6 +27,8 @@ struct CollectionStage {
     /// A command is interrupted once `workBytes` would pass this; nil leaves it to the thread that the machine runs on.
     var workBytesMax: Int?
     var needsWorker = false
+    /// Whether the row of a spread collection is long enough for `LongPages`.
+    var hasLongRoot = false
     /// Whether a staged change depends on the shard's chained hash.
     var hasUsedHash = false
     /// Whether a command may read any key, so that the writes to all keys must be tracked.
@@ -43,6 +45,7 @@ struct PreparedEntry: Sendable {
     let mark: TabletMark
     let batch: WriteBatch
     let pages: PageChanges
+    let hasLongRoot: Bool
     let arena: [UInt8]
     let replies: [StagedReply]
     let faults: [ServiceError]

@@ -130,6 +130,7 @@ extension ShardStateMachine {
     func writeDeferredRows() {
         var sum: UInt64 = 0
         for (key, row) in known where row.deferredCapacity != nil {
+            if row.bytes.count > WriteScale.elementBytesMin, row.kind.isSpread { collections.hasLongRoot = true }
             sum &+= hash(ofLastRow: key.bytes.count + 1, write(row, to: key.bytes), after: 0)
         }
         collections.pages.visit(prefetch: prefetchMemory) { key, page in
@@ -176,6 +177,7 @@ extension ShardStateMachine {
         func prefetchHeader(_ address: UnsafeRawPointer, count _: Int) { prefetchMemory(address, count: 1) }
         pages.visit(prefetch: prefetchHeader) { key, page in
             guard let name = key.remembered else { return }
+            longPages.note(bytes: page?.count ?? 0, in: key.id)
             store.remember(page?.count ?? 0 <= CollectionStage.rememberedBytesMax ? page : nil, as: name)
         }
     }

@@ -21,6 +21,7 @@ extension ShardStateMachine {
                     mark: staged,
                     batch: batch,
                     pages: pages,
+                    hasLongRoot: collections.hasLongRoot,
                     arena: arena,
                     replies: replies,
                     faults: faults,

@@ -36,7 +36,7 @@ extension GroupReplica {
                 return
             }
             guard apply(entry) else { return }
-            bytes += entry.size
+            bytes += cost(ofApplied: entry)
             pipeline.removeFirst()
             core.applied(through: entry.index)
             clockApplied(entry)

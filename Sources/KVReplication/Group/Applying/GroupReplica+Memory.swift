@@ -1,5 +1,6 @@
 import KVBase
 import KVEnvironment
+import KVRaft
 import KVService
 import KVStorage
 
@@ -19,10 +20,23 @@ extension GroupReplica {
     }
 
     /// Ends the entry that is being filled if this write would make it need too much memory.
+    @inline(__always)
     func weigh(_ request: RoutedRequest) {
-        guard host.replyBudget != nil, let shards = machine as? ShardGroupMachine else { return }
+        guard
+            WriteScale.mayWeigh(
+                request.bytes,
+                request.item.operation,
+                hasLongElements: weighedShards?.hasLongElements(in: request.shard) == true
+            ), let shards = weighedShards
+        else { return }
         proposals.weigh(request) { shards.storedValue(of: $0, in: request.shard) }
     }
+
+    /// How much the entry that was just applied counts against the bytes of one turn; a short entry can take much work.
+    func cost(ofApplied entry: Entry) -> Int { entry.size + (weighedShards?.workBytes ?? 0) / 64 }
+
+    /// Nil if the node has no memory limit.
+    private var weighedShards: ShardGroupMachine? { host.replyBudget == nil ? nil : machine as? ShardGroupMachine }
 
     /// Pauses applying, between two entries, until flushes and clients have caught up.
     func pauseIfShortOfMemory() {

@@ -1,4 +1,5 @@
 package import KVBase
+import KVCollections
 package import KVEnvironment
 package import KVRaft
 package import KVService
@@ -34,7 +35,13 @@ package final class ShardGroupMachine: GroupStateMachine {
     }
 
     private static func applier(over tablets: [HostedTablet]) -> EntryApplier<Tablet> {
-        EntryApplier(tablets.map { ShardStateMachine(shard: $0.shard, store: $0.tablet, epoch: $0.epoch) })
+        EntryApplier(tablets.map(machine(over:)))
+    }
+
+    private static func machine(over hosted: HostedTablet) -> ShardStateMachine<Tablet> {
+        let machine = ShardStateMachine(shard: hosted.shard, store: hosted.tablet, epoch: hosted.epoch)
+        machine.longPages = LongPages(bytes: hosted.tablet.longValueBytes, through: machine.mark.revision)
+        return machine
     }
 
     package func replace(_ tablets: [HostedTablet]) {
@@ -72,7 +79,7 @@ package final class ShardGroupMachine: GroupStateMachine {
         } else {
             tablets.insert(arrived, at: position)
         }
-        let machine = ShardStateMachine(shard: arrived.shard, store: arrived.tablet, epoch: arrived.epoch)
+        let machine = Self.machine(over: arrived)
         machine.plantedBugs = plantedBugs
         applier.take(machine)
         activeTablets = tablets
@@ -94,6 +101,8 @@ package final class ShardGroupMachine: GroupStateMachine {
     func takeEvents() -> KeyEvents { applier.takeEvents() }
 
     var expiredCount: UInt64 { applier.expiredCount }
+
+    var workBytes: Int { applier.workBytes }
 
     /// Whether requests that were routed by `epoch` are served here now.
     package func serves(_ shard: ShardID, _ epoch: Epoch) -> Bool { applier[shard]?.serves(epoch) ?? false }
@@ -183,12 +192,20 @@ package final class ShardGroupMachine: GroupStateMachine {
         }
     }
 
+    /// Whether a collection of the shard may have an element that weighs something.
+    package func hasLongElements(in shard: ShardID) -> Bool { applier[shard]?.longPages.isEmpty == false }
+
     /// The size of a key's value, as far as memory tells.
     package func storedValue(of key: UnsafeRawBufferPointer, in shard: ShardID) -> WriteScale.Stored {
         guard let machine = applier[shard] else { return .bytes(0) }
         var stored = WriteScale.Stored.bytes(0)
         let presence = try? machine.reader.withRow(key, true) { bytes in
-            if let row = try? StoredValue(bytes) { stored = row.kind.isSpread ? .spread : .bytes(row.bytes.count) }
+            guard let row = try? StoredValue(bytes) else { return }
+            if row.kind.isSpread, let (id, count) = try? CollectionFormat.summary(ofSpread: row.bytes) {
+                stored = .spread(count: count, elementBytes: max(row.bytes.count, machine.longPages.bytes(of: id)))
+            } else {
+                stored = .bytes(row.bytes.count)
+            }
         }
         return presence == .needsDisk ? .assumed(min(machine.store.longValueBytes, Proposals.entryWeightMax)) : stored
     }

@@ -21,7 +21,7 @@ extension GroupReplica {
             if request.item.operation.isCompound, Request.isForLane(request.bytes, request.item.operation) {
                 lane.add(HeldRequest(request, origin))
             } else {
-                if WriteScale.mayWeigh(request.bytes, request.item.operation) { weigh(request) }
+                weigh(request)
                 proposals.add(request, origin: origin)
                 if request.item.operation == .collectionWrite, host.hasWaiters {
                     observer?.collectionWriteQueued(request.bytes)
