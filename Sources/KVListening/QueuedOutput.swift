@@ -13,6 +13,7 @@ package final class QueuedOutput: ChannelOutboundHandler {
     /// A client that has taken nothing at so many looks in a row has stopped reading.
     private static let idleLooksMax = 8
 
+    private let countsAll: Bool
     private let count: (Int) -> Void
     private let evicts: () -> Bool
     private var queuedBytes = 0
@@ -22,14 +23,16 @@ package final class QueuedOutput: ChannelOutboundHandler {
     private var isLooking = false
 
     /// `count` gets each change of the queued bytes; `evicts` says whether a stalled client must go now.
-    package init(count: @escaping (Int) -> Void, evicts: @escaping () -> Bool) {
-        (self.count, self.evicts) = (count, evicts)
+    ///
+    /// `countsAll` includes small writes, for a channel that gets only the bytes for which its socket had no room.
+    package init(countsAll: Bool = false, count: @escaping (Int) -> Void, evicts: @escaping () -> Bool) {
+        (self.countsAll, self.count, self.evicts) = (countsAll, count, evicts)
     }
 
     package func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
         let bytes = Self.unwrapOutboundIn(data).readableBytes
         writtenBytes += bytes
-        guard bytes >= Self.countedBytesMin else { return context.write(data, promise: promise) }
+        guard countsAll || bytes >= Self.countedBytesMin else { return context.write(data, promise: promise) }
         let written = promise ?? context.eventLoop.makePromise()
         queuedBytes += bytes
         count(bytes)

@@ -129,10 +129,15 @@ package final class RESPServer: Sendable {
         let connection = RESPConnection(shared, loop(of: channel.eventLoop), info)
         if shared.settings.secure == nil { connection.socketWriter = SocketWriter(channel) }
         if let budget = shared.settings.replies {
-            let output = QueuedOutput {
+            let output = QueuedOutput(countsAll: connection.socketWriter != nil) { [weak connection] in
                 _ = budget.unread.add($0)
-            } evicts: { [shared] in
-                guard budget.needsRoom else { return false }
+                connection?.noteQueued(bytes: $0)
+            } evicts: { [shared, weak connection] in
+                guard budget.needsRoom else {
+                    // The client may still be sending its pipeline, which was paused during a shortage.
+                    connection?.markDirty()
+                    return false
+                }
                 shared.patienceEnds["slow_reader"]?.add()
                 return true
             }

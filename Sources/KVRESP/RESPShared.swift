@@ -84,6 +84,8 @@ final class RESPShared: Sendable {
     let heldBytes: ByteBudget
     /// Bytes of replies that wait for clients who do not read.
     let unreadBytes: ByteBudget
+    /// The room for the unanswered commands of all clients; nil without a memory limit.
+    let pipelineBytes: ByteBudget?
     /// Clients that were let go since they took too long, by why.
     let patienceEnds: [String: Counter]
     /// By the error's code.
@@ -102,6 +104,7 @@ final class RESPShared: Sendable {
     let oversight: Oversight
     let scripts = ScriptCache()
     let scriptGate = ScriptGate()
+    let scriptSenders = AnswerRoom.Senders()
     let loadedScripts = Mutex(LoadedScripts())
     /// Orders the changes to the stored scripts.
     let scriptStoreGate = ScriptGate()
@@ -128,6 +131,7 @@ final class RESPShared: Sendable {
             bytesMax: min(settings.outputBytesTotalMax, settings.replies?.unread.bytesMax ?? .max),
             partOf: settings.replies == nil ? settings.buffers : nil
         )
+        pipelineBytes = settings.replies.map { ByteBudget(bytesMax: $0.bytesMax) }
         self.logger = logger
         limits = service.requestLimits
         table = commandTable

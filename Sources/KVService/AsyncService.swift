@@ -192,15 +192,23 @@ package final class GatheringSink: ReplySink {
     private struct State {
         var replies: [Result<OwnedReply, ServiceError>?]
         var missing: Int
+        var bytesLeft: Int
         var charges: [ReplyCharge] = []
     }
+
+    /// Replaces the replies whose values do not fit into `bytesMax`.
+    package static let overflow = ServiceError(.tooLarge, "the values are too large together; read fewer at a time")
 
     private let state: Mutex<State>
     private let completion: @Sendable ([Result<OwnedReply, ServiceError>]) -> Void
 
     /// Waits for so many replies, at least one, then calls `completion` with them in the order of their tags.
-    package init(count: Int, _ completion: @escaping @Sendable ([Result<OwnedReply, ServiceError>]) -> Void) {
-        state = Mutex(State(replies: Array(repeating: nil, count: count), missing: count))
+    package init(
+        count: Int,
+        bytesMax: Int = .max,
+        _ completion: @escaping @Sendable ([Result<OwnedReply, ServiceError>]) -> Void
+    ) {
+        state = Mutex(State(replies: Array(repeating: nil, count: count), missing: count, bytesLeft: bytesMax))
         self.completion = completion
     }
 
@@ -220,7 +228,15 @@ package final class GatheringSink: ReplySink {
         let all = state.withLock { state -> [Result<OwnedReply, ServiceError>]? in
             precondition(tag < UInt64(state.replies.count), "tag \(tag) of \(state.replies.count) requests")
             precondition(state.replies[Int(tag)] == nil, "a second reply for tag \(tag)")
-            state.replies[Int(tag)] = result
+            state.bytesLeft -= (try? result.get())?.value?.count ?? 0
+            state.replies[Int(tag)] = state.bytesLeft < 0 ? .failure(Self.overflow) : result
+            if state.bytesLeft < 0 {
+                // The batch has failed, so its values need not wait for the remaining replies.
+                for index in state.replies.indices where !state.charges.isEmpty && state.replies[index] != nil {
+                    state.replies[index] = .failure(Self.overflow)
+                }
+                state.charges = []
+            }
             state.missing -= 1
             return state.missing == 0 ? state.replies.compactMap { $0 } : nil
         }

@@ -78,6 +78,14 @@ package protocol KeyValueService: ChangeService {
     ///
     /// The client needs a new `ClaimStamp.client` afterwards, because a shard remembers only one claim for each client.
     func dismiss(_ claim: ClaimStamp, because error: ServiceError)
+
+    /// Calls `start`, on any thread, when a sink may have a reply of this size; the charge is nil without a memory limit.
+    func reserve(
+        _ bytes: Int,
+        for sink: any ReplySink,
+        tag: UInt64,
+        _ start: @escaping @Sendable (ReplyCharge?) -> Void
+    )
 }
 
 extension KeyValueService {
@@ -86,6 +94,13 @@ extension KeyValueService {
     package var featureLevel: UInt8 { FeatureLevel.applications }
     package var shardLayout: ShardLayout { ShardLayout() }
     package func dismiss(_ claim: ClaimStamp, because error: ServiceError) { withdraw(claim.client) }
+
+    package func reserve(
+        _ bytes: Int,
+        for sink: any ReplySink,
+        tag: UInt64,
+        _ start: @escaping @Sendable (ReplyCharge?) -> Void
+    ) { start(nil) }
 
     /// Whether all members are known to understand collections; until then, no key holds one.
     package var hasCollections: Bool { featureLevel >= FeatureLevel.collections }

@@ -50,6 +50,10 @@ final class MemoryGate: @unchecked Sendable {
         setTimer()
     }
 
+    func reserve(_ claim: MemoryQueue.Claim, _ start: @escaping MemoryQueue.Start) {
+        if let charge = grant(claim) { start(charge) } else { wait(claim, start) }
+    }
+
     /// Charges end on any thread and without notice, so the queue is polled; a long one less often.
     private func setTimer() {
         guard !isTimerSet, queue.count > 0 else { return }
@@ -79,8 +83,7 @@ final class MemoryGate: @unchecked Sendable {
 
     /// Calls `start` when there is room for a page of keys or changes, and for its encoded form.
     func reservePage(of bytes: Int, _ start: @escaping MemoryQueue.Start) {
-        let claim = MemoryQueue.Claim(kind: .page, bytes: 2 * bytes)
-        if let charge = grant(claim) { start(charge) } else { wait(claim, start) }
+        reserve(MemoryQueue.Claim(kind: .page, bytes: 2 * bytes), start)
     }
 
     /// The charge that replaces a reservation once the page is read; any thread.

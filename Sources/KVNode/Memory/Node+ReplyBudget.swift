@@ -9,6 +9,18 @@ extension Node {
     /// Nil if the node has no memory limit; any thread.
     package var replyBudget: ReplyBudget? { memory?.budget }
 
+    package func reserve(
+        _ bytes: Int,
+        for sink: any ReplySink,
+        tag: UInt64,
+        _ start: @escaping @Sendable (ReplyCharge?) -> Void
+    ) {
+        onHome { [self] in
+            guard let memory else { return start(nil) }
+            memory.reserve(MemoryQueue.Claim(kind: .write, bytes: bytes, sink: sink, tag: tag)) { start($0) }
+        }
+    }
+
     package func admitsReply(of bytes: Int, to request: RoutedRequest, _ origin: Origin) -> Bool {
         guard let memory else { return true }
         let isLate =

@@ -8,9 +8,24 @@ extension RESPConnection {
     ///
     /// Many clients send a whole pipeline before they read the first reply: that the socket takes no more is no reason yet.
     var hasMuchUnread: Bool {
+        // A channel stays writable up to a mebibyte, which is too much if a thousand clients stall.
+        if window.queuedBytes > 0, shared.settings.replies?.unread.isHalfUsed == true { return true }
         guard !isWritable else { return false }
         return unreadBytes + output.readableBytes >= shared.settings.unreadBytesMax
             || shared.unreadBytes.isHalfUsed
+    }
+
+    /// Counts a change of the output that the socket has not taken.
+    func noteQueued(bytes: Int) {
+        window.queuedBytes += bytes
+        if window.queuedBytes == 0, isWaitedFor { markDirty() }
+    }
+
+    /// Frees the buffers that a long pipeline has left.
+    func freePipeline() {
+        pending.shrink()
+        letters = ReplyMailbox.Letters()
+        mailbox.free()
     }
 
     func demand(for tag: UInt64, bytes: Int) -> ReplyDemand { charges?.demand(for: tag, bytes: bytes) ?? .ready }

@@ -67,6 +67,7 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
     // Requests in flight.
     var batch = RequestBatch()
     var pending = PendingReplies()
+    var window: PipelineWindow
     /// Requests that were added and not answered; more than `pending.count` where commands have many keys.
     var requestsInFlight = 0
     /// Unanswered reads and writes of submitted batches.
@@ -118,6 +119,7 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
         self.loop = loop
         self.info = info
         times = CommandTimes(shared.settings)
+        window = PipelineWindow(shared.pipelineBytes)
         service = ClientSession(shared.service, shared.authenticator?.control)
         charges = shared.settings.replies.map { ReplyCharges($0, shareBytes: shared.settings.unreadBytesMax) }
         parser = RequestParser(shared.settings, valueBytesMax: shared.limits.valueBytesMax)
@@ -232,6 +234,7 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
             while !isClosing {
                 guard requestsInFlight < shared.settings.requestsInFlightMax,
                     pending.count < shared.settings.requestsInFlightMax,
+                    pending.count < window.count || consumed == all.count || window.widen(),
                     output.readableBytes < shared.settings.turnOutputBytesMax,
                     pending.stash.readableBytes <= shared.settings.unreadBytesMax
                 else {
@@ -335,6 +338,7 @@ final class RESPConnection: ChannelDuplexHandler, ReplySink, @unchecked Sendable
             resume(context)
         }
         if isClosed { return }
+        if pending.isEmpty, window.narrow() { freePipeline() }
         let isEmpty = pending.isEmpty && output.readableBytes == 0 && batch.items.isEmpty
         if isEmpty, isClosing || (inputHasEnded && !isPaused) {
             if ending == .afterError, !inputHasEnded { linger(context) } else { closeWhenWritten(context) }

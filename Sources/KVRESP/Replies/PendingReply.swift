@@ -210,6 +210,12 @@ struct PendingReplies {
         stash = kept
     }
 
+    /// Frees the memory of an empty ring.
+    mutating func shrink() {
+        precondition(isEmpty, "\(count) commands are unanswered")
+        (slots, stash) = (ContiguousArray(repeating: Self.vacant, count: 16), ByteBuffer())
+    }
+
     private mutating func emptyStash() {
         if stash.capacity > 256 * 1024 { stash = ByteBuffer() } else { stash.clear() }
     }

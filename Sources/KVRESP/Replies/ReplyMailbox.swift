@@ -55,6 +55,9 @@ struct ReplyMailbox: ~Copyable {
         }
     }
 
+    /// Frees the memory of an empty mailbox.
+    func free() { state.withLock { if !$0.isHopping { $0 = Letters() } } }
+
     /// All letters; the next one needs a new hop.
     ///
     /// `spare` lends its memory.

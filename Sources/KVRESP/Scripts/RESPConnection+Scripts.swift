@@ -1,5 +1,6 @@
 import KVAccess
 import KVBase
+import KVListening
 import KVService
 import KVTelemetry
 import NIOCore
@@ -89,13 +90,19 @@ extension RESPConnection {
     /// Encodes a script for the leader.
     ///
     /// The script delays its group's writes there, so the client must have a right to the stored keys that are known.
-    func program(_ order: ScriptOrder, using keys: [[UInt8]], withSource hasSource: Bool) throws(RESPError) -> [UInt8] {
+    func program(
+        _ order: ScriptOrder,
+        using keys: [[UInt8]],
+        withSource hasSource: Bool,
+        answerBytesMax: Int? = nil
+    ) throws(RESPError) -> [UInt8] {
         let isFree = service.isAdministrator
         guard isFree || keys.allSatisfy({ $0.withUnsafeBytes(service.mayUse) }) else {
             throw .line(ClientSession.deniedError.respLine)
         }
         let isBrief = keys.isEmpty && !service.mayUse(UnsafeRawBufferPointer(start: nil, count: 0))
-        let program = ScriptProgram(order, user: service.principal, isBrief: isBrief).encoded(withSource: hasSource)
+        let program = ScriptProgram(order, user: service.principal, isBrief: isBrief, answerBytesMax: answerBytesMax)
+            .encoded(withSource: hasSource)
         guard program.count <= Limits.valueBytesMax else {
             throw .line(
                 "ERR a script that runs at the leader may have at most \(Limits.valueBytesMax) bytes of arguments"
@@ -131,14 +138,17 @@ extension RESPConnection {
     func gather(
         _ batch: borrowing RequestBatch,
         from service: any KeyValueService,
+        bytesMax: Int = .max,
         _ next: @escaping @Sendable (Result<[OwnedReply], ServiceError>) -> Void
     ) {
-        let sink = GatheringSink(count: batch.items.count) { [eventLoop = loop.eventLoop] results in
+        let sink = GatheringSink(count: batch.items.count, bytesMax: bytesMax) {
+            [shared, eventLoop = loop.eventLoop] results in
             let replies = Result { () throws(ServiceError) in
                 try results.map { one throws(ServiceError) in try one.get() }
             }
+            let charge = shared.settings.replies?.charge(for: (try? replies.get()) ?? [])
             // Never inside `submit`: a service that answers immediately would nest a call for each try.
-            eventLoop.execute { next(replies) }
+            eventLoop.executeFairly { withExtendedLifetime(charge) { next(replies) } }
         }
         service.submit(batch, to: sink)
     }

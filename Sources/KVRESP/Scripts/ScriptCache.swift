@@ -16,6 +16,8 @@ final class CachedScript: Sendable {
     let needsLeader = Atomic(false)
     /// Likewise for its length; this counts only while long scripts cannot get a thread.
     let isLong = Atomic(false)
+    /// The room that its next answer probably needs, judged by its recent answers.
+    let answerBytes = Atomic(0)
 
     /// Reads the first line, but does not compile the rest.
     init(_ source: [UInt8], isLibrary: Bool = false) throws(RESPError) {

@@ -36,6 +36,7 @@ final class ScriptCall: @unchecked Sendable {
     private let slot: Slot?
     private var tries = 0
     private var longAnswer: [UInt8] = []
+    private var room: AnswerRoom
     private var isInGate = false
     private var hasHadThread = false
     /// The commands of the latest run at this node; runs that are repeated must not count.
@@ -47,6 +48,7 @@ final class ScriptCall: @unchecked Sendable {
         (self.order, self.connection, self.sequence) = (order, connection, sequence)
         keys = order.storedKeys
         slot = keys.first.map { Slot(key: $0) }
+        room = AnswerRoom(for: order.script, connection.shared.settings.replies, connection.shared.scriptSenders)
     }
 
     /// Whether the leader is known to accept scripts; until then, every run must get its chance at this node.
@@ -79,6 +81,7 @@ final class ScriptCall: @unchecked Sendable {
         let answer = connection.reply(in: whole, to: order)
         endWatch()
         connection.shared.count(tally)
+        if let charge = room.end(answerBytes: whole.count) { connection.keep(charge, for: sequence << 20) }
         connection.endScript(sequence, answer.first == UInt8(ascii: "-") ? .failed : .ok) { $0.writeBytes(answer) }
         leaveGate()
     }
@@ -87,6 +90,7 @@ final class ScriptCall: @unchecked Sendable {
         connection.distrustOwnWrites()
         endWatch()
         connection.shared.count(tally)
+        _ = room.end(answerBytes: 0)
         connection.endScript(sequence, .failed) { $0.writeError(line) }
         leaveGate()
     }
@@ -99,13 +103,15 @@ final class ScriptCall: @unchecked Sendable {
     private func submit(
         _ batch: consuming RequestBatch,
         isRouted: Bool = true,
+        bytesMax: Int = .max,
         _ next: @escaping @Sendable ([OwnedReply]) -> Void
     ) {
         batch.redirects = isRouted && connection.shared.settings.isRedirecting
         let changesNothing = order.isReadOnly || !batch.items.contains(where: \.isWrite)
-        connection.gather(batch, from: connection.service) { [self] result in
+        connection.gather(batch, from: connection.service, bytesMax: bytesMax) { [self] result in
             switch result {
             case .success(let replies): next(replies)
+            case .failure(let error) where error == GatheringSink.overflow: moveToLeader(of: keys[0], isLong: true)
             case .failure(let error) where error.code == .wrongType && isInGate: moveToLeader(of: keys[0])
             case .failure(let error):
                 fail((connection.moved(error) ?? (changesNothing ? error.withoutEffect : error)).respLine)
@@ -125,15 +131,20 @@ final class ScriptCall: @unchecked Sendable {
         for (index, key) in keys.enumerated() { key.withUnsafeBytes { batch.get($0, tag: UInt64(index)) } }
         // A run that fails is not validated, so it must have seen a state that existed.
         batch.joinLast(keys.count)
-        submit(batch) { [self, empty = emptyView()] replies in
+        // The leader reads only the keys that the script uses, and for one script at a time.
+        let budget = connection.shared.settings.replies
+        let bytesMax = isUpgraded ? budget.map { $0.bytesMax / 4 } : nil
+        submit(batch, bytesMax: bytesMax ?? .max) { [self, empty = emptyView()] replies in
             var view = empty
             for (key, reply) in zip(keys, replies) { view.learn(key, reply) }
-            run(view)
+            run(view, charge: budget?.charge(for: replies))
         }
     }
 
-    private func run(_ view: KeyView) {
+    /// Runs the script in its turn; `charge` is for the values of the view.
+    private func run(_ view: KeyView, charge: ReplyCharge? = nil) {
         connection.loop.scripts.run { [self] in
+            charge?.end()
             let host = ScriptHost(order, connection, view, connection.shared.settings.scripts.brief)
             conclude(host.run(engine, seed: seed), of: host, on: view)
         }
@@ -148,7 +159,14 @@ final class ScriptCall: @unchecked Sendable {
     ) {
         tally = host.tally
         switch outcome {
-        case .answer(let answer, let actions): commit(host.keys, answer, actions)
+        case .answer(let answer, let actions):
+            // A run that had a thread may be too long for the leader.
+            let mayRepeat = !hasHadThread && (keys.isEmpty || isUpgraded)
+            if room.admits(bytes: answer.count) || !mayRepeat { return commit(host.keys, answer, actions) }
+            tally = CallTally()
+            leaveGate()
+            // Reading the keys here again could wait for the very memory that this script has reserved.
+            reserve(answer.count) { [self] in keys.isEmpty ? run(emptyView()) : sendToLeader(of: keys[0]) }
         case .interrupted(.needsLeader(let key)): moveToLeader(of: keys.first ?? key)
         case .interrupted(.crossSlot): fail(RESPError.crossSlot.text)
         case .exhausted where !isLast && (keys.first ?? []).withUnsafeBytes(connection.service.mayUse):
@@ -181,6 +199,19 @@ final class ScriptCall: @unchecked Sendable {
                 return fail("TRYAGAIN the script's keys changed \(tries) times while it ran; nothing was done")
             }
             read(view.keys)
+        }
+    }
+
+    /// Continues once there is room for an answer of about this size.
+    private func reserve(_ bytes: Int, then next: @escaping @Sendable () -> Void) {
+        endWatch()
+        room.note(bytes: bytes)
+        room.release()
+        connection.shared.service.reserve(bytes + bytes / 4, for: connection, tag: sequence << 20) { [self] charge in
+            connection.loop.eventLoop.executeFairly { [self] in
+                room.keep(charge)
+                next()
+            }
         }
     }
 
@@ -252,9 +283,14 @@ final class ScriptCall: @unchecked Sendable {
 
     /// Sends the script to the leader of a key's group, at first without its source.
     private func sendToLeader(of key: [UInt8], withSource hasSource: Bool = false) {
+        let offer = room.offer()
+        if let bytes = room.shortfall(of: offer) {
+            return reserve(bytes) { [self] in sendToLeader(of: key, withSource: hasSource) }
+        }
         var batch = RequestBatch()
         do throws(RESPError) {
-            let program = try connection.program(order, using: keys.isEmpty ? [key] : keys, withSource: hasSource)
+            let named = keys.isEmpty ? [key] : keys
+            let program = try connection.program(order, using: named, withSource: hasSource, answerBytesMax: offer)
             key.withUnsafeBytes { batch.program(program, key: $0, tag: 0) }
         } catch {
             return fail(error.text)
@@ -266,6 +302,9 @@ final class ScriptCall: @unchecked Sendable {
                 return readOn(replies[0].integer, Slot(key: key))
             }
             let answer = replies[0].value ?? []
+            if let bytes = AnswerRoom.refusedBytes(in: answer) {
+                return reserve(bytes) { [self] in sendToLeader(of: key) }
+            }
             if answer.isEmpty, !hasSource { sendToLeader(of: key, withSource: true) } else { end(answer) }
         }
     }

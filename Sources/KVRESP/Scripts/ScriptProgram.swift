@@ -34,7 +34,8 @@ struct ScriptOrder: Sendable {
 //   flags   1 read-only · 2 RESP3 · 4 one slot · 8 brief limits · 16 has source · 32 reports reads · 64 over the data limit ·
 //           128 too few replicas
 //
-// Each text has a varint length before it.
+// Each text has a varint length before it. Either the digest or the source is enough, so the other field can hold the room for
+// the answer as a varint, which earlier versions ignore.
 
 /// A script with everything that the leader needs to run it as its client would.
 struct ScriptProgram {
@@ -55,9 +56,11 @@ struct ScriptProgram {
     let user: Principal?
     /// Whether it gets only the limits of an event loop, because its user has shown no right to a key of the group.
     let isBrief: Bool
+    /// A run with a longer answer has no effect, and is answered with `AnswerRoom.refusal`; nil for no limit.
+    let answerBytesMax: Int?
 
-    init(_ order: ScriptOrder, user: Principal?, isBrief: Bool) {
-        (self.order, self.user, self.isBrief) = (order, user, isBrief)
+    init(_ order: ScriptOrder, user: Principal?, isBrief: Bool, answerBytesMax: Int? = nil) {
+        (self.order, self.user, self.isBrief, self.answerBytesMax) = (order, user, isBrief, answerBytesMax)
     }
 
     /// Decodes a program, and keeps its script in the cache; returns nil if neither has the source.
@@ -70,8 +73,11 @@ struct ScriptProgram {
         guard let database = Database(try reader.readByte()) else {
             throw RESPError.line("ERR the script came through a node of an earlier version; finish the upgrade")
         }
-        let digest = String(decoding: try reader.readLengthPrefixed(), as: UTF8.self)
-        let source = try reader.readLengthPrefixed()
+        let (digestBytes, source) = (try reader.readLengthPrefixed(), try reader.readLengthPrefixed())
+        let digest = String(decoding: digestBytes, as: UTF8.self)
+        // A digest is longer than any varint.
+        var spare = ByteReader(flags.contains(.hasSource) ? digestBytes : source)
+        answerBytesMax = (try? spare.readVarint()).flatMap { spare.isAtEnd ? Int(clamping: $0) : nil }
         let function = String(decoding: try reader.readLengthPrefixed(), as: UTF8.self)
         let name = String(decoding: try reader.readLengthPrefixed(), as: UTF8.self)
         let credentialVersion = try reader.readVarint()
@@ -118,13 +124,23 @@ struct ScriptProgram {
         var bytes: [UInt8] = []
         bytes.reserveCapacity(512)
         bytes += [flags.rawValue, UInt8(order.database.number)]
-        bytes.append(lengthPrefixed: order.script.code.digest)
-        bytes.append(lengthPrefixed: hasSource ? order.script.source : [])
+        if hasSource, answerBytesMax != nil {
+            appendRoom(to: &bytes)
+        } else {
+            bytes.append(lengthPrefixed: order.script.code.digest)
+        }
+        if hasSource { bytes.append(lengthPrefixed: order.script.source) } else { appendRoom(to: &bytes) }
         bytes.append(lengthPrefixed: Array((order.function ?? "").utf8))
         bytes.append(lengthPrefixed: Array((user?.name ?? "").utf8))
         bytes.append(varint: user?.credentialVersion ?? 0)
         bytes.append(varint: UInt64(order.keys.count))
         for word in [order.keys, order.arguments].joined() { bytes.append(lengthPrefixed: word) }
         return bytes
+    }
+
+    private func appendRoom(to bytes: inout [UInt8]) {
+        guard let room = answerBytesMax.map({ UInt64($0) }) else { return bytes.append(0) }
+        bytes.append(UInt8(varintSize(room)))
+        bytes.append(varint: room)
     }
 }

@@ -25,6 +25,8 @@ final class ScriptRunner: ProgramRunner {
                 return ProgramOutcome(answer: [], isCommitted: false)
             }
             switch run(program, on: keys) {
+            case .answer(let answer, _) where answer.count > program.answerBytesMax ?? .max:
+                return ProgramOutcome(answer: AnswerRoom.refusal(bytes: answer.count), isCommitted: false)
             case .answer(let answer, let actions):
                 return ProgramOutcome(answer: answer, isCommitted: true, afterCommit: actions)
             case .failure(let line): output.writeError(line)
@@ -44,8 +46,11 @@ final class ScriptRunner: ProgramRunner {
         let keys = LeaderKeys(keys, connection.service, program.order)
         let settings = shared.settings.scripts
         let host = ScriptHost(program.order, connection, keys, program.isBrief ? settings.brief : settings.full)
-        defer { shared.count(host.tally) }
-        return host.run(scripts.engine, seed: .random(in: .min ... .max))
+        let outcome = host.run(scripts.engine, seed: .random(in: .min ... .max))
+        // A run that will be repeated must not count.
+        if case .answer(let answer, _) = outcome, answer.count > program.answerBytesMax ?? .max { return outcome }
+        shared.count(host.tally)
+        return outcome
     }
 }
 

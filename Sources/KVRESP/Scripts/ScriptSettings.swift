@@ -7,6 +7,8 @@ package struct ScriptSettings: Sendable {
     package var memoryBytesMax = ScriptLimits.full.bytesMax
     /// The longest reply of a script at the leader, and of each of its commands.
     package var replyBytesMax = ScriptLimits.full.replyBytesMax
+    /// The memory of a run on an event loop, of which there are several; a script that needs more moves to the leader.
+    package var loopBytesMax = Int.max
     package var loadedBytesMax = 32 << 20
     /// How long a listener uses its scripts without looking for a SCRIPT FLUSH, which therefore waits this long.
     package var leaseMilliseconds: Int64 = 100
@@ -24,7 +26,7 @@ package struct ScriptSettings: Sendable {
         var limits = ScriptLimits.brief
         limits.stepsMax = min(limits.stepsMax, stepsMax)
         limits.millisecondsMax = min(limits.millisecondsMax, millisecondsMax)
-        limits.bytesMax = min(limits.bytesMax, memoryBytesMax)
+        limits.bytesMax = min(limits.bytesMax, memoryBytesMax, loopBytesMax)
         return limits
     }
 

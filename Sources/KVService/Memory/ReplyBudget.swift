@@ -28,6 +28,12 @@ package final class ReplyBudget: Sendable {
     /// Whether clients that have stopped reading must go now, instead of after their write timeout.
     package var needsRoom: Bool { isStarved.load(ordering: .relaxed) || isOverrun }
 
+    /// Charges replies that are in memory already; nil if they are small.
+    package func charge(for replies: [OwnedReply]) -> ReplyCharge? {
+        let bytes = replies.reduce(0) { $0 + ($1.value?.count ?? 0) }
+        return bytes < Self.chargedBytesMin ? nil : ReplyCharge(bytes, to: self)
+    }
+
     package func noteWaiting(count: Int, isStarved: Bool) {
         waiting.store(count, ordering: .relaxed)
         self.isStarved.store(isStarved, ordering: .relaxed)
