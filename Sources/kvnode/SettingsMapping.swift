@@ -51,6 +51,7 @@ extension NodeConfiguration {
         settings.replyBytesMax = memory.replyBytes
         settings.touchedBytesMax = memory.touchedBytes
         apply(to: &settings.group)
+        settings.group.lane.working.bytesMax = memory.workingBytes
         settings.group.uncommittedBytesMax = memory.uncommittedBytes
         settings.group.lane.bytesMax = memory.atomicBytes
         settings.group.lane.readBytesMax = limits.atomicReadBytes ?? 32 * memory.atomicBytes
@@ -135,6 +136,7 @@ extension NodeConfiguration {
         settings.scripts.millisecondsMax = Int(limits.scriptTime.wholeNanoseconds / 1_000_000)
         settings.scripts.memoryBytesMax = memoryPlan.scriptBytes
         settings.scripts.replyBytesMax = memoryPlan.atomicBytes
+        settings.scripts.loopBytesMax = max(16 << 20, memoryPlan.limitBytes / 4 / loopCount)
         settings.processUsage = { HostProcess.usage }
         settings.idleTimeout = respLimits.idleTimeout
         settings.keepAliveDelay = respLimits.keepAliveDelay

@@ -47,6 +47,8 @@ package enum Interruption: Error {
     case needsWorker
     /// Something has expired by the leader's clock, but that time is not logged yet.
     case needsTime
+    /// The command would gather more than `CommandContext.heldBytesMax`.
+    case needsMemory
 }
 
 /// Everything beside the rows that a command's outcome depends on.
@@ -61,6 +63,8 @@ package struct CommandContext: Sendable {
     package var secret: UInt64 = 0
     /// After reading this many bytes the command is interrupted, so that a worker can run it.
     package var interruptionBytes = Int.max
+    /// The command is interrupted once it gathers more bytes in memory; never set for a command that replicas repeat.
+    package var heldBytesMax = Int.max
     /// A listing pauses once its reply has this many bytes; the outcome then holds the rest.
     package var partBytes = Int.max
     package var allowance = Allowance()

@@ -106,6 +106,7 @@ final class Workspace {
         guard heldBytes <= CollectionFormat.heldBytesMax || allowance.admits(rowBytes: heldBytes) else {
             throw ServiceError.holdsTooMuch
         }
+        guard heldBytes <= context.heldBytesMax else { throw Interruption.needsMemory }
         try spend(bytes + 64)
     }
 }

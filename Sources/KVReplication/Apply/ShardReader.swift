@@ -12,6 +12,8 @@ package struct ShardReader<Store: RowStore>: Sendable {
     package let store: Store
     /// The moment as of which it reads; nil for now.
     var moment: Store.Snapshot?
+    /// A command that would gather more bytes in memory ends with `needsDisk`, even on a worker.
+    var heldBytesMax = Int.max
 
     /// A reader of a shard's tablet.
     package init(shard: ShardID, store: Store) {

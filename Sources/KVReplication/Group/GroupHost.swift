@@ -17,6 +17,7 @@ package final class GroupHost: @unchecked Sendable {
     package let scanners: any WorkerPool
     /// Where leaders search for expired rows.
     package let sweepers: any WorkerPool
+    let largeReads = LargeReads()
     /// Bounds the answers that readers and scanners hand to the home scheduler.
     let answerGate = AnswerGate()
     /// Nil if the node has no memory limit.

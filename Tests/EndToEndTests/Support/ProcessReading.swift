@@ -4,13 +4,17 @@ import Testing
 /// What a process takes of the system's memory and descriptors, and took of its processors.
 struct ProcessReading: CustomStringConvertible {
     let residentBytes: Int
+    let residentBytesPeak: Int
     let descriptors: Int
     let processorSeconds: Double
 
     init(_ pid: Int32) throws {
         let status = try String(contentsOfFile: "/proc/\(pid)/status", encoding: .utf8)
-        let line = try #require(status.split(separator: "\n").first { $0.hasPrefix("VmRSS:") })
-        residentBytes = (Int(line.split(separator: " ").dropFirst().first ?? "") ?? 0) << 10
+        func bytes(_ name: String) throws -> Int {
+            let line = try #require(status.split(separator: "\n").first { $0.hasPrefix(name) })
+            return (Int(line.split(whereSeparator: \.isWhitespace).dropFirst().first ?? "") ?? 0) << 10
+        }
+        (residentBytes, residentBytesPeak) = try (bytes("VmRSS:"), bytes("VmHWM:"))
         // After the name, which is in brackets, come the state and eleven other fields.
         let statistics = try String(contentsOfFile: "/proc/\(pid)/stat", encoding: .utf8)
         let fields = statistics[(statistics.lastIndex(of: ")") ?? statistics.startIndex)...].split(separator: " ")

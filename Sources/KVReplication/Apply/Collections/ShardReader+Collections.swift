@@ -28,6 +28,7 @@ extension ShardReader {
             return (.answered, nil)
         }
         if memoryOnly { context.interruptionBytes = Self.homeWorkBytesMax }
+        context.heldBytesMax = heldBytesMax
         if isInParts { context.partBytes = Self.partBytes }
         let rows = ReadRows(self, context, memoryOnly: memoryOnly)
         do {

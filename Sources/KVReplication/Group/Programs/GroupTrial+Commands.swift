@@ -32,6 +32,8 @@ extension GroupTrial: CollectionRows {
             }
         } catch let refusal as ServiceError {
             body(.failed(refusal))
+        } catch Interruption.needsMemory {
+            body(.failed(failing(with: limits.working.exceeded)))
         } catch {
             body(.failed(failing(with: error)))
         }
@@ -48,6 +50,7 @@ extension GroupTrial: CollectionRows {
         }
         context.wallTime = context.time
         context.interruptionBytes = workBytesLeft
+        context.heldBytesMax = max(limits.working.bytesMax, 2 * limits.bytesMax)
         context.recordsEvents = true
         context.allowance = Allowance(bytes: limits.bytesMax)
         return context

@@ -10,13 +10,15 @@ package struct LaneLimits: Sendable {
     /// Longer writes are logged in parts of `partBytes`.
     package var entryBytesMax = Limits.batchBytesMax
     package var partBytes = 256 << 10
+    /// Reads on workers share this limit.
+    package var working = WorkingMemory()
 
     package init() {}
 
     /// A value of `bytesMax` still fits with its key.
     var writtenBytesMax: Int { bytesMax + Limits.batchBytesMax - Limits.valueBytesMax }
     /// The values and replies that were read, and the rows that were changed.
-    var heldBytesMax: Int { 256 << 20 + 2 * bytesMax }
+    var heldBytesMax: Int { min(256 << 20, working.bytesMax / 2) + 2 * bytesMax }
 
     var tooLarge: ServiceError {
         ServiceError(

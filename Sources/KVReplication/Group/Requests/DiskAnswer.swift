@@ -9,22 +9,24 @@ struct DiskAnswer: Sendable {
     private var reply: Result<OwnedReply, ServiceError>?
     /// The elements that did not fit into this part of a long reply.
     private(set) var rest: Listing?
+    /// Whether the read was given up because it would gather more than its reader's `heldBytesMax`.
+    private(set) var needsMemory = false
 
     init(_ read: HeldRequest, _ reader: ShardReader<Tablet>, loggedTime: UInt64, wallTime: UInt64) throws {
         var reply: Result<OwnedReply, ServiceError>?
-        rest = try read.bytes.withUnsafeBytes { bytes in
+        let end: (progress: ShardReader<Tablet>.Progress, rest: Listing?) = try read.bytes.withUnsafeBytes { bytes in
             let request = try Request(bytes)
             guard case .collection(let collection) = request.body else {
-                _ = try reader.read(request, loggedTime: loggedTime, wallTime: wallTime, memoryOnly: false) {
+                let progress = try reader.read(request, loggedTime: loggedTime, wallTime: wallTime, memoryOnly: false) {
                     reply = Self.copy($0)
                 }
-                return nil
+                return (progress, nil)
             }
             return try reader.run(collection, request, (loggedTime, wallTime), memoryOnly: false, isInParts: true) {
                 reply = Self.copy($0)
-            }.rest
+            }
         }
-        self.reply = reply
+        (self.reply, rest, needsMemory) = (reply, end.rest, end.progress == .needsDisk)
     }
 
     /// Reads the next part of a long reply.

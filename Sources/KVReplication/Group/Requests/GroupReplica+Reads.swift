@@ -79,7 +79,8 @@ extension GroupReplica {
             switch outcome {
             case .done:
                 if isMoving { observer?.shardMoves(request.bytes, item: request.item, origin: origin) }
-            case .onWorker(let reader, let loggedTime): serveFromDisk(request, reader, loggedTime, origin, now: now)
+            case .onWorker(let reader, let loggedTime):
+                serveFromDisk(HeldRequest(request, origin), reader, loggedTime, now: now)
             case .needsTime: expiryReads.append(HeldRequest(request, origin))
             }
         } catch {
@@ -89,24 +90,34 @@ extension GroupReplica {
     }
 
     private func serveFromDisk(
-        _ request: RoutedRequest,
+        _ held: HeldRequest,
         _ reader: ShardReader<Tablet>,
         _ loggedTime: UInt64,
-        _ origin: Origin,
-        now: UInt64?
+        now: UInt64?,
+        isAlone: Bool = false
     ) {
-        let held = HeldRequest(request, origin)
+        let (origin, working, largeReads) = (held.origin, settings.lane.working, host.largeReads)
+        var limited = reader
+        limited.heldBytesMax = isAlone ? working.bytesMax : working.sharedBytesMax
         // A view of many rows must not occupy the workers that applying depends on.
         let workers = held.mayReadManyRows ? host.scanners : host.readers
-        host.answerGate.submit(to: workers, home: host.home) {
-            DiskAnswer.sized { try DiskAnswer(held, reader, loggedTime: loggedTime, wallTime: now ?? loggedTime) }
+        host.answerGate.submit(to: workers, home: host.home) { [limited] in
+            DiskAnswer.sized { try DiskAnswer(held, limited, loggedTime: loggedTime, wallTime: now ?? loggedTime) }
         } deliver: { [weak self] answer in
+            if isAlone { largeReads.leave() }
             if let self, let shards = self.machine as? ShardGroupMachine, !shards.serves(held.shard, held.epoch) {
                 // The shard was frozen, and perhaps released, during the read, so the result is invalid.
                 return held.withRequest { self.observer?.shardMoves($0.bytes, item: $0.item, origin: origin) }
             }
             switch answer {
             case .failure(let error): origin.fail(ServiceError(.corruption, "the key cannot be read: \(error)"))
+            case .success(let answer) where answer.needsMemory:
+                guard !isAlone else {
+                    origin.fail(working.exceeded)
+                    break
+                }
+                guard let self else { return origin.fail(ServiceError(.unavailable, "the replica has stopped")) }
+                largeReads.enter { self.serveFromDisk(held, reader, loggedTime, now: now, isAlone: true) }
             case .success(var answer):
                 guard self?.admitsReply(of: answer.byteCount, to: held) != false else { break }
                 if let self { self.keepRest(of: &answer, reader, loggedTime: loggedTime) }
