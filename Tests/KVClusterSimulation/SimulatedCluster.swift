@@ -103,6 +103,8 @@ final class SimulatedCluster: @unchecked Sendable {
     ) -> NodeSettings {
         var settings = NodeSettings(node: id, members: members, dataDirectory: options.dataDirectory)
         settings.shardCount = 4
+        // The recorded seeds of planted bugs depend on the order of all calls.
+        settings.relaysMessages = !options.applications
         settings.logSegmentBytes = 32 * 1024
         settings.group.retainedLogBytes = 48 * 1024
         settings.group.entryBytesMax = 2_048

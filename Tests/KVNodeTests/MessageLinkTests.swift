@@ -50,7 +50,7 @@ private final class End {
         }
     }
 
-    /// The records that have reached the local outlet; `*` stands for a change of all keys.
+    /// The records that have reached the local outlet; `*` stands for a change of all keys, and `!` for lost messages.
     func heard() throws -> [String] {
         var heard: [String] = []
         while let batch = hub.take(from: local) {
@@ -59,6 +59,7 @@ private final class End {
                     switch record {
                     case .message(_, _, let text), .changed(let text):
                         heard.append(String(decoding: text, as: UTF8.self))
+                    case .restart: heard.append("!")
                     default: heard.append("*")
                     }
                 }
@@ -134,6 +135,20 @@ private let channel = Subscription(.channel, Array("news".utf8))
         #expect(a.publish("x").receivers == 1)
     }
 
+    @Test(arguments: [(false, false), (true, false), (false, true)])
+    func `a new link tells subscribers if they missed a message`(isOnItsWay: Bool, isInBreak: Bool) throws {
+        try b.subscribe(channel)
+        exchangeAll()
+        a.publish("x")
+        exchangeAll()
+        if isOnItsWay { a.publish("lost") }
+        a.links.disconnect(b.id)
+        if isInBreak { a.publish("lost") }
+        connect()
+        exchangeAll()
+        #expect(try b.heard() == (isOnItsWay || isInBreak ? ["x", "!"] : ["x"]))
+    }
+
     @Test func `a silent peer gets one window, makes publishers wait, and then loses its queue`() throws {
         try b.subscribe(channel)
         exchangeAll()
@@ -149,7 +164,7 @@ private let channel = Subscription(.channel, Array("news".utf8))
         let wasReleased = isReleased.load(ordering: .relaxed)
         #expect(wasReleased)
         exchangeAll()
-        #expect(try b.heard() == (10..<26).map(String.init) + Array(repeating: "xx", count: 9))
+        #expect(try b.heard() == (10..<26).map(String.init) + ["!"] + Array(repeating: "xx", count: 9))
     }
 
     @Test func `after a lost batch, interest is sent again and tracking clients are invalidated`() throws {
@@ -160,7 +175,7 @@ private let channel = Subscription(.channel, Array("news".utf8))
         a.flush()
         let lost = a.sent.removeFirst()
         exchangeAll()
-        #expect(try b.heard() == ["*"])
+        #expect(try b.heard() == ["*", "!"])
         #expect(b.hub.subscriberCount(of: channel) == 2)
         lost.completion(.failure(ServiceError(.timeout, "no answer")))
         #expect(a.hub.statistics.restarts == 1)

@@ -25,6 +25,8 @@ enum PeerTopic: UInt32 {
     case survivingReplica = 30
     /// A batch of published messages, changed keys and subscriptions.
     case messages = 50
+    /// Such a batch on its way through a third node.
+    case relayedMessages = 51
     /// A blocked client's order to a leader.
     case wait = 40
     /// The end of such an order.
@@ -59,6 +61,7 @@ extension Node {
         case .shardQuery, .census: readAvailableShards(try ShardQuery(decoding: payload)) { reply($0.map(\.encoded)) }
         case .changes: readChanges(try ChangeRead(decoding: payload)) { reply($0.map(\.encoded)) }
         case .messages: messageLinks.receive(payload, from: node, reply: reply)
+        case .relayedMessages: try MessageRelay(self).receive(payload, from: node, reply: reply)
         case .fact: try proposeFact(payload)
         case .leadership: handOverIfFit(try LeadershipRequest(decoding: payload))
         case .introduction: meet(try Introduction(decoding: payload))

@@ -7,6 +7,9 @@ import KVService
 /// Each batch is a numbered question. The answer confirms it and makes room for the next, so messages never pile up in front of
 /// heartbeats. A batch is never sent twice: after a failure, the link starts anew with this node's whole interest.
 ///
+/// A *relayed* link has no connection whose end would reset both sides. Each side drops it at its first failure, and empty
+/// batches reveal that to the other side.
+///
 /// SENDABLE: touched on the home scheduler only.
 final class MessageLinks: @unchecked Sendable {
     typealias Send = (_ payload: [UInt8], _ node: NodeID, _ completion: @escaping CallCompletion) -> Void
@@ -14,12 +17,14 @@ final class MessageLinks: @unchecked Sendable {
     /// SENDABLE: touched on the home scheduler only.
     private final class Link: @unchecked Sendable {
         let outlet: MessageOutlet
+        /// The node that passes the batches on; nil for a direct link.
+        let relay: NodeID?
         var nextSent: UInt64 = 0
         var nextReceived: UInt64 = 0
         var unanswered = (batches: 0, bytes: 0)
         var isPaused = false
 
-        init(_ outlet: MessageOutlet) { self.outlet = outlet }
+        init(_ outlet: MessageOutlet, relay: NodeID?) { (self.outlet, self.relay) = (outlet, relay) }
     }
 
     /// No further batch goes to a peer while so many batches or bytes are unanswered.
@@ -34,6 +39,9 @@ final class MessageLinks: @unchecked Sendable {
     private var links: [NodeID: Link] = [:]
     /// Batches of peers that saw the connection complete before this node did.
     private var early: [NodeID: [(payload: [UInt8], reply: CallCompletion)]] = [:]
+    /// For each peer whose direct link has ended, the count of published messages up to which it certainly missed none.
+    private var publishedBeforeBreak: [NodeID: UInt64] = [:]
+    private var searchCount = 0
     private var isDue = false
     /// Asks for a call of `flush`.
     var onDue: () -> Void = {}
@@ -43,18 +51,44 @@ final class MessageLinks: @unchecked Sendable {
         self.home = home
     }
 
-    func connect(_ node: NodeID) {
+    func connect(_ node: NodeID, through relay: NodeID? = nil) {
+        // Notifications are not counted, because none are made without a known subscriber.
+        let mayLackNotifications = (relay ?? self.relay(to: node)) != nil && hub.keyspaceFlags.publishes
         disconnect(node)
-        let outlet = hub.attach(isPeer: true) { [weak self] in
+        let hasMissed = mayLackNotifications || publishedBeforeBreak[node, default: 0] != hub.statistics.published
+        let outlet = hub.attach(isPeer: true, hasMissed: hasMissed) { [weak self] in
             guard let self else { return }
             if home.isCurrent { becomeDue() } else { home.execute { self.becomeDue() } }
         }
-        links[node] = Link(outlet)
+        links[node] = Link(outlet, relay: relay)
         for (payload, reply) in early.removeValue(forKey: node) ?? [] { receive(payload, from: node, reply: reply) }
     }
 
     func disconnect(_ node: NodeID) {
-        if let link = links.removeValue(forKey: node) { hub.detach(link.outlet) }
+        guard let link = links.removeValue(forKey: node) else { return }
+        let published = hub.statistics.published
+        let wasComplete = hub.detach(link.outlet)
+        if link.relay == nil { publishedBeforeBreak[node] = wasComplete ? published : 0 }
+    }
+
+    func isLinked(to node: NodeID) -> Bool { links[node] != nil }
+
+    func relay(to node: NodeID) -> NodeID? { links[node]?.relay }
+
+    /// Picks each of some nodes in turn.
+    func nextRelay(among nodes: [NodeID]) -> NodeID? {
+        searchCount += 1
+        return nodes.isEmpty ? nil : nodes[searchCount % nodes.count]
+    }
+
+    /// Sends an empty batch over each relayed link that is idle.
+    func checkRelayedLinks(_ send: Send) {
+        guard links.values.contains(where: { $0.relay != nil }) else { return }
+        flush(send)
+        for (node, link) in links.sorted(by: { $0.key < $1.key })
+        where link.relay != nil && link.unanswered.batches == 0 {
+            transmit([], end: 0, to: node, link, send)
+        }
     }
 
     private func becomeDue() {
@@ -70,24 +104,29 @@ final class MessageLinks: @unchecked Sendable {
             while !link.isPaused, link.unanswered.batches < Self.window.batches,
                 link.unanswered.bytes < Self.window.bytes, let batch = hub.take(from: link.outlet)
             {
-                var payload: [UInt8] = []
-                payload.append(varint: link.nextSent)
-                let (end, size) = (batch.end, batch.bytes.count)
-                link.nextSent += 1
-                link.unanswered = (link.unanswered.batches + 1, link.unanswered.bytes + size)
-                send(payload + batch.bytes, node) { [weak self] result in
-                    link.unanswered = (link.unanswered.batches - 1, link.unanswered.bytes - size)
-                    if let self, links[node] === link { finish(end, of: link, result) }
-                }
+                transmit(batch.bytes, end: batch.end, to: node, link, send)
             }
         }
     }
 
-    private func finish(_ end: UInt64, of link: Link, _ result: Result<[UInt8], ServiceError>) {
+    private func transmit(_ records: [UInt8], end: UInt64, to node: NodeID, _ link: Link, _ send: Send) {
+        var payload: [UInt8] = []
+        payload.append(varint: link.nextSent)
+        let size = records.count
+        link.nextSent += 1
+        link.unanswered = (link.unanswered.batches + 1, link.unanswered.bytes + size)
+        send(payload + records, node) { [weak self] result in
+            link.unanswered = (link.unanswered.batches - 1, link.unanswered.bytes - size)
+            if let self, links[node] === link { finish(end, to: node, link, result) }
+        }
+    }
+
+    private func finish(_ end: UInt64, to node: NodeID, _ link: Link, _ result: Result<[UInt8], ServiceError>) {
         if case .success = result {
             hub.settle(link.outlet, through: end)
             return becomeDue()
         }
+        guard link.relay == nil else { return disconnect(node) }
         hub.restart(link.outlet, afterLosing: end)
         link.isPaused = true
         _ = home.schedule(afterNanoseconds: Self.pauseNanoseconds) { [weak self] in
@@ -97,7 +136,24 @@ final class MessageLinks: @unchecked Sendable {
     }
 
     func receive(_ payload: [UInt8], from node: NodeID, reply: @escaping CallCompletion) {
-        guard let link = links[node] else { return keepEarly(payload, from: node, reply) }
+        guard let link = links[node], link.relay == nil else { return keepEarly(payload, from: node, reply) }
+        receive(payload, over: link, reply)
+    }
+
+    /// Takes a batch that another node has passed on; an empty payload only asks whether that would work.
+    func receive(_ payload: [UInt8], from node: NodeID, through relay: NodeID, reply: CallCompletion) {
+        guard links[node] == nil || self.relay(to: node) != nil else {
+            return reply(.failure(ServiceError(.conflict, "node \(node) is connected directly; use that connection")))
+        }
+        guard let number = payload.first else { return reply(.success([])) }
+        if number == 0, links[node]?.nextReceived != 0 { connect(node, through: relay) }
+        guard let link = links[node] else {
+            return reply(.failure(ServiceError(.conflict, "the relayed link to node \(node) has ended; start anew")))
+        }
+        receive(payload, over: link, reply)
+    }
+
+    private func receive(_ payload: [UInt8], over link: Link, _ reply: CallCompletion) {
         do {
             try payload.withUnsafeBytes { try apply($0, link) }
             reply(.success([]))

@@ -18,9 +18,7 @@ extension Node {
         messages.noteOlderPeers(exist: !connected.values.allSatisfy(understands))
     }
 
-    func sendMessages() {
-        messageLinks.flush { payload, node, completion in call(node, .messages, payload, completion: completion) }
-    }
+    func sendMessages() { messageLinks.flush { MessageRelay(self).send($0, to: $1, completion: $2) } }
 
     /// Invalidates the caches of tracking clients, because an entry that no leader applied has caused no event.
     func noteLeadersForTracking(of groups: [GroupID]) {

@@ -64,6 +64,7 @@ extension Node {
         if span.isDue(every: 20) {
             compareClocks()
             logSlowRequests()
+            MessageRelay(self).maintain()
             expireBackups()
             continueDeletions()
             host.logBytesInMemoryPerGroup = settings.logBytesInMemory / max(1, groups.count - 1)

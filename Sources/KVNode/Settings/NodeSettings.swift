@@ -60,6 +60,8 @@ package struct NodeSettings: Sendable {
     package var scanPositionsMax = 16_384
     /// The keyspace notifications that are published until CONFIG SET chooses others.
     package var keyspaceFlags: KeyspaceFlags = []
+    /// Whether a node with subscribers looks for a relay to the members that it cannot connect to.
+    package var relaysMessages = true
     /// How many requests may be on their way to other nodes.
     package var proxiedRequestsMax: Int
     /// How many bytes of requests may be on their way to other nodes, and how many may wait in each queue.

@@ -84,7 +84,19 @@ final class MessageStation: @unchecked Sendable {
         case .message(let kind, let channel, let payload): deliver(payload, on: channel, kind)
         case .changed(let key): tracked.keyChanged(key)
         case .allChanged: tracked.allChanged()
-        case .interest, .setting, .restart: break
+        case .restart: dismissSubscribers()
+        case .interest, .setting: break
+        }
+    }
+
+    /// A lost connection is the only sign that tells a subscriber of missed messages.
+    private func dismissSubscribers() {
+        endRun()
+        for subscription in index.subscriptions {
+            for share in index[subscription] where !share.member.isClosing {
+                center.cutOffClients.add()
+                share.member.abandonListener()
+            }
         }
     }
 

@@ -13,7 +13,7 @@ package enum MessageRecord {
     /// Any key may have changed.
     case allChanged
     case setting(KeyspaceSetting)
-    /// Records were lost; the sender's whole interest follows.
+    /// Records were lost, so subscribers are disconnected; a peer's whole interest follows.
     case restart
 
     private enum Tag: UInt8 {

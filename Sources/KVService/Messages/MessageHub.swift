@@ -42,14 +42,22 @@ package final class MessageHub: Sendable {
     // MARK: Outlets
 
     /// Adds an outlet; after `wake` is called, its owner takes batches until there are none.
-    package func attach(isPeer: Bool, wake: @escaping @Sendable () -> Void) -> MessageOutlet {
+    ///
+    /// A peer that `hasMissed` messages is told so first.
+    package func attach(isPeer: Bool, hasMissed: Bool = false, wake: @escaping @Sendable () -> Void) -> MessageOutlet {
         let outlet = MessageOutlet(isPeer: isPeer, wake: wake)
-        change { $0.attach(outlet) }
+        change { $0.attach(outlet, hasMissed: hasMissed) }
         return outlet
     }
 
-    /// Forgets a peer and its subscribers.
-    package func detach(_ peer: MessageOutlet) { change { $0.detach(peer) } }
+    /// Forgets a peer and its subscribers, and returns whether the peer had confirmed all its records.
+    @discardableResult
+    package func detach(_ peer: MessageOutlet) -> Bool {
+        change { router in
+            defer { router.detach(peer) }
+            return peer.unsettledBytes == 0
+        }
+    }
 
     package func take(from outlet: MessageOutlet) -> MessageOutlet.Batch? { router.withLock { _ in outlet.take() } }
 

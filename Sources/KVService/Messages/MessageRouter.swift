@@ -40,8 +40,9 @@ struct MessageRouter {
 
     // MARK: Outlets
 
-    mutating func attach(_ outlet: MessageOutlet) {
+    mutating func attach(_ outlet: MessageOutlet, hasMissed: Bool) {
         outlets.append(outlet)
+        if hasMissed { append(.restart, to: outlet) }
         if outlet.isPeer { sendState(to: outlet) }
     }
 
@@ -58,8 +59,8 @@ struct MessageRouter {
         statistics.restarts += 1
         outlet.dropQueue()
         releaseWaiters()
-        guard outlet.isPeer else { return append(.allChanged, to: outlet) }
         append(.restart, to: outlet)
+        guard outlet.isPeer else { return append(.allChanged, to: outlet) }
         sendState(to: outlet)
         invalidateAll()
     }
@@ -221,6 +222,9 @@ struct MessageRouter {
         case .restart:
             forgetInterest(of: peer)
             invalidateAll()
+            for outlet in outlets where !outlet.isPeer && outlet.interest.keys.contains(where: { $0 != .changes }) {
+                send(.restart, to: outlet)
+            }
         }
     }
 }

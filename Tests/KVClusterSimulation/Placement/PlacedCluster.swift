@@ -159,6 +159,12 @@ package final class PlacedCluster: @unchecked Sendable {
         }
     }
 
+    /// Cuts only the link between two nodes.
+    package func cut(_ one: NodeID, _ other: NodeID) {
+        cluster.network.cut(one, other)
+        cluster.network.cut(other, one)
+    }
+
     /// Repairs all links.
     package func heal() { cluster.network.heal() }
 

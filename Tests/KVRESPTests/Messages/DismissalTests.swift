@@ -15,6 +15,17 @@ import Testing
         #expect(try WordClient(harness, command).channel.isActive)
     }
 
+    @Test(arguments: [("SUBSCRIBE a b", false), ("PSUBSCRIBE a*", false), ("CLIENT TRACKING ON", true), ("PING", true)])
+    func `only subscribers are disconnected if a peer reports lost messages`(command: String, stays: Bool) throws {
+        let harness = try RESPHarness()
+        let client = try WordClient(harness, command)
+        var bytes: [UInt8] = []
+        MessageRecord.restart.append(to: &bytes)
+        let peer = harness.hub.attach(isPeer: true) {}
+        try bytes.withUnsafeBytes { try harness.hub.receive($0, from: peer) }
+        #expect(try client.heard() == "" && client.channel.isActive == stays)
+    }
+
     @Test(arguments: [
         ("SUBSCRIBE app news", false), ("SSUBSCRIBE news", false), ("PSUBSCRIBE n*", false),
         ("PSUBSCRIBE __keyspace@0__:news*", false), ("CLIENT TRACKING ON BCAST", false), ("SUBSCRIBE app", true),
