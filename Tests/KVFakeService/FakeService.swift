@@ -56,6 +56,8 @@ package final class FakeService: KeyValueService {
     package var messageHub: MessageHub? { hub }
     let state = Mutex(State())
     private let scanPositions: ScanPositions
+    /// The cursors of another node, which `scanPosition` also finds.
+    package let peerScanPositions = ScanPositions(node: NodeID(2), capacity: 16, random: 0)
 
     /// A service without keys.
     package init(limits: RequestLimits = RequestLimits(), scanPositionsMax: Int = 4_096) {
@@ -215,7 +217,8 @@ package final class FakeService: KeyValueService {
         _ cursor: UInt64,
         completion: @escaping @Sendable (Result<[UInt8], ServiceError>) -> Void
     ) {
-        completion(scanPositions.find(cursor).map { .success($0) } ?? .failure(ScanPositions.expired))
+        let position = scanPositions.find(cursor) ?? peerScanPositions.find(cursor)
+        completion(position.map { .success($0) } ?? .failure(ScanPositions.expired))
     }
 
     package func census(

@@ -200,12 +200,11 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         if reads != nil { for key in connection.keysRead(by: index, arguments) { reads?.add(key) } }
         connection.showToMonitors(fromScript: index, arguments)
         if listsKeys {
-            let positions = connection.shared.service.ownScanPositions
             return try listing.answer(
                 arguments,
                 from: &keys,
                 in: connection.database,
-                positions,
+                connection.shared.service,
                 bytesMax: limits.bytesMax,
                 to: &output
             )

@@ -1,23 +1,30 @@
+import Dispatch
 import KVBase
 import KVService
 import NIOCore
+import Synchronization
 
 /// Answers KEYS and SCAN for one run of a script.
 struct ScriptListing {
     /// How many of a run's own cursors stay valid after their use; a long loop must not push out those of other clients.
     private static let usedCursorsMax = 2
+    /// The group's writes wait while another node is asked for a cursor, so the questions are few and short.
+    private static let questionsMax = 4
+    private static let answerMillisecondsMax = 250
 
     /// The unused cursors of this run, each with the cursor from which the run took up that scan.
     ///
     /// That earlier cursor stays valid, because the script may fail or run again.
     private var origins: [UInt64: UInt64] = [:]
     private var used: [UInt64] = []
+    private var questionCount = 0
+    private var hasRestarted = false
 
     mutating func answer(
         _ arguments: Arguments,
         from keys: inout some ScriptKeys,
         in database: Database,
-        _ positions: ScanPositions?,
+        _ service: any KeyValueService,
         bytesMax: Int,
         to output: inout ByteBuffer
     ) throws {
@@ -32,10 +39,16 @@ struct ScriptListing {
             return all.write(to: &output)
         }
         guard let cursor = scanCursor(arguments[1]) else { throw RESPError.line("ERR invalid cursor") }
-        guard let positions else { throw RESPError.line("ERR this server keeps no cursors for scripts; use KEYS") }
+        guard let positions = service.ownScanPositions else {
+            throw RESPError.line("ERR this server keeps no cursors for scripts; use KEYS")
+        }
         let options = try ScanOptions(arguments)
         // An unknown cursor starts over, since SCAN may repeat keys. An error would stop a script that stores its cursor for good.
-        let start = positions.find(cursor).map { ScanPosition($0).key } ?? []
+        // A script that is not yet at the leader is interrupted here, before it could block an event loop.
+        if positions.isForeign(cursor) { _ = try keys.page(in: database, matching: nil, count: 0, bytesMax: bytesMax) }
+        let found = positions.isForeign(cursor) ? ask(service, for: cursor) : positions.find(cursor)
+        if found == nil, cursor != 0 { hasRestarted = true }
+        let start = found.map { ScanPosition($0).key } ?? []
         let page = try keys.page(
             in: database,
             matching: options.pattern,
@@ -49,13 +62,27 @@ struct ScriptListing {
         page.write(to: &output)
     }
 
+    /// Waits for the position of another node's cursor; only a worker thread may call it.
+    private mutating func ask(_ service: any KeyValueService, for cursor: UInt64) -> [UInt8]? {
+        guard questionCount < Self.questionsMax else { return nil }
+        questionCount += 1
+        let answer = Mutex<[UInt8]?>(nil)
+        let arrival = DispatchSemaphore(value: 0)
+        service.scanPosition(cursor) { result in
+            answer.withLock { $0 = try? result.get() }
+            arrival.signal()
+        }
+        _ = arrival.wait(timeout: .now() + .milliseconds(Self.answerMillisecondsMax))
+        return answer.withLock { $0 }
+    }
+
     /// Returns the cursor for `rest`, or 0 at the end.
     private mutating func advance(_ cursor: UInt64, to rest: [UInt8]?, _ positions: ScanPositions) -> UInt64 {
         let origin = origins.removeValue(forKey: cursor) ?? cursor
         if origin != cursor { used.append(cursor) }
         if used.count > Self.usedCursorsMax { positions.forget(used.removeFirst()) }
         guard let rest else { return 0 }
-        let next = positions.keep(rest, after: origin)
+        let next = positions.keep(rest, after: origin, hasRestarted: hasRestarted)
         origins[next] = origin
         return next
     }

@@ -1,3 +1,5 @@
+import KVFakeService
+import KVService
 import Testing
 
 @Suite struct `SCAN in a script` {
@@ -24,6 +26,22 @@ import Testing
     }
 
     @Test func `an unknown cursor starts over`() throws { #expect(try page("12345").names.first == "k10") }
+
+    @Test func `it goes on from the cursor of another node`() throws {
+        let cursor = harness.service.peerScanPositions.keep(Array("k19\0".utf8), after: 0)
+        #expect(try page(String(cursor)).names.first == "k20")
+    }
+
+    @Test func `a loop ends although other scans push out every cursor`() throws {
+        var (cursor, counts) = ("0", [Int]())
+        repeat {
+            let next = try page(cursor)
+            cursor = next.cursor
+            counts.append(next.names.count)
+            for _ in 0..<10 { _ = try page("0") }
+        } while cursor != "0" && counts.count < 10
+        #expect(counts == [10, 10, 10, 5])
+    }
 
     @Test func `a long loop leaves the cursor that it began with valid`() throws {
         let loop = """
