@@ -59,6 +59,44 @@ extension EndToEnd {
             }
         }
 
+        @Test(.thorough) func `a damaged snapshot of a server stores nothing`() throws {
+            try Source.run { redis, cluster, target in
+                try redis.client.run("SET a 1", "SET b 2", "SAVE")
+                var snapshot = Array(try Data(contentsOf: redis.folder.file("dump.rdb")))
+                snapshot[snapshot.count - 1] ^= 1
+                let server = try Listener()
+                defer { server.stop() }
+                let words = ["import", "--from", "redis://127.0.0.1:\(server.port)"]
+                let job = try BackgroundProgram(
+                    Programs.kvctl,
+                    words,
+                    environment: cluster.environment,
+                    in: redis.folder
+                )
+                defer { job.kill() }
+                let socket = try #require(server.accept())
+                while !String(decoding: try socket.receive(), as: UTF8.self).contains("PSYNC") {
+                    try socket.send(Array("-ERR unknown command\r\n".utf8))
+                }
+                try socket.send(Array("+FULLRESYNC id 0\r\n$\(snapshot.count)\r\n".utf8) + snapshot)
+                #expect(try job.exitCode() == 1 && job.text.contains("checksum"), "\(job.text)")
+                #expect(try target.ask("DBSIZE") == .number(0))
+            }
+        }
+
+        @Test(.thorough) func `the file of an older cluster node is reported as partial`() throws {
+            try Source.run { redis, cluster, target in
+                for name in (0..<600).map({ "user:\($0)" }) {
+                    guard case .number(0...5_460) = try target.ask("CLUSTER", "KEYSLOT", name) else { continue }
+                    try redis.client.run("SET \(name) 1")
+                }
+                try redis.client.run("SAVE")
+                let partial = try cluster.kvctl("import", redis.folder.file("dump.rdb").path)
+                #expect(partial.code == 7 && partial.errors.contains("Redis Cluster"), "\(partial.everything)")
+                #expect(try target.ask("DBSIZE") == redis.client.ask("DBSIZE"))
+            }
+        }
+
         @Test(.thorough, arguments: ["yes", "no"])
         func `a server is followed under load until the operator stops`(isDiskless: String) throws {
             try Source.run { redis, cluster, target in

@@ -1,4 +1,5 @@
 import Foundation
+import KVBase
 import KVClient
 import Testing
 
@@ -57,6 +58,28 @@ struct RedisImportTests {
         #expect(MissingPart.otherMasters(nodes: own).isEmpty)
         let all = own + "d four:4@14,name master,fail - 0 0 3 disconnected 100-16383\n"
         #expect(MissingPart.otherMasters(nodes: all).map(\.name) == ["the slots of four:4"])
+    }
+
+    private static let shares: [(keys: Int, slots: ClosedRange<UInt16>, isPart: Bool)] = [
+        (600, 0...5_460, true), (600, 5_461...10_922, true), (2_000, 8_192...16_383, true),
+        (60, 0...5_460, false), (2_000, 0...16_383, false), (0, 0...16_383, false),
+    ]
+
+    @Test(arguments: shares.indices) func `the slots of many keys reveal a node of a cluster`(index: Int) {
+        let (count, slots, isPart) = Self.shares[index]
+        var census = SlotCensus()
+        for name in (0..<count).map({ Array("user:\($0)".utf8) }) where slots.contains(Slot(key: name).rawValue) {
+            census.note(name, in: 0)
+        }
+        #expect(census.isOfClusterNode == isPart)
+        census.note([], in: 1)
+        #expect(!census.isOfClusterNode)
+    }
+
+    @Test func `many keys with few tags are not taken for a part`() {
+        var census = SlotCensus()
+        for number in 0..<2_000 { census.note(Array("{queue\(number % 3)}\(number)".utf8), in: 0) }
+        #expect(!census.isOfClusterNode)
     }
 
     @Test func `a base file is complete only if its incremental files are empty`() throws {

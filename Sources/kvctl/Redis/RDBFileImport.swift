@@ -30,7 +30,7 @@ struct RDBFileImport {
 
     private func verify() throws -> RDBOrigin {
         var reader = RDBReader(readFirstTime)
-        while try reader.next(outcome: "nothing was imported") != nil {}
+        let origin = try reader.verify()
         // `redis-cli --rdb -` leaves the mark that ends a transfer.
         var rest = Array(reader.unread)
         while rest.count <= RedisReplica.endMarkBytes, case let piece = try readFirstTime(), !piece.isEmpty {
@@ -41,7 +41,7 @@ struct RDBFileImport {
             let problem = "the file continues after its snapshot, as an append-only file does, so nothing was imported"
             throw CtlFailure(.error, "bad_rdb", "\(problem); \(MissingPart.appendOnlyRemedy)")
         }
-        return reader.origin
+        return origin
     }
 
     private func readFirstTime() throws -> [UInt8] {

@@ -159,6 +159,15 @@ final class RedisImport {
 }
 
 extension RDBReader {
+    /// Reads to the end without storing anything, and returns the signs that the data is only a part.
+    mutating func verify() throws -> RDBOrigin {
+        var census = SlotCensus()
+        while let item = try next(outcome: "nothing was imported") { census.note(item) }
+        var found = origin
+        if census.isOfClusterNode { found.isClusterNode = true }
+        return found
+    }
+
     /// The next item; `outcome` tells the operator what a failure means for the cluster.
     mutating func next(outcome: String) throws -> RDBItem? {
         do { return try next() } catch {

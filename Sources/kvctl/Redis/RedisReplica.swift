@@ -34,8 +34,7 @@ final class RedisReplica {
         let missing = try MissingPart.ask(stream)
         job.report(missing ?? [])
         try requestSnapshot(follows: follows)
-        let origin = try loadSnapshot()
-        if missing == nil, origin.isClusterNode { job.report([.unknownMasters]) }
+        try loadSnapshot(judgesOrigin: missing == nil)
         if follows { try follow() }
     }
 
@@ -62,25 +61,38 @@ final class RedisReplica {
         }
     }
 
-    private func loadSnapshot() throws -> RDBOrigin {
+    private func loadSnapshot(judgesOrigin: Bool) throws {
+        let spool = Spool()
+        let origin = try receiveSnapshot(into: spool)
+        job.note = ""
+        if judgesOrigin, origin.isClusterNode { job.report([.unknownMasters]) }
+        var reader = RDBReader { try spool.read() }
+        try job.load(&reader)
+        try job.settle()
+        // A server sends nothing until its snapshot is acknowledged.
+        stream.socket.expectReply()
+    }
+
+    private func receiveSnapshot(into spool: Spool) throws -> RDBOrigin {
         let head = try stream.readLine()
         let endMark = head.hasPrefix("$EOF:") ? Array(head.utf8.dropFirst(5)) : nil
         guard head.first == "$", var left = endMark == nil ? UInt64(head.dropFirst()) : UInt64.max else {
             try stream.accepted(stream.readValue(after: head), "PSYNC")
             throw stream.unexpected("no snapshot")
         }
-        job.note = ""
-        var reader = RDBReader { [stream] in
+        job.note = ", verifying the snapshot"
+        var reader = RDBReader { [stream, job] in
+            try job.tick()
             let piece = try stream.readPiece(atMost: left)
             left -= UInt64(piece.count)
+            try spool.append(piece)
             return Array(piece)
         }
-        try job.load(&reader)
+        let origin = try reader.verify()
         stream.putBack(reader.unread)
         let isAtEnd = try endMark.map { try stream.readBytes($0.count) == $0 } ?? (left == 0 && reader.unread.isEmpty)
         guard isAtEnd else { throw stream.unexpected("more bytes after the end of its snapshot") }
-        try job.settle()
-        return reader.origin
+        return origin
     }
 
     private func follow() throws {
