@@ -8,6 +8,8 @@ package struct CertificateDefect: Sendable, Equatable {
     package let text: String
     /// Whether other nodes certainly cannot connect; clients may use names that the node does not know.
     package let isolatesNode: Bool
+    /// The advertised host that the certificate lacks, if that is the defect.
+    package var host: String?
 }
 
 /// The hosts that a node advertises for its listeners with TLS.
@@ -21,14 +23,16 @@ package struct CertificateUse: Sendable {
         self.peerHost = peerHost
     }
 
+    var hosts: [String] { Set(clientHosts + [peerHost].compactMap { $0 }).sorted() }
+
     /// The missing names and purposes of the certificate in `path`.
     func defects(_ names: CertificateNames, _ facts: CertificateFacts, path: String) -> [CertificateDefect] {
-        let hosts = Set(clientHosts + [peerHost].compactMap { $0 }).sorted()
         let lackingHosts = hosts.filter { !names.covers($0) }.map { host in
             CertificateDefect(
                 text: "the certificate in \(path) lacks \(host), which this node advertises: issue one with that host"
                     + " in its subjectAltName, as 'scripts/certificates NAME=\(host)' does",
-                isolatesNode: host == peerHost && !names.mayCoverIndirectly(host)
+                isolatesNode: host == peerHost && !names.mayCoverIndirectly(host),
+                host: host
             )
         }
         let lackingUsages = facts.missingUsages.filter { peerHost != nil || $0 == "serverAuth" }.map { usage in

@@ -113,6 +113,12 @@ package final class TLSContexts: Sendable {
     /// Why clients or other nodes would refuse the certificate in use, apart from its dates.
     package var defects: [CertificateDefect] { state.withLock(\.defects) }
 
+    /// The advertised hosts that the certificate in use names.
+    package var coveredHosts: [String] {
+        let lacking = defects.compactMap(\.host)
+        return use.hosts.filter { !lacking.contains($0) }
+    }
+
     private static func defects(
         of contexts: Contexts,
         _ files: TLSFiles,

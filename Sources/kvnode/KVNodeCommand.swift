@@ -155,8 +155,17 @@ struct KVNodeCommand: AsyncParsableCommand {
 
     private func check(_ configuration: NodeConfiguration) throws {
         let files = Security.checkFiles(configuration)
-        for defect in files.defects { complain("\(defect.isolatesNode ? "kvnode" : "warning"): \(defect.text)") }
-        guard !files.defects.contains(where: \.isolatesNode) else { throw ExitCode(Exit.configuration) }
+        let certified = CertifiedHosts(configuration)
+        let isFatal = { (defect: CertificateDefect) in defect.isolatesNode || certified.isLoss(defect) }
+        for defect in files.defects { complain("\(isFatal(defect) ? "kvnode" : "warning"): \(defect.text)") }
+        guard !files.defects.contains(where: isFatal) else {
+            if !files.defects.contains(where: \.isolatesNode) {
+                complain(
+                    "The previous certificate had that host. If nobody uses it, stop the node and delete \(certified.path)."
+                )
+            }
+            throw ExitCode(Exit.configuration)
+        }
         let faults =
             files.faults + [Node.directoryFault(configuration.nodeSettings, PosixFileSystem())].compactMap { $0 }
         if faults.isEmpty {

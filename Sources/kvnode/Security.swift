@@ -154,6 +154,7 @@ struct Security: Service {
     /// Takes renewed files over, and raises and clears the alarms for certificates.
     private func renew(_ contexts: TLSContexts) {
         contexts.reload()
+        CertifiedHosts(configuration).record(contexts.coveredHosts)
         let now = Int64(clock.wallMilliseconds / 1_000)
         node.setHostAlarm(.certificateExpiring, contexts.expiry.warning(at: now))
         let refusal = contexts.fault.map {
