@@ -69,6 +69,22 @@ struct PlacementTests {
         #expect(warnings(["", "", "c", ""], on: ["1", "2", "3"]).isEmpty)
     }
 
+    @Test func `a replacement warns if the new node is or may be in a zone that is taken`() {
+        func warning(_ zones: [String], replacing zone: String = "c") -> String {
+            var placement = cluster(groupOn: ["1", "2", "3"])
+            placement.nodes.removeLast(placement.nodes.count - zones.count)
+            for (index, zone) in zones.enumerated() { placement.nodes[index].zone = zone }
+            return ZoneWarnings.texts(placement, learners: ["3"], replacing: zone, by: "3").joined()
+        }
+        #expect(
+            warning(["a", "b", "a"]).hasPrefix("With node 3 in zone a, the cluster will not survive the loss of zone a")
+        )
+        #expect(!warning(["a", "b", "a"]).contains("zone b"))
+        #expect(warning(["a", "b", ""]).contains("If it is in zone a or b"))
+        for zones in [["a", "b", "c"], ["a", "b", "d"], ["a", "b", "", "c"]] { #expect(warning(zones).isEmpty) }
+        #expect(warning(["", "", ""], replacing: "").isEmpty)
+    }
+
     @Test func `a node that cannot reach the driver does not end a wait`() {
         var placement = cluster(groupOn: ["2", "3", "4"])
         #expect(PlacementTarget.emptied(node: "1").verdict(placement) == .reached)

@@ -52,6 +52,7 @@ enum MemberChanges {
         _ what: String,
         member name: String? = nil,
         causing consequence: Consequence? = nil,
+        replacedBy successor: String? = nil,
         _ change: @escaping @Sendable (KVClient, String) async throws(ClientError) -> Bool,
         isDone: @escaping @Sendable (ClusterMembers, String, KVClient) async -> Bool
     ) async throws {
@@ -61,6 +62,10 @@ enum MemberChanges {
             if let name { id = UInt64(name) != nil ? name : try await session.client.memberID(like: name) }
             let member = id
             let isDone = { @Sendable (members: ClusterMembers) async in await isDone(members, member, session.client) }
+            var formerZone: String?
+            if successor != nil, global.output == .table {
+                formerZone = try? await session.client.placement().nodes.first { $0.id == member }?.zone
+            }
             var isChanged = try await change(session.client, member)
             if isChanged, consequence == .emptying, global.output == .table {
                 for warning in await ZoneWarnings.ask(session.client) { write("note: \(warning)\n") }
@@ -96,6 +101,10 @@ enum MemberChanges {
                     break
                 }
                 write(options.wait ? "\(what): done\n" : "\(what): accepted; 'kvctl member list' shows the progress\n")
+                if let successor, let formerZone {
+                    let warnings = await ZoneWarnings.ask(session.client, replacing: formerZone, by: successor)
+                    for warning in warnings { write("note: \(warning)\n") }
+                }
                 if let consequence, let placement = await spreadPlacement(session.client) {
                     let warnings = consequence == .filling ? (try? await session.client.members().notes) ?? [] : []
                     for warning in warnings { write("note: \(warning)\n") }
@@ -323,7 +332,8 @@ struct MemberReplaceCommand: AsyncParsableCommand {
 
     func run() async throws {
         let (new, peer, force) = (new, peer, force)
-        try await MemberChanges.carryOut(global, waiting, "replace node \(old) by \(new)", member: old) {
+        try await MemberChanges.carryOut(global, waiting, "replace node \(old) by \(new)", member: old, replacedBy: new)
+        {
             client,
             old throws(ClientError) in
             var address = peer

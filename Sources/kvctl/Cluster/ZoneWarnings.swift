@@ -1,6 +1,6 @@
 import KVClient
 
-/// Warns about the zones that a cluster cannot lose once a removal is complete.
+/// Warns about the zones that a cluster cannot lose once a removal or a replacement is complete.
 enum ZoneWarnings {
     /// Empty if the cluster gives no forecast; the removal does not depend on it.
     static func ask(_ client: KVClient) async -> [String] {
@@ -10,8 +10,39 @@ enum ZoneWarnings {
         return texts(plan.result, learners: Set(learners))
     }
 
+    /// The same for the replacement of a node that was in `zone`.
+    static func ask(_ client: KVClient, replacing zone: String, by new: String) async -> [String] {
+        guard let plan = try? await client.placementPlan(), let known = try? await client.members() else { return [] }
+        let learners: [String] = known.members.filter { $0.role == "learner" }.map(\.id)
+        return texts(plan.result, learners: Set(learners), replacing: zone, by: new)
+    }
+
+    /// A new node reports its zone only when it joins, so until then the warning has a condition.
+    static func texts(
+        _ placement: ClusterPlacement,
+        learners: Set<String>,
+        replacing zone: String,
+        by new: String
+    ) -> [String] {
+        let newZone = placement.nodes.first { $0.id == new }?.zone ?? ""
+        guard !zone.isEmpty, newZone != zone else { return [] }
+        guard newZone.isEmpty else {
+            return texts(placement, learners: learners.subtracting([new]), cause: "With node \(new) in zone \(newZone)")
+        }
+        let others = Set(placement.nodes.map(\.zone)).subtracting([""]).sorted()
+        guard others.count == 2, !others.contains(zone) else { return [] }
+        return [
+            "Node \(new) has not reported a zone. If it is in zone \(others[0]) or \(others[1]), the cluster will not"
+                + " survive the loss of that zone. To avoid that, use a host in zone \(zone) or in a new zone."
+        ]
+    }
+
     /// One warning for each zone without which a group has no majority.
-    static func texts(_ placement: ClusterPlacement, learners: Set<String>) -> [String] {
+    static func texts(
+        _ placement: ClusterPlacement,
+        learners: Set<String>,
+        cause: String = "Without this node"
+    ) -> [String] {
         guard hasSeveralZones(placement) else { return [] }
         var groups: [(id: String, voters: Set<String>)] = [("0", Set(placement.controllers))]
         for group in placement.groups { groups.append((group.id, Set(group.nodes).subtracting(learners))) }
@@ -26,7 +57,7 @@ enum ZoneWarnings {
             guard !stopped.isEmpty else { continue }
             let noun = stopped.count == 1 ? "group" : "groups"
             warnings.append(
-                "Without this node, the cluster will not survive the loss of zone \(zone), which would stop"
+                "\(cause), the cluster will not survive the loss of zone \(zone), which would stop"
                     + " \(noun) \(PlacementText.ranges(stopped)). To avoid that, add a node in another zone."
             )
         }
