@@ -4,6 +4,70 @@ import Testing
 
 extension EndToEnd {
     @Suite struct `administration through one node` {
+        /// Node 1 leads nothing, and it is the only node whose advertised addresses work.
+        private static func throughFollower(
+            _ body: (SecureCluster, _ run: (String) throws -> Command) throws -> Void
+        ) throws {
+            try SecureCluster.run { cluster in
+                let closed = try TakenPort.free(4).map { "127.0.0.1:\($0)" }
+                for id in [2, 3] {
+                    cluster.stop(id)
+                    let settings = ["http.advertise=\(closed[id - 2])", "resp.advertise=\(closed[id])"]
+                    try cluster.start(id, settings.flatMap { ["--set", $0] })
+                    try cluster.waitReady()
+                }
+                var environment = try cluster.environment
+                environment["KVCTL_ENDPOINTS"] = "127.0.0.1:\(cluster.nodes[0].resp)"
+                environment["KVCTL_HTTP_ENDPOINTS"] = "127.0.0.1:\(cluster.nodes[0].http)"
+                func run(_ line: String) throws -> Command {
+                    let words = line.split(separator: " ").map(String.init) + ["--timeout", "20s"]
+                    return try Command.run(Programs.kvctl, words, environment: environment, within: 90)
+                }
+                try #require(Poll.until(30) { try run("placement pause").code == 0 })
+                try #require(Poll.until(30) { try run("member transfer-leader --to 2").code == 0 })
+                try body(cluster, run)
+            }
+        }
+
+        @Test(.thorough) func `every command works`() throws {
+            try Self.throughFollower { cluster, run in
+                let (folder, absent) = (cluster.folder.url.path, try TakenPort.free(1)[0])
+                for line in ["digest", "slow", "alarm list"] {
+                    var text = ""
+                    let coversAll = try Poll.until(30) {
+                        let command = try run(line)
+                        text = command.everything
+                        let lines = command.text.split(separator: "\n").filter { $0.hasPrefix("127.0.0.1:") }
+                        return Set(lines.map { $0.prefix { $0 != " " } }).count == 3 && command.errors.isEmpty
+                    }
+                    #expect(coversAll, "\(line): \(text)")
+                }
+                for line in [
+                    "member list", "group list", "group show 1", "shard list", "shard show 1", "locate a",
+                    "log-level info", "config show logging", "config set logging.level info", "compact",
+                    "debug bundle --to \(folder)/bundle.tar", "changes keep --time 1h", "changes status", "changes off",
+                    "user add app --no-password", "user grant app rw app/", "user revoke app app/", "user admin app on",
+                    "user token app", "user remove app", "auth enable", "auth status", "placement status",
+                    "placement plan", "placement on", "placement divide --yes", "group pin 1", "group unpin 1",
+                    "snapshot save \(folder)/backups", "group add --yes", "shard move 1 --to 2 --wait",
+                    "shard rebalance --plan", "shard join 2 --dry-run", "shard leave 2 --wait", "group remove 2",
+                    "member add 4 127.0.0.1:\(absent) --learner", "member remove 4",
+                ] {
+                    let command = try run(line)
+                    #expect(command.code == 0, "\(line): \(command.everything)")
+                }
+                // Only the leader of group 0 can give these refusals.
+                for line in [
+                    "group recover 1 --dry-run", "group move 1 --from 3 --to 9", "member drain 9", "member promote 9",
+                    "member replace 9 10 127.0.0.1:\(absent)",
+                ] {
+                    let command = try run(line)
+                    #expect([1, 5].contains(command.code), "\(line): \(command.everything)")
+                    #expect(!command.errors.contains("not_leader"), "\(line): \(command.everything)")
+                }
+            }
+        }
+
         @Test(.thorough) func `works and is audited, even if no other node can be reached`() throws {
             try SecureCluster.run { cluster in
                 for (id, closedPort) in zip([2, 3], try TakenPort.free(2)) {

@@ -43,15 +43,16 @@ extension KVClient {
     }
 
     /// The newest slow requests of every node, newest first, at most 128 each; asked in parallel.
+    ///
+    /// Running nodes that were not named are asked too, and come last.
     public func slowRequests(limit count: Int, within limit: Duration? = nil) async -> [NodeAnswer<[SlowRequest]>] {
         struct Body: Decodable, Sendable {
             let slowRequests: [SlowRequest]
         }
-        let answers: [NodeAnswer<Body>] = await ask(
-            "/admin/v1/slow-requests?limit=\(count)",
-            configuration.httpEndpoints,
-            limit ?? configuration.requestTimeout
-        )
+        let (path, limit) = ("/admin/v1/slow-requests?limit=\(count)", limit ?? configuration.requestTimeout)
+        async let unnamed = unnamedNodes(within: limit)
+        var answers: [NodeAnswer<Body>] = await ask(path, configuration.httpEndpoints, limit)
+        answers += await ask(path, unnamed, limit)
         return answers.map {
             NodeAnswer(endpoint: $0.endpoint, result: $0.result.map(\.slowRequests), elapsed: $0.elapsed)
         }
