@@ -130,7 +130,8 @@ def large_overview(second, node_count=100, shard_count=4096, group_count=512):
     nodes[4]["pulse"].update(
         alarms=[{"name": "disk_low", "text": "the disk is nearly full: free some space"}],
         snapshots=[{"group": "25", "node": "6", "totalBytes": 4 << 20, "arrivedBytes": 1 << 20, "bytesPerSecond": 1024, "problem": ""}],
-        slowRequests=[{"finishedAtMs": 0, "operation": "put", "key": "<b>slow</b>", "totalUs": 250_000, "stage": "sync"}])
+        slowRequests=[{"finishedAtMs": 0, "operation": "put", "key": "<b>slow</b>", "user": "slow-user",
+                       "totalUs": 250_000, "stage": "sync"}])
     layout = {"groups": groups, "owners": [str(shard * group_count // shard_count + 1) for shard in range(shard_count)], "moves": []}
     return {"node": "1", "clusterName": "large", "user": "default", "administrator": True, "latencyBoundsUs": [1000, 3000],
             "nodes": nodes, "layoutTag": "1", "layout": layout}

@@ -79,7 +79,8 @@ def a_large_cluster_fits_a_phone(console):
     expect(page.locator(".tile")).to_have_count(100)
     expect(page.locator("#throughput dd").first).to_have_text("99,000")
     expect(page.locator("#latency dd")).to_have_text(["2 ms", "2.98 ms"])
-    for text in ("The disk is nearly full: free some space.", "1 MiB of 4 MiB", "put <b>slow</b>", "4,096 shards"):
+    for text in ("The disk is nearly full: free some space.", "1 MiB of 4 MiB", "put <b>slow</b>", "slow-user",
+                 "4,096 shards"):
         expect(page.locator("main")).to_contain_text(text)
     page.locator(".tile[data-node='42']").click()
     expect(page.locator(".node")).to_contain_text("kv42.test")
