@@ -343,12 +343,12 @@ limits:
   # The maximum size of a value.
   # Takes a size from 1B to 16MiB. Environment: KVNODE_LIMITS_VALUE_BYTES.
   value_bytes: 4MiB
-  # The most data that a script or a request over several slots may write, and the longest reply of a script or
-  # its commands. Such a request needs several times as much memory.
+  # The most data that one command, transaction or script may carry, write or reply with. Such a request needs
+  # several times as much memory.
   # Takes a size from 1MiB to 512MiB. Environment: KVNODE_LIMITS_ATOMIC_BYTES.
   # Default: A sixteenth of memory.limit, and at most 128MiB.
   # atomic_bytes: 256MiB
-  # The most data that a script or a request over several slots may read. A row counts each time it is read.
+  # The most data that one command or script may read. A row counts each time it is read.
   # Takes a size from 1MiB to 1TiB. Environment: KVNODE_LIMITS_ATOMIC_READ_BYTES.
   # Default: 32 times limits.atomic_bytes.
   # atomic_read_bytes: 8GiB

@@ -348,15 +348,15 @@ enum Schema {
             \.limits.atomicBytes,
             "A sixteenth of memory.limit, and at most 128MiB.",
             1 << 20...Limits.atomicBytesMax,
-            "The most data that a script or a request over several slots may write, and the longest reply of a "
-                + "script or its commands. Such a request needs several times as much memory."
+            "The most data that one command, transaction or script may carry, write or reply with. Such a request "
+                + "needs several times as much memory."
         ),
         .optionalBytes(
             "limits.atomic_read_bytes",
             \.limits.atomicReadBytes,
             "32 times limits.atomic_bytes.",
             1 << 20...1 << 40,
-            "The most data that a script or a request over several slots may read. A row counts each time it is read."
+            "The most data that one command or script may read. A row counts each time it is read."
         ),
         .optionalBytes(
             "limits.script_memory",

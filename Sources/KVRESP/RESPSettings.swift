@@ -36,10 +36,10 @@ package struct RESPSettings: Sendable {
     package var softwareVersion: String
     /// Whether clients are sent to the node that leads a key's shard, as Redis Cluster does, instead of being served here.
     package var isRedirecting = false
-    /// How many commands a client may queue between MULTI and EXEC, and how many bytes of them.
-    package var queuedCommandsMax = 100_000
     /// How many bytes of commands a client may queue.
     package var queuedBytesMax = Limits.valueBytesMax
+    /// How many bytes of arguments a command on collections or a script may have.
+    package var argumentBytesMax = Limits.valueBytesMax
     /// How many bytes of commands that did not run yet all clients of a listener may leave here together before one is refused.
     package var inputBytesTotalMax = 512 << 20
     /// How many keys a client may watch.
@@ -117,5 +117,14 @@ package struct RESPSettings: Sendable {
         self.node = node
         self.softwareVersion = softwareVersion
         self.now = now
+    }
+
+    /// Raises the limits of commands and transactions to `limits.atomic_bytes`; a lower setting leaves them as they are.
+    package mutating func raiseLimits(toAtomicBytes bytes: Int) {
+        queuedBytesMax = max(queuedBytesMax, bytes)
+        argumentBytesMax = max(argumentBytesMax, bytes)
+        argumentsMax = max(argumentsMax, bytes / MemoryLayout<ArgumentRange>.size)
+        commandBytesMax = max(commandBytesMax, 2 * bytes)
+        inputBytesTotalMax = max(inputBytesTotalMax, 4 * bytes)
     }
 }

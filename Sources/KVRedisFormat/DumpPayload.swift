@@ -24,7 +24,7 @@ package struct DumpPayload: Equatable, Sendable {
 
     /// Each element counts as this many bytes more than it has, which bounds the number of elements too.
     package static let bytesPerElement = 32
-    /// The largest value that is decoded.
+    /// The largest value that is decoded by default.
     package static let bytesMax = Limits.valueBytesMax + bytesPerElement
 
     package var type: RedisType
@@ -44,7 +44,7 @@ package struct DumpPayload: Equatable, Sendable {
         return (Array(payload.prefix(Int(check.valueBytes))), version)
     }
 
-    package init(decoding payload: [UInt8]) throws(Failure) {
+    package init(decoding payload: [UInt8], bytesMax: Int = DumpPayload.bytesMax) throws(Failure) {
         let (body, version) = try Self.verified(payload)
         var pieces = [body]
         var reader = RDBReader(payloadOf: RedisKey([]), version: version) { pieces.popLast() ?? [] }
@@ -56,7 +56,7 @@ package struct DumpPayload: Equatable, Sendable {
             switch item {
             case .part(let part):
                 bytes += part.elements.reduce(0) { $0 + $1.byteCount + Self.bytesPerElement }
-                guard bytes <= Self.bytesMax else { throw .tooLarge }
+                guard bytes <= bytesMax else { throw .tooLarge }
                 type = part.type
                 elements += part.elements
                 guard part.isLast else { continue }

@@ -137,6 +137,7 @@ extension NodeConfiguration {
         settings.scripts.memoryBytesMax = memoryPlan.scriptBytes
         settings.scripts.replyBytesMax = memoryPlan.atomicBytes
         settings.scripts.loopBytesMax = max(16 << 20, memoryPlan.limitBytes / 4 / loopCount)
+        settings.raiseLimits(toAtomicBytes: memoryPlan.atomicBytes)
         settings.processUsage = { HostProcess.usage }
         settings.idleTimeout = respLimits.idleTimeout
         settings.keepAliveDelay = respLimits.keepAliveDelay

@@ -96,7 +96,7 @@ extension EndToEnd {
         @Test(.thorough) func `what is too long together is refused at once on every node, and all others go on`()
             throws
         {
-            try TestCluster.run(nodes: 3) { cluster in
+            try TestCluster.run(nodes: 3, settings: ["limits.atomic_bytes=16MiB"]) { cluster in
                 func words(_ command: String, _ count: Int, _ value: [UInt8]?) -> [[UInt8]] {
                     [Array(command.utf8)]
                         + (0..<count).flatMap { [Array("long\($0)".utf8)] + (value.map { [$0] } ?? []) }
@@ -110,7 +110,7 @@ extension EndToEnd {
                         Issue.record("20 MiB were taken as one write by node \(id)")
                         return
                     }
-                    #expect(text.contains("atomic write") && text.contains("several commands"), "\(text)")
+                    #expect(text.contains("limits.atomic_bytes"), "\(text)")
                     #expect(try connection.ask("EXISTS", "long0", "long4") == .number(0))
                     #expect(try connection.ask("SET", "k\(id)", "v") == .ok)
                 }

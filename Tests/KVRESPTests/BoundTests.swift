@@ -70,6 +70,6 @@ import Testing
         let harness = try RESPHarness { $0.queuedBytesMax = 10_000 }
         _ = try harness.call("MULTI")
         let answer = try harness.send(encode(["EXISTS"] + [String](repeating: "", count: 1_000)))
-        #expect(answer.hasPrefix("-ERR the transaction is too long"))
+        #expect(answer.hasPrefix("-ERR the transaction is over the limit"))
     }
 }

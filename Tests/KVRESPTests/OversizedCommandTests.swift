@@ -5,7 +5,8 @@ import Testing
 
 struct OversizedCommandTests {
     private let command = encode(["MSET", "a", String(repeating: "PING\r\n", count: 30), "b", ""])
-    private let refusal = "-ERR the command exceeds the limit of 100 bytes; send it in parts\r\n"
+    private let refusal =
+        "-ERR the command exceeds the limit of 100 bytes; raise limits.atomic_bytes, or send it in parts\r\n"
 
     @Test(arguments: [1, 2, 7, 1_000])
     func `gets one error however it is cut, and the next command runs`(step: Int) throws {
@@ -29,6 +30,13 @@ struct OversizedCommandTests {
         let replies = try harness.send("*1\r\n$120\r\n" + String(repeating: "PING\r\n", count: 30))
         #expect(replies == "\(refusal)-ERR Protocol error: expected CRLF after a bulk string\r\n")
         #expect(!harness.channel.isActive)
+    }
+
+    @Test func `is skipped if it has too many arguments`() throws {
+        let harness = try RESPHarness { $0.argumentsMax = 2 }
+        let replies = try harness.send(encode(line: "SET a 1") + encode(line: "GET a"))
+        #expect(replies.hasPrefix("-ERR the command exceeds the limit of 2 arguments; raise limits.atomic_bytes"))
+        #expect(replies.hasSuffix("\r\n$-1\r\n"))
     }
 
     @Test func `WATCH takes thousands of keys, and names the setting at its limit`() throws {

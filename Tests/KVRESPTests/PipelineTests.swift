@@ -293,7 +293,7 @@ import Testing
         let harness = try RESPHarness { $0.commandBytesMax = 1_000 }
         #expect(
             try harness.send("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$2000\r\n")
-                == "-ERR the command exceeds the limit of 1000 bytes; send it in parts\r\n"
+                == "-ERR the command exceeds the limit of 1000 bytes; raise limits.atomic_bytes, or send it in parts\r\n"
         )
     }
 

@@ -195,9 +195,9 @@ private func last(_ harness: RESPHarness, _ lines: String...) throws -> String {
     }
 
     @Test func `a queue has bounds`() throws {
-        let harness = try RESPHarness { $0.queuedCommandsMax = 2 }
+        let harness = try RESPHarness { $0.queuedBytesMax = 300 }
         let answer = try last(harness, "MULTI", "PING", "PING", "PING")
-        #expect(answer == "-ERR the transaction is too long: send less between MULTI and EXEC\r\n")
+        #expect(answer.hasPrefix("-ERR the transaction is over the limit of 300 bytes; raise limits.atomic_bytes"))
         #expect(try last(harness, "EXEC") == "-EXECABORT Transaction discarded because of previous errors.\r\n")
     }
 }

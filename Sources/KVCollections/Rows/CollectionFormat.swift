@@ -29,7 +29,7 @@ package enum CollectionFormat {
     package static let rowOverheadBytes = 48
 
     /// The most bytes that one command may read; a few seconds of work.
-    static let workBytesMax = 2 << 30
+    package static let workBytesMax = 2 << 30
     /// Finding a row, or drawing an element, counts as reading this many bytes.
     static let accessWorkBytes = 512
     /// The most bytes that one command may gather in memory.

@@ -22,16 +22,8 @@ extension ServiceError {
         refused("wrong number of arguments for '\(command.name)' command")
     }
 
-    static var changesTooMuch: ServiceError { pastLimit("rewrite over 48 MiB") }
-    static var readsTooMuch: ServiceError { pastLimit("read over 2 GiB") }
-    static var holdsTooMuch: ServiceError { pastLimit("need over 256 MiB of memory") }
-    static var repliesTooMuch: ServiceError { pastLimit("have a reply of over 16 MiB") }
     static var stringTooLong: ServiceError {
         ServiceError(.tooLarge, "string exceeds maximum allowed size (proto-max-bulk-len)")
-    }
-
-    private static func pastLimit(_ what: String) -> ServiceError {
-        ServiceError(.tooLarge, "the command would \(what), so nothing was done: work on fewer elements at a time")
     }
 }
 

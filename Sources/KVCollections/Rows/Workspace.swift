@@ -96,8 +96,9 @@ final class Workspace {
     func spend(_ bytes: Int) throws {
         workBytes += bytes
         guard workBytes <= context.interruptionBytes else { throw Interruption.needsWorker }
-        // With an allowance, only the interruption bounds the work.
-        guard workBytes <= CollectionFormat.workBytesMax || allowance.admits(0) else { throw ServiceError.readsTooMuch }
+        guard workBytes <= CollectionFormat.workBytesMax || allowance.admits(workBytes: workBytes) else {
+            throw ServiceError.readsTooMuch
+        }
     }
 
     /// Counts an element, or a buffer, that stays in memory until the command ends.

@@ -40,7 +40,7 @@ struct LoggedCommand {
         }
     }
 
-    private init(_ command: EntryCommand, _ request: Request, depth: Int = 0) {
+    init(_ command: EntryCommand, _ request: Request, depth: Int = 0) {
         shard = command.shard
         epoch = command.epoch
         operation = "\(request.operation)"
@@ -69,6 +69,8 @@ struct LoggedCommand {
         case .runParts(let fields):
             guard let parts = try? LoggedParts(fields, in: request.slot) else { break }
             details += [("collection", .number(parts.head.id)), ("parts", .number(parts.count))]
+        case .allowance(let bytes, let readBytes):
+            details += [("bytes", .number(bytes)), ("readBytes", .number(readBytes))]
         case .history(let fields):
             if let order = try? HistoryOrder(fields) { note(order) }
         case .clearDatabases(let databases):

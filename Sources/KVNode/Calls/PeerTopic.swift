@@ -41,11 +41,15 @@ enum PeerTopic: UInt32 {
     case retention = 79
     /// A question for a node's health and counters, for the console.
     case pulse = 80
+    /// An order to fetch and serve a request that is too long for one message.
+    case longRequest = 90
+    /// A question for a part of such a request, or of such a reply.
+    case messagePart = 91
 }
 
 extension PeerTopic {
     /// Whether an answer takes time in proportion to the data; the timeout then limits only the receiver's silence.
-    var isLengthy: Bool { self == .shardQuery || self == .census || self == .relay }
+    var isLengthy: Bool { self == .shardQuery || self == .census || self == .relay || self == .longRequest }
 }
 
 /// Takes the answer to a call.
@@ -73,6 +77,8 @@ extension Node {
         case .retention: try orderRetention(payload, reply: reply)
         case .wait: takeWait(try WaitOrder(decoding: payload), from: node, reply: reply)
         case .withdraw: try withdrawWait(payload)
+        case .longRequest: try LongForwarding(self).serve(payload, from: node, reply: reply)
+        case .messagePart: reply(.success(try remote.longMessages.part(askedFor: payload)))
         case .survivingReplica: reply(.success(try describeSurvivor(payload)))
         }
     }

@@ -22,7 +22,8 @@ extension Node {
     package var featureLevel: UInt8 { clusterLevel.load(ordering: .relaxed) }
 
     private static func features(ofLevel level: UInt8) -> String {
-        level <= FeatureLevel.collections
+        guard level < FeatureLevel.largeWrites else { return "atomic writes of this size" }
+        return level <= FeatureLevel.collections
             ? "hashes, lists, sets, sorted sets and bit commands"
             : "keys of several slots, scripts at the leader, blocking commands, streams and databases"
     }
@@ -30,9 +31,12 @@ extension Node {
     /// Lets this node's leaders run programs.
     package func setProgramRunner(_ runner: any ProgramRunner) { onHome { [self] in host.programRunner = runner } }
 
+    package var hasLargeWrites: Bool { featureLevel >= FeatureLevel.largeWrites }
+
     package func requestLargeWrites() throws(ServiceError) -> Bool {
-        guard featureLevel < FeatureLevel.largeWrites else { return true }
-        tellController(try rise(to: UInt32(FeatureLevel.largeWrites), for: "atomic writes of this size"))
+        guard !hasLargeWrites else { return true }
+        let level = FeatureLevel.largeWrites
+        tellController(try rise(to: UInt32(level), for: Self.features(ofLevel: level)))
         return false
     }
 

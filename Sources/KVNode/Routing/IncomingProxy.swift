@@ -12,6 +12,8 @@ final class IncomingProxy: ReplySink, @unchecked Sendable {
     let from: NodeID
     /// Keeps the replies for which the link has no room; without it, the replies to a batch have a fixed bound.
     var backlog: ForwardedReplies?
+    /// Sends the replies that are too long for one message.
+    var longForwarding: LongForwarding?
     private let outbox: Outbox
     private let turnEnd: TurnEnd
     private let enlist: (IncomingProxy) -> Void
@@ -37,6 +39,9 @@ final class IncomingProxy: ReplySink, @unchecked Sendable {
     }
 
     func complete(_ tag: UInt64, _ reply: borrowing Reply) {
+        if reply.value?.count ?? 0 > LongForwarding.wholeReplyBytesMax, let longForwarding {
+            return complete(tag, longForwarding.announce(reply))
+        }
         let start = encoded.count
         ProxyFormat.append(reply, tag: tag, to: &encoded)
         if sentBytes + encoded.count > ProxyFormat.repliesBytesMax, backlog == nil {

@@ -74,10 +74,6 @@ final class JoinedReads: ReplySink, @unchecked Sendable {
 
     private func begin(at node: Node) {
         let view = batch.groupView(of: reads)
-        guard view.bytes.count <= Limits.batchBytesMax else {
-            let text = "the keys of one read are over the limit of \(Limits.batchBytesMax) bytes: read fewer at a time"
-            return fail(ServiceError(.tooLarge, text))
-        }
         Self.send(view.items[0], of: view, to: self, deadline: deadline, at: node)
     }
 

@@ -11,6 +11,7 @@ extension Node {
             [unowned self] in repliesReady.append($0)
         }
         proxy.backlog = memory?.forwarded
+        proxy.longForwarding = LongForwarding(self)
         var batch = RequestBatch()
         do {
             try requests.payload.withUnsafeBufferPointer { (bytes) throws(DecodingError) in
@@ -114,7 +115,10 @@ extension Node {
             return proxies.noteReturned(id, position)
         }
         guard let (origin, item) = proxies.answer(id, position) else { return }
-        if reply.error?.code == .tooLarge && item.operation == .get
+        if let message = LongForwarding.announced(in: reply), let leader = proxies.destination(of: id)?.node {
+            let request = item.isWrite ? [] : proxies.bytes(id, item)
+            LongForwarding(self).fetchReply(message, from: leader, to: request, item: item, origin: origin)
+        } else if reply.error?.code == .tooLarge && item.operation == .get
             || reply.error?.code == .unknownOutcome && !item.isWrite && clock.monotonicNanoseconds < origin.deadline
         {
             // The answers to all that was sent together were too long for one message: the rest is asked for again. So is a view whose leader

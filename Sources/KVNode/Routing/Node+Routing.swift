@@ -134,6 +134,8 @@ extension Node {
         switch Route.decide(facts(for: request, origin: origin, isRetry: isRetry, owner.group, group)) {
         case .submit: group?.submit(request, origin: origin)
         case .readStale: group?.readStale(request, origin: origin)
+        case .forward(let leader) where bytes.count > RequestBatch.wholeBytesMax:
+            LongForwarding(self).send(bytes, item: item, origin: origin, to: leader)
         case .forward(let leader):
             guard proxies.hasRoom(for: item) else {
                 let text = "\(proxies.count) requests are already waiting for node \(leader); reduce the load"

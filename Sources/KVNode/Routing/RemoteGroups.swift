@@ -5,6 +5,7 @@ struct RemoteGroups {
     var calls: OpenCalls
     /// Answers the administrative requests that other nodes forward.
     var relayHandler: AdminRelay.Handler?
+    var longMessages = LongMessages()
     var leaders = LeaderTable()
     /// The claims that this node last sent to all peers.
     var announced = LeaderClaims()

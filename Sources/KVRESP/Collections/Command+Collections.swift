@@ -36,9 +36,13 @@ extension CommandKeys {
 extension RESPConnection {
     /// Throws unless arguments of these sizes fit into a log entry.
     func requireFit(_ sizes: some Sequence<Int>) throws(RESPError) {
-        guard sizes.reduce(0, { $0 + $1 + varintSize(UInt64($1)) }) <= Limits.valueBytesMax else {
+        guard Self.encodedSize(sizes) <= Limits.valueBytesMax else {
             throw .line("ERR the command has over \(Limits.valueBytesMax) bytes of arguments: split it into several")
         }
+    }
+
+    private static func encodedSize(_ sizes: some Sequence<Int>) -> Int {
+        sizes.reduce(0) { $0 + $1 + varintSize(UInt64($1)) }
     }
 
     fileprivate func send(_ command: CollectionCommand, _ arguments: Arguments, _ shape: ReplyShape) throws(RESPError) {
@@ -57,15 +61,21 @@ extension RESPConnection {
         }
         if spans {
             spanSlots()
-        } else if capture == nil, !command.isWrite, !command.isQuick {
+        } else if !sendLastIfLong(), capture == nil, !command.isWrite, !command.isQuick {
             longReplies.commandCount += 1
             pending[tag >> 20].source = (batch.items[batch.items.count - 1].slot, consistency)
         }
     }
 
-    /// Throws unless the request fits into a log entry, and its keys are short enough; returns whether they span slots.
+    /// Throws unless the arguments and the keys are short enough; returns whether they span slots.
     private func checkKeys(of command: CollectionCommand, _ arguments: Arguments) throws(RESPError) -> Bool {
-        try requireFit(arguments.ranges.dropFirst().lazy.map(\.count))
+        let sizes = arguments.ranges.dropFirst().lazy.map(\.count)
+        if command == .xadd {
+            // All fields of a stream's entry are stored as one value.
+            try requireFit(sizes)
+        } else if Self.encodedSize(sizes) > shared.settings.argumentBytesMax {
+            throw .overAtomicBytes("the command", shared.settings.argumentBytesMax)
+        }
         guard command.keyLayout != .first else {
             _ = try key(arguments, 1)
             return false

@@ -106,6 +106,7 @@ extension RESPConnection {
             }
         }
         batch.collection(load.command, load.arguments(key: Array(key)), tag: expect(.converted, .write, detail))
+        sendLastIfLong()
     }
 
     private func restoredExpiry(_ arguments: Arguments, _ options: RestoreOptions) throws(RESPError) -> Expiry {
@@ -119,12 +120,15 @@ extension RESPConnection {
 
     private func payload(_ bytes: UnsafeRawBufferPointer) throws(RESPError) -> DumpPayload {
         let payload: DumpPayload
-        do { payload = try DumpPayload(decoding: Array(bytes)) } catch {
+        let bytesMax = shared.settings.argumentBytesMax
+        do { payload = try DumpPayload(decoding: Array(bytes), bytesMax: bytesMax + DumpPayload.bytesPerElement) } catch
+        {
             switch error {
             case .wrongVersionOrChecksum: throw .line("ERR DUMP payload version or checksum are wrong")
             case .badData: throw .line("ERR Bad data format")
             case .unsupportedType: throw .line("ERR Bad data format: arrays and module types are not supported")
-            case .tooLarge: throw .line("ERR the value is over the limit of 16 MiB for RESTORE; use kvctl import")
+            case .tooLarge:
+                throw .line("ERR the value is too large for RESTORE; raise limits.atomic_bytes, or use kvctl import")
             }
         }
         // Compression lets a short payload carry a long string.

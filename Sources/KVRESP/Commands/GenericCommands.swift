@@ -201,9 +201,11 @@ extension RESPConnection {
         guard (1...parts).allSatisfy({ service.mayWrite(arguments[$0]) }) else {
             throw .line(ClientSession.deniedError.respLine)
         }
-        let tag = expect(parts: parts, .sum, .write)
-        for part in 0..<parts { batch.delete(arguments[part + 1], tag: tag + UInt64(part)) }
-        batch.joinLast(parts)
+        try addJoinedWrites(of: arguments) {
+            let tag = expect(parts: parts, .sum, .write)
+            for part in 0..<parts { batch.delete(arguments[part + 1], tag: tag + UInt64(part)) }
+            batch.joinLast(parts)
+        }
     }
 
     fileprivate func exists(_ arguments: Arguments) throws(RESPError) {
@@ -213,6 +215,7 @@ extension RESPConnection {
         guard parts > 1 else {
             return batch.head(arguments[1], tag: expect(.flag, .read), consistency: consistency)
         }
+        try requireTags(for: parts)
         let tag = expect(parts: parts, .sum, .read)
         for part in 0..<parts { batch.head(arguments[part + 1], tag: tag + UInt64(part), consistency: consistency) }
         batch.joinLast(parts)

@@ -201,6 +201,7 @@ extension RESPConnection {
         let parts = arguments.count - 1
         for index in 1...parts { _ = try key(arguments, index) }
         try requireOneSlotIfRedirecting(arguments)
+        try requireTags(for: parts)
         let tag = expect(parts: parts, .values, .read)
         for part in 0..<parts { batch.get(arguments[part + 1], tag: tag + UInt64(part), consistency: consistency) }
         batch.joinLast(parts)
@@ -215,14 +216,16 @@ extension RESPConnection {
         guard capture?.isSingle != true || (0..<parts).allSatisfy({ service.mayWrite(arguments[2 * $0 + 1]) }) else {
             throw .line(ClientSession.deniedError.respLine)
         }
-        let tag = expect(parts: parts, .allOK, .write)
-        for part in 0..<parts {
-            batch.put(
-                arguments[2 * part + 1],
-                arguments[2 * part + 2],
-                tag: tag + UInt64(part),
-                joinsPrevious: part > 0
-            )
+        try addJoinedWrites(of: arguments) {
+            let tag = expect(parts: parts, .allOK, .write)
+            for part in 0..<parts {
+                batch.put(
+                    arguments[2 * part + 1],
+                    arguments[2 * part + 2],
+                    tag: tag + UInt64(part),
+                    joinsPrevious: part > 0
+                )
+            }
         }
     }
 
@@ -239,7 +242,10 @@ extension RESPConnection {
         for part in 0..<parts { batch.check(arguments[2 * part + 1], .absent, tag: 0) }
         for part in 0..<parts { batch.put(arguments[2 * part + 1], arguments[2 * part + 2], tag: 0) }
         let tag = expect(.flag, .write)
-        guard !batch.joinAsTransaction(from: first, tag: tag) else { return }
+        if batch.joinAsTransaction(from: first, tag: tag) {
+            sendLastIfLong()
+            return
+        }
         batch.joinAcrossSlots(from: first, tag: tag)
         if capture == nil { sendLastAlone() }
     }

@@ -150,11 +150,9 @@ extension RESPConnection {
             }
         }
         let bytes = (queue?.byteCount ?? 0) + CommandQueue.size(arguments)
-        guard bytes <= shared.settings.queuedBytesMax,
-            (queue?.commands.count ?? 0) < shared.settings.queuedCommandsMax
-        else {
+        guard bytes <= shared.settings.queuedBytesMax else {
             queue?.isRefused = true
-            return replyError("ERR the transaction is too long: send less between MULTI and EXEC")
+            return replyError(RESPError.overAtomicBytes("the transaction", shared.settings.queuedBytesMax).text)
         }
         queue?.append(index, arguments, mayWrite: entry.flags.contains(.write) || entry.flags.contains(.publishes))
         if command.flags.contains(.script), command.name.hasPrefix("fcall") { refreshCatalogForTransaction() }

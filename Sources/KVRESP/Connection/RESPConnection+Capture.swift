@@ -57,9 +57,11 @@ extension RESPConnection {
                 output.write(empty, capture, isRESP3: isRESP3, now: shared.settings.now)
             }
         }
-        guard count <= SessionLimits.transactionRequestsMax else {
+        let isLong = batch.outgrowsTransaction(from: first)
+        guard !isLong || stamp == nil else {
             batch.removeItems(from: first)
-            throw .line("EXECABORT the transaction has over \(SessionLimits.transactionRequestsMax) requests")
+            let limits = "\(SessionLimits.transactionRequestsMax) requests or \(Limits.valueBytesMax) bytes"
+            throw .line("EXECABORT a session cannot hold a transaction of over \(limits)")
         }
         let (slot, items) = (batch.items[first].slot, batch.items.indices[first...])
         let hasOneSlot = items.allSatisfy { batch.items[$0].slot == slot }
@@ -70,7 +72,7 @@ extension RESPConnection {
                 ? .line("EXECABORT a session cannot hold scripts, MSETNX or keys of several slots") : .crossSlot
         }
         capture.changesNothing = stamp == nil && batch.onlyReads(from: first)
-        let layout = !hasOneSlot && isSimple && capture.checks == 0 ? service.shardLayout : nil
+        let layout = !hasOneSlot && isSimple && !isLong && capture.checks == 0 ? service.shardLayout : nil
         if let layout, batch.mayChain(from: first, in: layout) {
             let tag = expect(parts: batch.chainLength(from: first), .chain, .write)
             pending[tag >> 20].aggregate?.capture = capture
@@ -78,13 +80,14 @@ extension RESPConnection {
         }
         let detail = Aggregate(parts: 1, keepsValues: false)
         detail.capture = capture
-        guard hasOneSlot, isSimple else {
+        guard hasOneSlot, isSimple, !isLong else {
             let tag = expect(.transaction, .write, detail)
             if layout?.hasLane == true {
                 batch.joinInLane(from: first, tag: tag)
             } else {
                 batch.joinAcrossSlots(from: first, tag: tag)
             }
+            if isLong { batch.requireForLast(FeatureLevel.largeWrites) }
             return sendLastAlone()
         }
         let isView = mayBeView && capture.changesNothing

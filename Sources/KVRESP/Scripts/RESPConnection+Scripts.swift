@@ -103,10 +103,8 @@ extension RESPConnection {
         let isBrief = keys.isEmpty && !service.mayUse(UnsafeRawBufferPointer(start: nil, count: 0))
         let program = ScriptProgram(order, user: service.principal, isBrief: isBrief, answerBytesMax: answerBytesMax)
             .encoded(withSource: hasSource)
-        guard program.count <= Limits.valueBytesMax else {
-            throw .line(
-                "ERR a script that runs at the leader may have at most \(Limits.valueBytesMax) bytes of arguments"
-            )
+        guard program.count <= shared.settings.argumentBytesMax else {
+            throw .overAtomicBytes("the script with its arguments", shared.settings.argumentBytesMax)
         }
         return program
     }

@@ -35,7 +35,6 @@ final class ScriptCall: @unchecked Sendable {
     private let keys: [[UInt8]]
     private let slot: Slot?
     private var tries = 0
-    private var longAnswer: [UInt8] = []
     private var room: AnswerRoom
     private var isInGate = false
     private var hasHadThread = false
@@ -297,30 +296,11 @@ final class ScriptCall: @unchecked Sendable {
         }
         if watch == nil { _ = beginWatch() }
         submit(batch, isRouted: !keys.isEmpty || !key.isEmpty) { [self] replies in
-            guard replies[0].integer == 0 else {
-                longAnswer.reserveCapacity(min(Int(clamping: replies[0].version), Limits.atomicBytesMax))
-                return readOn(replies[0].integer, Slot(key: key))
-            }
             let answer = replies[0].value ?? []
             if let bytes = AnswerRoom.refusedBytes(in: answer) {
                 return reserve(bytes) { [self] in sendToLeader(of: key) }
             }
             if answer.isEmpty, !hasSource { sendToLeader(of: key, withSource: true) } else { end(answer) }
-        }
-    }
-
-    /// Fetches the next part of an answer that was too long for one message.
-    private func readOn(_ number: Int64, _ slot: Slot) {
-        guard number != 0 else { return end(exchange(&longAnswer, with: [])) }
-        var batch = RequestBatch()
-        batch.readOn(number, slot, tag: 0, consistency: .linearizable)
-        connection.gather(batch, from: connection.service) { [self] result in
-            switch result {
-            case .success(let replies):
-                longAnswer += replies[0].value ?? []
-                readOn(replies[0].integer, slot)
-            case .failure(let error): fail("ERR the script took effect, but its reply was lost: \(error.message)")
-            }
         }
     }
 }

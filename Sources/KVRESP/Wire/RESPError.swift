@@ -13,6 +13,11 @@ enum RESPError: Error, Equatable, Sendable {
     /// A full error line without the leading `-`.
     case line(String)
 
+    /// The refusal of something that a higher `limits.atomic_bytes` would allow.
+    static func overAtomicBytes(_ what: String, _ bytesMax: Int) -> RESPError {
+        .line("ERR \(what) is over the limit of \(bytesMax) bytes; raise limits.atomic_bytes, or send less at a time")
+    }
+
     /// The error line without the leading `-`.
     var text: String {
         switch self {
@@ -42,7 +47,7 @@ extension ServiceError {
         case .noLeader: "CLUSTERDOWN \(message)"
         case .notLeader: "TRYAGAIN \(message)"
         case .moving: "TRYAGAIN \(message)"
-        case .overloaded: "OVERLOADED \(message)"
+        case .overloaded: "OVERLOADED \(messageNamingSetting)"
         case .diskFull: "DISKFULL \(message)"
         case .unknownOutcome: "UNKNOWN \(message)"
         case .timeout: "TRYAGAIN \(message)"
@@ -51,7 +56,8 @@ extension ServiceError {
         case .cursorExpired: "ERR cursor expired, start again at 0"
         case .badRequest where isApart: "CROSSSLOT \(message)"
         case .badRequest where Self.ownPrefixes.contains(where: message.hasPrefix): message
-        case .badRequest, .tooLarge, .notFound, .conflict: "ERR \(message)"
+        case .tooLarge: "ERR \(messageNamingSetting)"
+        case .badRequest, .notFound, .conflict: "ERR \(message)"
         case .compacted: "COMPACTED \(message)"
         case .badPosition: "BADPOSITION \(message)"
         case .changesOff: "CHANGESOFF \(message)"

@@ -24,6 +24,9 @@ struct RequestParser {
 
     /// Redis's own limit for an argument; a greater length is taken for a broken stream.
     private static let skippedBytesMax = 512 << 20
+    /// A greater count of arguments is taken for a broken stream too.
+    private static let skippedArgumentsMax = 64 << 20
+    private static let remedy = "raise limits.atomic_bytes, or send it in parts"
 
     /// The longest argument.
     let bulkBytesMax: Int
@@ -78,10 +81,15 @@ struct RequestParser {
             case .incomplete: return .incomplete
             case .malformed(let text): return .malformed(text)
             case .number(let count, let end):
-                guard let count, count <= argumentsMax else { return .malformed("invalid multibulk length") }
+                guard let count, count <= Self.skippedArgumentsMax else {
+                    return .malformed("invalid multibulk length")
+                }
                 guard count > 0 else { return .command(size: end) }
                 argumentCount = count
                 position = end
+                guard count <= argumentsMax else {
+                    return .oversized("the command exceeds the limit of \(argumentsMax) arguments; \(Self.remedy)")
+                }
             }
         }
         while ranges.count < argumentCount {
@@ -98,7 +106,7 @@ struct RequestParser {
                 // `start` is at most what was received and `length` at most `bulkBytesMax`: the sum cannot overflow.
                 let end = start + length + 2
                 guard end <= commandBytesMax else {
-                    return .oversized("the command exceeds the limit of \(commandBytesMax) bytes; send it in parts")
+                    return .oversized("the command exceeds the limit of \(commandBytesMax) bytes; \(Self.remedy)")
                 }
                 guard end <= bytes.count else { return .incomplete }
                 guard bytes[end - 2] == UInt8(ascii: "\r"), bytes[end - 1] == UInt8(ascii: "\n") else {

@@ -1,4 +1,5 @@
 package import KVBase
+import KVCollections
 import KVEnvironment
 package import KVRaft
 package import KVService
@@ -40,6 +41,8 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
     var demand: EventDemand = []
     /// How many expired keys the entry applied last has removed or replaced.
     private(set) var expiredCount: UInt64 = 0
+    /// Whether a worker was asked to prepare the entry at hand, and that entry may write more than the fixed limits allow.
+    private(set) var mayBeLarge = false
 
     /// By the shard's number; nil where the group does not have the shard.
     private var machines: [ShardStateMachine<Store>?]
@@ -149,6 +152,9 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
         }
     }
 
+    /// Whether the entry applied last has refused a request for its size.
+    var hasRefusedForSize: Bool { touched.contains { $0.faults.contains(where: \.needsAllowance) } }
+
     /// Takes the events of the entry applied last.
     func takeEvents() -> KeyEvents {
         var all = KeyEvents()
@@ -164,9 +170,11 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
         for machine in touched { machine.commands.removeAll(keepingCapacity: true) }
         touched.removeAll(keepingCapacity: true)
         strays.removeAll()
+        mayBeLarge = false
         guard entry.kind == .commands else { return [] }
+        let allowance: Allowance
         do {
-            try distribute(payload, wantsReplies)
+            allowance = try distribute(payload, wantsReplies)
         } catch {
             throw .unreadableEntry(index: entry.index, error)
         }
@@ -182,7 +190,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
         var next = 0
         while next < touched.count {
             let machine = touched[next]
-            machine.demand = demand
+            (machine.demand, machine.allowance) = (demand, allowance)
             switch try machine.prepare(stamp, payload: payload, wantsReplies: wantsReplies) {
             case .ready: next += 1
             case .skipped:
@@ -199,15 +207,22 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
                     twin.prepareOnWorker(stamp, payload: entry.payload, wantsReplies: wantsReplies)
                 }
                 missing.append(work)
+                mayBeLarge = allowance.isGranted
                 next += 1
             }
         }
         return missing
     }
 
-    private func distribute(_ payload: UnsafeRawBufferPointer, _ wantsReplies: Bool) throws(DecodingError) {
-        var reader = EntryReader(payload)
+    /// Gives each shard its commands, and returns the entry's allowance.
+    private func distribute(_ payload: UnsafeRawBufferPointer, _ wantsReplies: Bool) throws(DecodingError) -> Allowance
+    {
+        var (reader, allowance) = (EntryReader(payload), Allowance())
         while let command = try reader.next() {
+            if let logged = try Allowance(logged: command.request(in: payload)) {
+                allowance = logged
+                continue
+            }
             guard let machine = self[command.shard] else {
                 if wantsReplies { strays.append(command) }
                 continue
@@ -215,6 +230,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
             if machine.commands.isEmpty { touched.append(machine) }
             machine.commands.append(command)
         }
+        return allowance
     }
 }
 

@@ -1,4 +1,5 @@
 package import KVBase
+import KVCollections
 package import KVService
 package import KVStorage
 
@@ -14,6 +15,8 @@ package struct ShardReader<Store: RowStore>: Sendable {
     var moment: Store.Snapshot?
     /// A command that would gather more bytes in memory ends with `needsDisk`, even on a worker.
     var heldBytesMax = Int.max
+    /// Reads are not logged, so they follow the settings of the node that serves them.
+    var allowance = Allowance()
 
     /// A reader of a shard's tablet.
     package init(shard: ShardID, store: Store) {

@@ -91,9 +91,13 @@ extension ShardStateMachine {
             return missing.isEmpty ? try store(fields, in: request.slot) : nil
         case .runParts: return try leavePartsToWorker()
         case .history(let fields): return try obeyHistoryOrder(fields)
-        case .claim(let stamp, let bytes): return try claim(decoded(bytes), stamp)
+        case .claim(let stamp, let bytes):
+            // A claim stores its reply in one row, and sends it in one message.
+            let granted = exchange(&allowance, with: Allowance())
+            defer { allowance = granted }
+            return try claim(decoded(bytes), stamp)
         case .settle(let stamp, let reply): return try settle(stamp, as: reply)
-        case .program, .across: return failed(Decision.Failure.isCompound.error)
+        case .program, .across, .allowance: return failed(Decision.Failure.isCompound.error)
         default:
             guard try hasRows(for: request) else { return nil }
             return try performOnKeys(request)
@@ -207,7 +211,7 @@ extension ShardStateMachine {
                 return answer
             }
             encode(answer, tag: UInt64(position), to: &encoded)
-            guard encoded.count <= SessionLimits.transactionReplyBytesMax else {
+            guard encoded.count <= SessionLimits.transactionReplyBytesMax || allowance.admits(encoded.count) else {
                 goBack(to: before)
                 return failed(.repliesTooLong)
             }

@@ -55,7 +55,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     var fetched = FetchedRows()
     var collections = CollectionStage()
     var longPages = LongPages()
-    /// Only a twin has one: in the lane, and for a write in parts.
+    /// That of the entry at hand, of the lane, or of a write in parts.
     var allowance = Allowance()
     /// The chained hash that the lane saw, before the parts of its write were stored.
     var secretOfParts: UInt64?
@@ -117,7 +117,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     /// Home scheduler only.
     func twin() -> ShardStateMachine {
         let twin = ShardStateMachine(twinOf: seed)
-        (twin.commands, twin.demand) = (commands, demand)
+        (twin.commands, twin.demand, twin.allowance) = (commands, demand, allowance)
         return twin
     }
 
@@ -429,7 +429,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     }
 
     static func entryIsFull(_ shard: ShardID) -> ServiceError {
-        ServiceError(.overloaded, "one log entry rewrites too many bytes of shard \(shard); retry")
+        ServiceError(.overloaded, "\(ServiceError.fullEntryText) \(shard); retry")
     }
 
     private func write(_ key: UnsafeRawBufferPointer, _ row: NewRow, _ answer: inout StagedReply) {

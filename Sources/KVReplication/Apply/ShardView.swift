@@ -1,4 +1,5 @@
 import KVBase
+import KVCollections
 import KVService
 
 // Views: transactions that only read, under conditions or none (`Request.isView`). They are answered as `ShardStateMachine` answers a
@@ -50,7 +51,7 @@ extension ShardReader {
             }
             guard progress == .answered, isKept else { return progress }
         }
-        var replies: [UInt8] = []
+        var (replies, allowance) = ([UInt8](), self.allowance)
         for (position, request) in requests.enumerated() {
             let tag = UInt64(position)
             if request.operation == .check {
@@ -71,7 +72,7 @@ extension ShardReader {
                 guard progress == .answered else { return progress }
                 if isTooLong { return .needsDisk }
             }
-            guard replies.count <= SessionLimits.transactionReplyBytesMax else {
+            guard replies.count <= SessionLimits.transactionReplyBytesMax || allowance.admits(replies.count) else {
                 body(.failed(.repliesTooLong))
                 return .answered
             }

@@ -143,7 +143,9 @@ package protocol GroupObserver: AnyObject {
     func admitsReply(of bytes: Int, to request: RoutedRequest, _ origin: Origin) -> Bool
     /// The shard map as it is now, for the lane; nil if there is none.
     var shardLocator: ShardLocator? { get }
-    /// Returns whether the feature level allows writes in parts, and otherwise asks for that level.
+    /// Whether the feature level allows allowances and writes in parts.
+    var hasLargeWrites: Bool { get }
+    /// Returns `hasLargeWrites`, and asks for that level if it is false.
     /// - Throws: why the level cannot rise.
     func requestLargeWrites() throws(ServiceError) -> Bool
     /// The lane ran this many requests that used keys of several slots.
@@ -163,6 +165,7 @@ package protocol GroupObserver: AnyObject {
 extension GroupObserver {
     package func admitsReply(of bytes: Int, to request: RoutedRequest, _ origin: Origin) -> Bool { true }
     package var shardLocator: ShardLocator? { nil }
+    package var hasLargeWrites: Bool { true }
     package func requestLargeWrites() throws(ServiceError) -> Bool { true }
     package func spannedSlots(_ group: GroupReplica, count: Int) {}
     package func collectionWriteQueued(_ bytes: UnsafeRawBufferPointer) {}

@@ -88,7 +88,7 @@ extension Request {
         // A long reply has a random number, and a program's requests are checked one by one as it makes them.
         case .openSession, .keepSession, .endSession, .readOn, .program: return true
         case .clear, .advanceTime, .sweep, .sweepRecord, .shardOrder, .collect, .settle, .clearDatabases, .rows,
-            .history, .runParts:
+            .history, .runParts, .allowance:
             return principal.isAdministrator
         }
     }

@@ -55,6 +55,7 @@ extension Request {
         case .clearDatabases: return .clearDatabases(DatabaseSet(rawValue: try reader.readLittleEndian()))
         case .rows: return .rows(try reader.readBytes(reader.remaining))
         case .runParts: return .runParts(try reader.readBytes(reader.remaining))
+        case .allowance: return .allowance(bytes: try reader.readVarint(), readBytes: try reader.readVarint())
         case .history: return .history(try reader.readBytes(reader.remaining))
         case .sweepRecord: return .sweepRecord
         case .shardOrder: return .shardOrder(try readShardOrder(&reader))
@@ -155,8 +156,7 @@ extension Request {
             }
             count += 1
         }
-        guard count > 0, count <= SessionLimits.transactionRequestsMax || (origin == .spanning && areKeyReads(bytes))
-        else {
+        guard count > 0, count <= SessionLimits.transactionRequestsMax || origin == .spanning else {
             throw .invalid(offset: start, what: "\(count) requests in a transaction")
         }
     }

@@ -49,6 +49,8 @@ package struct Request {
         case history(UnsafeRawBufferPointer)
         /// The fields of `LoggedParts`.
         case runParts(UnsafeRawBufferPointer)
+        /// Internal: the leader's `limits.atomic_bytes` and `limits.atomic_read_bytes`.
+        case allowance(bytes: UInt64, readBytes: UInt64)
     }
 
     /// Where bytes come from, which decides what is believed of them.

@@ -9,6 +9,33 @@ extension RequestBatch {
     /// A removal writes no row header.
     private static let removalOverheadBytes = 20
 
+    /// The longest request that is logged, or sent to another node, in one piece.
+    package static let wholeBytesMax = Limits.batchBytesMax + 256 << 10
+
+    /// Whether the requests from the item `first` on are too much for one transaction of the log; only the lane can run them.
+    package func outgrowsTransaction(from first: Int) -> Bool {
+        items.count - first > SessionLimits.transactionRequestsMax
+            || size(from: first, overhead: 4) > Limits.batchBytesMax
+    }
+
+    /// Whether the requests from the item `first` on may be too long together, if each became a link of a chain.
+    func mayOutgrowChain(from first: Int) -> Bool {
+        size(from: first, overhead: Self.joinedOverheadBytes + 16) > Limits.batchBytesMax
+    }
+
+    /// Whether the requests from the item `first` on are too long to be joined.
+    package func outgrowsJoining(from first: Int) -> Bool { joinedSize(first..<items.count) > Limits.batchBytesMax }
+
+    private func size(from first: Int, overhead: Int) -> Int {
+        bytes.count - Int(items[first].offset) + (items.count - first) * overhead
+    }
+
+    private func joinedSize(_ chain: Range<Int>) -> Int {
+        items[chain].reduce(0) { sum, item in
+            sum + Int(item.length) + (item.operation == .delete ? Self.removalOverheadBytes : Self.joinedOverheadBytes)
+        }
+    }
+
     /// Makes the last `count` requests atomic within each group.
     ///
     /// - Precondition: they are all gets and heads, all puts, all deletes or all clears. Other requests can fail alone.
@@ -35,16 +62,10 @@ extension RequestBatch {
     ///
     /// - Returns: the rest in the same order; nil where nothing was taken out.
     package func withoutOutgrown(_ refuse: (_ tag: UInt64, _ bytes: Int) -> Void) -> RequestBatch? {
-        func size(_ chain: Range<Int>) -> Int {
-            items[chain].reduce(0) { sum, item in
-                sum + Int(item.length)
-                    + (item.operation == .delete ? Self.removalOverheadBytes : Self.joinedOverheadBytes)
-            }
-        }
-        return without(
-            { size($0) > Limits.batchBytesMax },
+        without(
+            { joinedSize($0) > Limits.batchBytesMax },
             take: { chain in
-                let bytes = size(chain)
+                let bytes = joinedSize(chain)
                 for item in items[chain] { refuse(item.tag, bytes) }
             }
         )

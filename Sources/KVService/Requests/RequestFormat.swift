@@ -36,6 +36,7 @@ package import KVBase
 //   rows         see LoggedRows        internal: the changes that a command over several slots made to one slot
 //   history      see HistoryOrder      internal: starts, trims or stops the shard's history of changes
 //   run parts    see LoggedParts       internal: runs the commands that earlier entries have stored in parts
+//   allowance    varint bytes · varint read bytes     internal: raises the limits of all commands of its entry
 //
 //   kind         0 freeze · 1 resume, then varint since epoch · 2 release, then varint group ·
 //                3 adopt, then varint group · varint revision · u64 chained hash
@@ -116,6 +117,8 @@ package enum Operation: UInt8, Sendable, CaseIterable {
     case history = 70
     /// Internal: runs the commands that earlier entries have stored in parts.
     case runParts = 71
+    /// Internal: raises the limits of all commands of its entry to the leader's settings.
+    case allowance = 72
 
     /// Whether it goes through the log.
     package var isWrite: Bool { rawValue >= 16 }
@@ -248,8 +251,8 @@ package enum SessionLimits {
     package static let tokenBytesMax = 255
     /// How long a token is remembered unless told otherwise, in milliseconds.
     package static let tokenMillisecondsDefault: UInt64 = 86_400_000
-    /// How many requests a transaction may have.
+    /// How many requests a transaction may have, unless the lane runs it.
     package static let transactionRequestsMax = 100_000
-    /// The longest reply to a transaction, in bytes.
+    /// The longest reply to a transaction without an allowance, in bytes.
     package static let transactionReplyBytesMax = Limits.valueBytesMax
 }

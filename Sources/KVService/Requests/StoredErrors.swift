@@ -38,6 +38,18 @@ extension ServiceError {
         return ServiceError(.tooLarge, "the transaction's replies are over \(limit) bytes; nothing is done")
     }
 
+    package static var changesTooMuch: ServiceError { pastLimit("rewrite over 48 MiB") }
+    package static var readsTooMuch: ServiceError { pastLimit("read over 2 GiB") }
+    package static var holdsTooMuch: ServiceError { pastLimit("need over 256 MiB of memory") }
+    package static var repliesTooMuch: ServiceError { pastLimit("have a reply of over 16 MiB") }
+
+    private static func pastLimit(_ what: String) -> ServiceError {
+        ServiceError(.tooLarge, "the command would \(what), so nothing was done: work on fewer elements at a time")
+    }
+
+    /// The start of the refusal of a request for which its log entry has no room left.
+    package static let fullEntryText = "one log entry rewrites too many bytes of shard"
+
     /// Stored instead of a reply that is too long to keep.
     package static func replyNotKept(bytes: Int) -> ServiceError {
         ServiceError(

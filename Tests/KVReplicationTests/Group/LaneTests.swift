@@ -352,15 +352,28 @@ private final class LaneBench {
         #expect(pages.count == lane.stores[0].rows.count - 1 && pages.count == lane.stores[1].rows.count)
     }
 
-    @Test func `a long answer comes in parts, and pushes out older ones`() throws {
-        var answers = LongAnswers()
-        let old = answers.keep([1], random: 400, bytesMax: 1 << 20, now: 0).integer
-        let new = answers.keep(Array(repeating: 0, count: 1 << 20) + [7], random: 800, bytesMax: 1 << 20, now: 0)
-            .integer
-        let first = answers.take(new)
-        let (last, repeated, dropped) = (answers.take(first?.integer ?? 0), answers.take(new), answers.take(old))
-        #expect(first?.value?.count == 1 << 20 && last?.value == [7] && last?.integer == 0)
-        #expect(repeated == nil && dropped == nil)
+    @Test func `only an allowance in the entry lets it pass the fixed limits`() throws {
+        try lane.run { $0.put("{b}key", String(repeating: "x", count: 1 << 20)) }
+        func grow(allowing bytes: Int?) throws -> ServiceError.Code? {
+            var (batch, entry) = (RequestBatch(), EntryBuilder())
+            for round: UInt64 in 1...17 { batch.expire("{b}key", .at(milliseconds: 9_000 + round)) }
+            _ = batch.joinAsTransaction(from: 0, tag: 0)
+            entry.append(batch.items[0], of: batch, shard: ShardID(0), epoch: Epoch(1))
+            if let bytes {
+                lane.limits.bytesMax = bytes
+                entry.appendAllowance(lane.limits)
+            }
+            return try lane.bench.apply(entry.take()).first?.code
+        }
+        #expect(try [8 << 20, 9 << 20, nil].map(grow) == [.overloaded, nil, .overloaded])
+    }
+
+    @Test func `a slow entry pauses elections in proportion, and for a bounded time`() {
+        var grace = ElectionGrace()
+        let goesOn = grace.extend(since: 0, now: 1_000)
+        #expect(goesOn && grace.lasts(at: 2_999) && !grace.lasts(at: 3_000))
+        let goesOnLater = grace.extend(since: 0, now: 9_000_000_000)
+        #expect(!goesOnLater && !grace.lasts(at: 10_000_000_000))
     }
 
     @Test func `an entry pauses elections once, and for a bounded time`() {

@@ -11,6 +11,9 @@ import KVService
 /// Earlier entries have stored them as the pages of a collection that no key names. So they are in snapshots and backups like any
 /// rows, and the collector removes them if their leader never finishes.
 package struct LoggedParts {
+    /// Ids of real collections are revisions, which never get this high.
+    static let idMark: UInt64 = 1 << 63
+
     package let head: PageKey
     package let count: UInt64
     /// The shard's chained hash before the first part.
@@ -18,7 +21,11 @@ package struct LoggedParts {
     /// About how many bytes the commands write to the tablet.
     let stagedBytes: UInt64
 
-    func page(_ number: UInt64) -> PageKey { PageKey(slot: head.slot, id: head.id, part: .node, number: number) }
+    package static func isID(_ id: UInt64) -> Bool { id & idMark != 0 }
+
+    package func page(_ number: UInt64) -> PageKey {
+        PageKey(slot: head.slot, id: head.id, part: .node, number: number)
+    }
 
     var request: [UInt8] {
         var request: [UInt8] = [Operation.runParts.rawValue, 0]

@@ -29,6 +29,7 @@ extension ShardReader {
         }
         if memoryOnly { context.interruptionBytes = Self.homeWorkBytesMax }
         context.heldBytesMax = heldBytesMax
+        context.allowance = allowance
         if isInParts { context.partBytes = Self.partBytes }
         let rows = ReadRows(self, context, memoryOnly: memoryOnly)
         do {

@@ -110,6 +110,8 @@ extension GroupReplica {
                         of: id,
                         now: host.clock.monotonicNanoseconds
                     )
+                } else if shards?.mayBeLarge == true {
+                    watchPreparation(of: entry.index, since: host.clock.monotonicNanoseconds)
                 }
                 block(load)
                 return false
@@ -123,6 +125,7 @@ extension GroupReplica {
         }
         pipeline.commandsApplied()
         if !moving.isEmpty { returnMoving(moving, entry, origins) }
+        if !origins.isEmpty, shards?.hasRefusedForSize == true { requestAllowances() }
         host.expiredKeys += shards?.expiredCount ?? 0
         if !demand.isEmpty, let events = shards?.takeEvents(), !events.isEmpty { observer?.keysChanged(self, events) }
         return true

@@ -101,6 +101,8 @@ package final class ShardGroupMachine: GroupStateMachine {
     func takeEvents() -> KeyEvents { applier.takeEvents() }
 
     var expiredCount: UInt64 { applier.expiredCount }
+    var mayBeLarge: Bool { applier.mayBeLarge }
+    var hasRefusedForSize: Bool { applier.hasRefusedForSize }
 
     var workBytes: Int { applier.workBytes }
 

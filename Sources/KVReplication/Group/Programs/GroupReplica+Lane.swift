@@ -111,12 +111,6 @@ extension GroupReplica {
 
     private func proposeEntry(of round: LaneRound<Tablet>) {
         for (program, outcome) in zip(round.programs, round.outcomes) where outcome.isMoving { returnMoving(program) }
-        round.replaceLongAnswers { answer in
-            // The caller hears of the answer only once the entry is applied.
-            let latest = host.clock.monotonicNanoseconds + settings.requestTimeoutNanoseconds
-            let bytesMax = 4 * settings.lane.bytesMax
-            return lane.longAnswers.keep(answer, random: host.randomness.next(), bytesMax: bytesMax, now: latest)
-        }
         let filled = round.entry()
         guard !filled.entry.isEmpty else { return }
         let time = max(round.stamp.time, core.log.lastTime)

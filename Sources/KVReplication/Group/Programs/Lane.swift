@@ -1,3 +1,4 @@
+import KVBase
 import KVService
 import KVStorage
 
@@ -23,20 +24,19 @@ struct Lane {
     var lastCount: Int?
     /// The running round while its parts are being logged; it is given up if no part follows by the deadline.
     var logging: (round: LaneRound<Tablet>, deadline: UInt64)?
-    var longAnswers = LongAnswers()
 
     var hasWaiting: Bool { !waiting.isEmpty }
     var holdsWrites: Bool { isRunning || hasWaiting }
 
     /// Queues a program, or refuses it if the lane is full.
     mutating func add(_ program: HeldRequest) {
-        guard waiting.count < Self.countMax, waitingBytes + program.bytes.count <= Self.bytesMax else {
+        guard waiting.count < Self.countMax, waitingBytes + program.item.queuedBytes <= Self.bytesMax else {
             let text =
                 "\(waiting.count) scripts or requests over several slots are already waiting; try again, or reduce the load"
             return program.origin.fail(ServiceError(.overloaded, text))
         }
         waiting.append(program)
-        waitingBytes += program.bytes.count
+        waitingBytes += program.item.queuedBytes
     }
 
     mutating func takeWaiting() -> [HeldRequest] {
@@ -55,7 +55,7 @@ struct Lane {
         let busy = waiting.count + (lastTrial == nil ? 0 : lastCount)
         let taken = Array(waiting.prefix(max(Self.sharedRoundMin, (busy + 1) / 2)))
         waiting.removeFirst(taken.count)
-        waitingBytes -= taken.reduce(0) { $0 + $1.bytes.count }
+        waitingBytes -= taken.reduce(0) { $0 + $1.item.queuedBytes }
         return taken
     }
 
@@ -65,7 +65,7 @@ struct Lane {
     mutating func endRound(unfinished: some Collection<HeldRequest>) -> [[UInt8]] {
         (isRunning, logging) = (false, nil)
         waiting.insert(contentsOf: unfinished, at: 0)
-        waitingBytes += unfinished.reduce(0) { $0 + $1.bytes.count }
+        waitingBytes += unfinished.reduce(0) { $0 + $1.item.queuedBytes }
         defer { postponed = [] }
         return postponed
     }
@@ -80,7 +80,6 @@ struct Lane {
 
     /// Refuses the programs whose time is up; they have not run.
     mutating func expire(at now: UInt64) {
-        longAnswers.expire(at: now)
         if let logging, logging.deadline <= now { stopLogging() }
         guard let first = waiting.first, first.origin.deadline <= now else { return }
         for program in takeWaiting() {
@@ -91,4 +90,9 @@ struct Lane {
             }
         }
     }
+}
+
+extension RequestBatch.Item {
+    /// How much a write counts in the leader's queues; one that is too long for an entry must not fill them alone.
+    var queuedBytes: Int { min(Int(length), Limits.batchBytesMax) }
 }

@@ -2,7 +2,7 @@ import KVBase
 import KVService
 import KVStorage
 
-/// One client's request in the lane: a program, or a request whose keys are in several slots.
+/// One client's request in the lane: a program, a request whose keys are in several slots, or one that is too long for an entry.
 final class LaneJob<Store: RowStore>: ProgramKeys {
     /// To be run once the job's writes are applied.
     private(set) var afterCommit: [@Sendable () -> Void] = []
@@ -20,12 +20,7 @@ final class LaneJob<Store: RowStore>: ProgramKeys {
         var answer = Result<OwnedReply, ServiceError>.failure(Self.undecodable)
         trial.attempt {
             if let request = try? Request(bytes, from: .logged) { answer = owned { perform(request, bytes, $0) } }
-            guard let reply = try? answer.get() else { return false }
-            // Only a program's answer can be fetched in parts.
-            if bytes.first != Operation.program.rawValue, reply.value?.count ?? 0 > Limits.batchBytesMax {
-                trial.fail(Self.replyTooLong)
-            }
-            return true
+            return (try? answer.get()) != nil
         }
         return trial.failure.map { .failure($0) } ?? answer
     }
@@ -46,13 +41,6 @@ final class LaneJob<Store: RowStore>: ProgramKeys {
         try trial.visitKeys(in: range, body)
     }
 
-    private static var replyTooLong: ServiceError {
-        ServiceError(
-            .tooLarge,
-            "the command would have a reply of over 16 MiB, so nothing was done: work on fewer elements at a time"
-        )
-    }
-
     private static var undecodable: ServiceError {
         ServiceError(.badRequest, "the leader's lane cannot run this request")
     }
@@ -66,6 +54,10 @@ final class LaneJob<Store: RowStore>: ProgramKeys {
         case .across(let bytes):
             guard let inner = try? Request(bytes, from: .logged) else { return body(.failed(Self.undecodable)) }
             if case .transaction(let requests) = inner.body { return transact(requests, body) }
+            // A command on one key is here only because it is too long for a log entry.
+            if case .collection(let long) = inner.body, long.command.keyLayout == .first {
+                return perform(inner, bytes, body)
+            }
             inLoggedTime(bytes, isTransaction: false, body) { bytes, body in
                 guard let moved = try? Request(bytes, from: .logged) else { return body(.failed(Self.undecodable)) }
                 trial.runAcross(moved, body)
@@ -142,7 +134,7 @@ final class LaneJob<Store: RowStore>: ProgramKeys {
             } else {
                 perform(part.request, part.bytes) { ReplyFormat.append($0, tag: UInt64(position), to: &replies) }
             }
-            if replies.count > SessionLimits.transactionReplyBytesMax { trial.fail(.repliesTooLong) }
+            if replies.count > trial.limits.replyBytesMax { trial.fail(.repliesTooLong) }
         }
         replies.withUnsafeBytes { body(Reply(.done, value: $0)) }
     }

@@ -1,7 +1,8 @@
 import KVBase
-import KVService
+import KVCollections
+package import KVService
 
-/// The limits of one script, or one request over several slots; only the leader's count.
+/// The limits of one command, transaction or script; for writes, only the leader's count.
 package struct LaneLimits: Sendable {
     /// `limits.atomic_bytes`.
     package var bytesMax = Limits.valueBytesMax
@@ -15,12 +16,18 @@ package struct LaneLimits: Sendable {
 
     package init() {}
 
+    /// For commands outside the lane, which keep their fixed limits if those are higher.
+    var allowance: Allowance { Allowance(bytes: bytesMax, readBytes: readBytesMax) }
+    /// Whether the allowance makes any difference.
+    var raisesFixedLimits: Bool { bytesMax > Limits.valueBytesMax || readBytesMax > CollectionFormat.workBytesMax }
+    var replyBytesMax: Int { max(bytesMax, SessionLimits.transactionReplyBytesMax) }
+
     /// A value of `bytesMax` still fits with its key.
     var writtenBytesMax: Int { bytesMax + Limits.batchBytesMax - Limits.valueBytesMax }
     /// The values and replies that were read, and the rows that were changed.
     var heldBytesMax: Int { min(256 << 20, working.bytesMax / 2) + 2 * bytesMax }
 
-    var tooLarge: ServiceError {
+    package var tooLarge: ServiceError {
         ServiceError(
             .tooLarge,
             "the request handles more data than limits.atomic_bytes (\(bytesMax) bytes) allows, so nothing was done:"

@@ -8,7 +8,7 @@ import KVService
 final class LaneRound<Store: RowStore>: @unchecked Sendable {
     /// The end of one request.
     struct Outcome {
-        var answer: Result<OwnedReply, ServiceError>
+        let answer: Result<OwnedReply, ServiceError>
         let afterCommit: [@Sendable () -> Void]
         let spansSlots: Bool
         var changesNothing = false
@@ -67,16 +67,6 @@ final class LaneRound<Store: RowStore>: @unchecked Sendable {
         for write in trial.writes { filled.entry.append(write.request, shard: write.shard, epoch: write.epoch) }
         parted?.finish(&filled.entry)
         return filled
-    }
-
-    /// Replaces each answer that is too long for one message.
-    func replaceLongAnswers(with keep: ([UInt8]) -> OwnedReply) {
-        for index in outcomes.indices {
-            guard case .success(let reply) = outcomes[index].answer, let value = reply.value,
-                value.count > LongAnswers.wholeBytesMax
-            else { continue }
-            outcomes[index].answer = .success(keep(value))
-        }
     }
 
     func failAll(_ error: ServiceError) { for program in programs { program.origin.fail(error) } }

@@ -7,8 +7,6 @@ import KVStorage
 struct PartedWrite {
     /// Heartbeats travel behind the parts, so only this many are in the log and not yet applied.
     private static let partsInFlightMax: LogIndex = 16
-    /// Ids of real collections are revisions, which never get this high.
-    private static let idMark: UInt64 = 1 << 63
 
     private let term: Term
     private let partBytes: Int
@@ -38,7 +36,7 @@ struct PartedWrite {
         id.add(term)
         id.add(nextIndex)
         let parts = LoggedParts(
-            head: PageKey(slot: slot, id: id.value | Self.idMark, part: .head),
+            head: PageKey(slot: slot, id: id.value | LoggedParts.idMark, part: .head),
             count: UInt64((stream.count + partBytes - 1) / partBytes),
             secret: mark.chainedHash,
             stagedBytes: UInt64(max(stagedBytes, stream.count))

@@ -99,6 +99,7 @@ extension GroupReplica {
         let (origin, working, largeReads) = (held.origin, settings.lane.working, host.largeReads)
         var limited = reader
         limited.heldBytesMax = isAlone ? working.bytesMax : working.sharedBytesMax
+        limited.allowance = settings.lane.allowance
         // A view of many rows must not occupy the workers that applying depends on.
         let workers = held.mayReadManyRows ? host.scanners : host.readers
         host.answerGate.submit(to: workers, home: host.home) { [limited] in
@@ -143,9 +144,6 @@ extension GroupReplica {
     private func readOn(_ request: RoutedRequest, origin: Origin) {
         if case .readOn(let number) = try? Request(request.bytes).body, number < 0 {
             return continueView(at: number, for: HeldRequest(request, origin))
-        }
-        if case .readOn(let number) = try? Request(request.bytes).body, let part = lane.longAnswers.take(number) {
-            return part.lend(origin.complete)
         }
         guard case .readOn(let number) = try? Request(request.bytes).body, let rest = longReplies.take(number) else {
             return origin.fail(LongReplies.lost)

@@ -14,12 +14,15 @@ extension GroupReplica {
         } else if request.item.isWrite {
             // A failed flush shows a full disk between two ticks; the write can then wait for the next leader.
             if isOwnDiskFull { leaveLeadershipToFitterNode(host.clock.monotonicNanoseconds) }
-            let fits = !hasNoRoom(for: request) && proposals.bytes + request.bytes.count <= settings.uncommittedBytesMax
+            let fits =
+                !hasNoRoom(for: request) && proposals.bytes + request.item.queuedBytes <= settings.uncommittedBytesMax
             guard pressure.admitWrite(fits: fits, joinsPrevious: request.item.joinsPrevious) else {
                 return origin.fail(writeRefusal)
             }
             if request.item.operation.isCompound, Request.isForLane(request.bytes, request.item.operation) {
                 lane.add(HeldRequest(request, origin))
+            } else if request.bytes.count > RequestBatch.wholeBytesMax {
+                origin.fail(RequestBatch.outgrownError(bytes: request.bytes.count))
             } else {
                 weigh(request)
                 proposals.add(request, origin: origin)
@@ -82,7 +85,7 @@ extension GroupReplica {
         let mayWrite = isUrgent || durability.writesInFlight < settings.logWritesInFlightMax
         while mayWrite || proposals.filling.count > 1 {
             guard let filled = proposals.takeFilled() else { return }
-            let payload = payload(of: filled)
+            let payload = addingAllowance(to: payload(of: filled), of: filled)
             guard payload.count <= EntryFormat.payloadBytesMax else {
                 // It would not fit in any message, and would block all later commits.
                 proposals.forget(bytes: filled.bytes)

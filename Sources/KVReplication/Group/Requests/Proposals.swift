@@ -13,6 +13,8 @@ struct Proposals {
         var bytes = 0
         /// How many of them are transactions, each of which may be answered with sixteen mebibytes.
         var transactions = 0
+        /// Whether it has a request that an allowance can help.
+        var hasCompound = false
         /// Whether it has joined requests that a shard could refuse for lack of room.
         var mayOverflow = false
 
@@ -25,7 +27,9 @@ struct Proposals {
             items.append(request.item)
             origins.append(origin)
             bytes += request.bytes.count
-            if request.item.operation.isCompound, Request.isTransaction(request.bytes) { transactions += 1 }
+            guard request.item.operation.isCompound else { return }
+            hasCompound = true
+            if Request.isTransaction(request.bytes) { transactions += 1 }
         }
 
         /// The same requests, with a new entry for each run of joined requests that might not fit behind the others.

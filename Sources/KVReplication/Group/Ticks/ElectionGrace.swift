@@ -17,5 +17,12 @@ struct ElectionGrace {
         end = max(end ?? 0, now + span)
     }
 
+    /// Lasts for twice the time that an entry's preparation has taken so far; returns false once it has reached its limit.
+    mutating func extend(since start: UInt64, now: UInt64) -> Bool {
+        let (wanted, latest) = (now + 2 * (now - start), start + Self.nanosecondsMax)
+        end = max(end ?? 0, min(wanted, latest))
+        return wanted < latest
+    }
+
     func lasts(at now: @autoclosure () -> UInt64) -> Bool { end.map { now() < $0 } ?? false }
 }

@@ -1,0 +1,188 @@
+import KVBase
+import KVEnvironment
+import KVReplication
+import KVService
+
+/// Forwards a request or a reply that is too long for one message: the sender keeps it, and the receiver fetches its parts.
+///
+/// Home scheduler only. docs/formats/peer-call.md
+struct LongForwarding: Sendable {
+    /// Earlier versions read a reply of the greatest value's size in one piece, with the keys that a script has read.
+    static let wholeReplyBytesMax = Limits.valueBytesMax + 512 << 10
+    private static let keptNanosecondsMax: UInt64 = 60_000_000_000
+    /// A node of an earlier version passes this on to its client, instead of fetching the reply.
+    private static let announcement = ServiceError(
+        .tooLarge,
+        "the request took effect, but its reply is too long for this node; upgrade the node"
+    )
+    private static let busy = ServiceError(.overloaded, "too many long requests are on their way; try again")
+
+    private let node: Node
+
+    init(_ node: Node) { self.node = node }
+
+    /// The longest request; it leaves room for the keys that the requests of a transaction repeat.
+    private var bytesMax: Int { 2 * max(node.settings.group.lane.bytesMax, Limits.batchBytesMax) }
+
+    // MARK: Requests
+
+    /// Has a leader fetch and serve a request; other requests of the same client can overtake it.
+    func send(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin, to leader: NodeID) {
+        guard node.connected[leader]?.featureLevel ?? 0 >= UInt32(FeatureLevel.largeWrites) else {
+            let text = "the request is too long for node \(leader), which runs an older version; upgrade it"
+            return origin.fail(ServiceError(.tooLarge, text))
+        }
+        guard node.remote.longMessages.keptBytes < bytesMax else { return origin.fail(Self.busy) }
+        var (batch, payload) = (RequestBatch(), [UInt8]())
+        batch.append(bytes, like: item, tag: 0, joinsPrevious: false)
+        ProxyFormat.append(batch.items[0], of: batch, to: &payload)
+        let message = keep(payload)
+        node.call(leader, .longRequest, message.encoded(offset: message.byteCount)) { [request = batch.bytes] result in
+            node.remote.longMessages.drop(message.number)
+            decode(result, for: item, origin) { reply in
+                if let long = Self.announced(in: reply) {
+                    fetchReply(long, from: leader, to: request, item: item, origin: origin)
+                } else if reply.error?.code == .notLeader || reply.error?.code == .unavailable {
+                    request.withUnsafeBytes { node.wait($0, item: item, origin: origin) }
+                } else if reply.error?.code == .moving {
+                    request.withUnsafeBytes { node.hold($0, item: item, origin: origin) }
+                } else {
+                    origin.complete(reply)
+                }
+            }
+        }
+    }
+
+    /// Answers the call of `send`; a refusal is an answer too, because only then the sender knows that nothing was done.
+    func serve(_ payload: [UInt8], from sender: NodeID, reply: @escaping CallCompletion) throws {
+        let (number, byteCount) = try LongMessages.Handle.decode(payload)
+        let sink = GatheringSink(count: 1) { results in
+            switch results[0] {
+            case .failure(let error): reply(.success(Self.encoded(.failed(error))))
+            case .success(let owned):
+                let isLong = owned.value?.count ?? 0 > Self.wholeReplyBytesMax
+                owned.lend { reply(.success(Self.encoded(isLong ? announce($0) : copy $0))) }
+            }
+        }
+        guard byteCount <= bytesMax else { return sink.complete(0, .failed(node.settings.group.lane.tooLarge)) }
+        guard node.remote.longMessages.fetchedBytes < bytesMax else { return sink.complete(0, .failed(Self.busy)) }
+        node.remote.longMessages.fetchedBytes += byteCount
+        Fetch(LongMessages.Handle(number: number, byteCount: byteCount), from: sender, at: node) { result in
+            node.remote.longMessages.fetchedBytes -= byteCount
+            switch result {
+            case .failure(let error): sink.complete(0, .failed(error))
+            case .success(let payload): route(payload, for: sink)
+            }
+        }.askForNextPart()
+    }
+
+    private func route(_ payload: [UInt8], for sink: any ReplySink) {
+        var batch = RequestBatch()
+        let decoded: Void? = try? payload.withUnsafeBytes { try ProxyFormat.decodeRequests($0, into: &batch) }
+        guard decoded != nil, batch.items.count == 1 else {
+            return sink.complete(0, .failed(ServiceError(.internalError, "a long request cannot be decoded")))
+        }
+        var item = batch.items[0]
+        item.isForwarded = true
+        let deadline = node.clock.monotonicNanoseconds + node.settings.group.requestTimeoutNanoseconds
+        let origin = Origin(sink: sink, tag: 0, deadline: deadline, arrival: node.remote.takeArrivals(1))
+        batch.withRequest(item) { node.route($0, item: item, origin: origin) }
+        node.turnEnd.ask()
+    }
+
+    // MARK: Replies
+
+    /// Keeps a long reply, and returns the reply to send in its place.
+    func announce(_ reply: borrowing Reply) -> Reply {
+        let message = keep(Self.encoded(reply))
+        return Reply(.failed, version: message.number, integer: Int64(message.byteCount), error: Self.announcement)
+    }
+
+    /// The message that `announce` has named; nil for other replies.
+    static func announced(in reply: borrowing Reply) -> LongMessages.Handle? {
+        guard reply.outcome == .failed, reply.integer > 0, reply.error == announcement else { return nil }
+        return LongMessages.Handle(number: reply.version, byteCount: Int(reply.integer))
+    }
+
+    /// Fetches an announced reply; if there is no memory for it, a read is repeated later instead.
+    func fetchReply(
+        _ message: LongMessages.Handle,
+        from leader: NodeID,
+        to request: [UInt8],
+        item: RequestBatch.Item,
+        origin: Origin
+    ) {
+        if !item.isWrite, let memory = node.memory {
+            let isAdmitted = request.withUnsafeBytes {
+                memory.admitsReply(of: message.byteCount, to: $0, item, origin, at: node)
+            }
+            guard isAdmitted else { return }
+        }
+        Fetch(message, from: leader, at: node) { result in
+            decode(result, for: item, origin) { origin.complete($0) }
+        }.askForNextPart()
+    }
+
+    private static func encoded(_ reply: borrowing Reply) -> [UInt8] {
+        var bytes: [UInt8] = []
+        ReplyFormat.append(reply, tag: 0, to: &bytes)
+        return bytes
+    }
+
+    /// Hands over the one reply in a message, or fails the request whose reply did not arrive.
+    private func decode(
+        _ message: Result<[UInt8], ServiceError>,
+        for item: RequestBatch.Item,
+        _ origin: Origin,
+        _ body: (borrowing Reply) -> Void
+    ) {
+        var (reason, isAnswered) = ("the leader's answer cannot be decoded", false)
+        switch message {
+        case .failure(let error): reason = error.message
+        case .success(let bytes):
+            try? bytes.withUnsafeBytes { bytes in
+                try ReplyFormat.decode(bytes) { _, reply in if !exchange(&isAnswered, with: true) { body(reply) } }
+            }
+        }
+        guard !isAnswered else { return }
+        let lost = ServiceError(.unknownOutcome, "the reply was lost, so read the keys before retrying: \(reason)")
+        origin.fail(item.isWrite ? lost : lost.withoutEffect)
+    }
+
+    // MARK: Parts
+
+    private func keep(_ bytes: [UInt8]) -> LongMessages.Handle {
+        let number = node.environment.randomness.next()
+        _ = node.home.schedule(afterNanoseconds: Self.keptNanosecondsMax) { [weak node] in
+            node?.remote.longMessages.drop(number)
+        }
+        let keptBytesMax = 2 * bytesMax
+        return node.remote.longMessages.keep(bytes, as: number, bytesMax: keptBytesMax)
+    }
+
+    /// The parts of one message that have arrived so far.
+    ///
+    /// SENDABLE: touched on the home scheduler only.
+    private final class Fetch: @unchecked Sendable {
+        private let message: LongMessages.Handle
+        private let source: NodeID
+        private let node: Node
+        private let completion: CallCompletion
+        private var bytes: [UInt8] = []
+
+        init(_ message: LongMessages.Handle, from source: NodeID, at node: Node, _ completion: @escaping CallCompletion)
+        {
+            (self.message, self.source, self.node, self.completion) = (message, source, node, completion)
+            bytes.reserveCapacity(min(message.byteCount, Limits.atomicBytesMax))
+        }
+
+        func askForNextPart() {
+            node.call(source, .messagePart, message.encoded(offset: bytes.count)) { [self] result in
+                guard case .success(let part) = result else { return completion(result) }
+                bytes += part
+                if part.isEmpty || bytes.count >= message.byteCount { return completion(.success(bytes)) }
+                askForNextPart()
+            }
+        }
+    }
+}

@@ -1,0 +1,56 @@
+import KVBase
+import KVService
+
+/// Requests and replies that are too long for one message, kept until another node has fetched their parts.
+///
+/// docs/formats/peer-call.md
+struct LongMessages {
+    /// Names a kept message.
+    struct Handle: Sendable {
+        let number: UInt64
+        let byteCount: Int
+
+        /// The question for the part at `offset`; with the whole length as its offset, it is a long request.
+        func encoded(offset: Int) -> [UInt8] {
+            var payload: [UInt8] = []
+            payload.append(littleEndian: number)
+            payload.append(varint: UInt64(offset))
+            return payload
+        }
+
+        static func decode(_ payload: [UInt8]) throws -> (number: UInt64, offset: Int) {
+            try ByteReader.decode(payload) { reader throws(DecodingError) -> (number: UInt64, offset: Int) in
+                (try reader.readLittleEndian(), Int(clamping: try reader.readVarint()))
+            }
+        }
+    }
+
+    /// Heartbeats share the link, and wait behind one part at most.
+    private static let partBytes = 1 << 20
+
+    /// The length of the requests that this node is fetching from others.
+    var fetchedBytes = 0
+    /// Oldest first.
+    private var kept: [(number: UInt64, bytes: [UInt8])] = []
+
+    var keptBytes: Int { kept.reduce(0) { $0 + $1.bytes.count } }
+
+    /// Older messages give way above `bytesMax`.
+    mutating func keep(_ bytes: [UInt8], as number: UInt64, bytesMax: Int) -> Handle {
+        while !kept.isEmpty, keptBytes + bytes.count > bytesMax { kept.removeFirst() }
+        kept.append((number, bytes))
+        return Handle(number: number, byteCount: bytes.count)
+    }
+
+    mutating func drop(_ number: UInt64) { kept.removeAll { $0.number == number } }
+
+    /// Answers a question for a part, and drops the message after its last part.
+    mutating func part(askedFor question: [UInt8]) throws -> [UInt8] {
+        let (number, offset) = try Handle.decode(question)
+        guard let bytes = kept.first(where: { $0.number == number })?.bytes, offset < bytes.count else {
+            throw ServiceError(.timeout, "a long message was dropped before all its parts were fetched")
+        }
+        if bytes.count - offset <= Self.partBytes { drop(number) }
+        return Array(bytes[offset...].prefix(Self.partBytes))
+    }
+}

@@ -1,0 +1,37 @@
+import KVBase
+import KVEnvironment
+import KVRaft
+import KVService
+
+// The outcome of an entry may not depend on a replica's settings. So the leader writes its own limits into the entry.
+
+extension GroupReplica {
+    private static let preparationCheckNanoseconds: UInt64 = 100_000_000
+
+    /// The allowance comes last, so that the requests keep the ordinals of their callers.
+    func addingAllowance(to payload: [UInt8], of filled: Proposals.Filling) -> [UInt8] {
+        guard filled.hasCompound, settings.lane.raisesFixedLimits, observer?.hasLargeWrites == true else {
+            return payload
+        }
+        var last = EntryBuilder()
+        last.appendAllowance(settings.lane)
+        return payload + last.payload
+    }
+
+    /// Raises the feature level after a refusal for size, so that the client's next attempt gets an allowance.
+    func requestAllowances() {
+        guard settings.lane.raisesFixedLimits, observer?.hasLargeWrites == false else { return }
+        // Deferred, because an entry is being applied.
+        host.home.execute { [weak self] in _ = try? self?.observer?.requestLargeWrites() }
+    }
+
+    /// Pauses elections if a worker takes long over an entry: the size of its rows is known only when they are ready.
+    func watchPreparation(of index: LogIndex, since start: UInt64) {
+        _ = host.home.schedule(afterNanoseconds: Self.preparationCheckNanoseconds) { [weak self] in
+            guard let self, stopReason == nil, core.log.applied < index else { return }
+            if host.electionGrace.extend(since: start, now: host.clock.monotonicNanoseconds) {
+                watchPreparation(of: index, since: start)
+            }
+        }
+    }
+}

@@ -1,0 +1,27 @@
+// The stored refusals name the limits that hold without an allowance. Clients are told the setting that raises them instead.
+
+extension ServiceError {
+    /// Whether a higher `limits.atomic_bytes` or `limits.atomic_read_bytes` would have let the request pass.
+    package var needsAllowance: Bool { excess != nil }
+
+    /// The message, reworded to name the setting if there is one.
+    package var messageNamingSetting: String {
+        if code == .overloaded, message.hasPrefix(Self.fullEntryText) {
+            return "\(message), and raise limits.atomic_bytes if that fails too"
+        }
+        guard let excess else { return message }
+        return "\(excess) allows, so nothing was done: raise that setting, or work on less at a time"
+    }
+
+    private var excess: String? {
+        guard code == .tooLarge else { return nil }
+        return switch self {
+        case Self.changesTooMuch: "the command would rewrite more than limits.atomic_bytes"
+        case Self.readsTooMuch: "the command would read more than limits.atomic_read_bytes"
+        case Self.holdsTooMuch: "the command would need more memory than limits.atomic_bytes"
+        case Self.repliesTooMuch: "the command's reply would be longer than limits.atomic_bytes"
+        case Self.repliesTooLong: "the transaction's replies would be longer than limits.atomic_bytes"
+        default: nil
+        }
+    }
+}
