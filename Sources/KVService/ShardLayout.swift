@@ -24,8 +24,15 @@ extension ServiceError {
         return ServiceError(.badRequest, "\(places), so they cannot be used atomically: \(apartAdvice)")
     }
 
+    /// The refusal of KEYS and SCAN in a script, if the cluster has several groups.
+    package static let listingApart = ServiceError(
+        .badRequest,
+        "a script cannot list keys that are in several groups: list them in the client"
+    )
+
     /// Whether a request was refused because its keys do not share a log.
     package var isApart: Bool {
-        code == .badRequest && (message.hasSuffix(Self.apartAdvice) || self == RequestBatch.dividedError)
+        code == .badRequest
+            && (message.hasSuffix(Self.apartAdvice) || self == RequestBatch.dividedError || self == .listingApart)
     }
 }

@@ -45,7 +45,23 @@ import Testing
         #expect(try send("EXEC")[0].hasPrefix("-EXECABORT"))
     }
 
-    @Test(arguments: [RequestBatch.dividedError, .apart("'a'", in: GroupID(1), "'b'", in: GroupID(2))])
+    @Test(arguments: ["BLMOVE b a LEFT LEFT 0", "BRPOPLPUSH b a 0"])
+    func `do not wait for an element that could not move to another group`(line: String) throws {
+        harness.service.divide(among: [NodeID(1), NodeID(2)])
+        #expect(try send(line)[0].hasPrefix("-CROSSSLOT 'b' is in group 1 and 'a' is in group 2"))
+    }
+
+    @Test(arguments: [
+        (ServiceError.changesTooMuch, "limits.atomic_bytes"), (.holdsTooMuch, "limits.atomic_bytes"),
+        (.repliesTooMuch, "limits.atomic_bytes"), (.repliesTooLong, "limits.atomic_bytes"),
+        (.readsTooMuch, "limits.atomic_read_bytes"),
+    ])
+    func `name the setting if they are too large`(error: ServiceError, setting: String) throws {
+        harness.service.fail(with: error)
+        #expect(try send("COPY {t}a {t}b")[0].contains(setting))
+    }
+
+    @Test(arguments: [RequestBatch.dividedError, .listingApart, .apart("'a'", in: GroupID(1), "'b'", in: GroupID(2))])
     func `pass on the leader's refusal as CROSSSLOT`(error: ServiceError) throws {
         harness.service.fail(with: error)
         #expect(try send("RENAME a b; EVAL return 2 a b").allSatisfy { $0.hasPrefix("-CROSSSLOT ") })

@@ -120,6 +120,12 @@ extension RESPConnection {
         let milliseconds = try timeout(arguments, arguments.count - 1)
         let (keys, spans) = try blockingKeys(arguments, 1...2)
         guard capture == nil else { return runWithoutWaiting(.lmove, keys + ends, spans: spans, Self.writeAsResult) }
+        // The leader would compare the groups only once the source has an element.
+        if spans, var group = TransactionGroup(service.shardLayout, watching: WatchedKeys()) {
+            for key in keys {
+                if let refusal = key.withUnsafeBytes({ group.admit($0) }) { throw .line(refusal.respLine) }
+            }
+        }
         var batch = RequestBatch()
         add(.llen, [keys[0]], to: &batch)
         add(.lmove, keys + ends, to: &batch, spans: spans)

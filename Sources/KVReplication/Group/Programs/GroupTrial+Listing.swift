@@ -43,10 +43,7 @@ extension GroupTrial {
         for slot in (0..<Slot.count).lazy.map({ Slot(rawValue: UInt16($0)) }) {
             let (shard, owner, _) = locate(slot)
             guard owner == group else {
-                throw ServiceError(
-                    .badRequest,
-                    "a script cannot list keys that are in several groups: list them in the client"
-                )
+                throw ServiceError.listingApart
             }
             if exchange(&last, with: shard) != shard { slots.append(slot) }
         }
