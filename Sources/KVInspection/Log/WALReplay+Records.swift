@@ -231,9 +231,10 @@ extension WALReplay {
                     try exportEntries(log, group, state)
                 }
             } else {
+                var parted = PartedCommands()
                 _ = try paths.logs(target.files.map(\.path)) { path, record in
                     guard case .success(let content) = decode(record, path) else { return }
-                    exportRecord(content, selection)
+                    exportRecord(content, selection, &parted)
                 }
             }
         }
@@ -243,10 +244,11 @@ extension WALReplay {
 
     private func exportEntries(_ log: OfflineNodeLog, _ group: GroupID, _ state: RecoveredLog.Group) throws(ToolFailure)
     {
+        var parted = PartedCommands()
         do throws(LogReadError) {
             try log.forEachEntry(group, from: state.cut.index + 1, through: state.lastIndex) {
                 entry throws(LogReadError) in
-                export(entry, group)
+                export(entry, group, &parted)
                 return true
             }
         } catch .unavailable {
@@ -256,10 +258,10 @@ extension WALReplay {
         }
     }
 
-    private func exportRecord(_ content: RecordContent, _ selection: RecordSelection) {
+    private func exportRecord(_ content: RecordContent, _ selection: RecordSelection, _ parted: inout PartedCommands) {
         switch content {
         case .node(.entries(let group, let entries)) where selection.takes(group):
-            for entry in entries { export(entry, group) }
+            for entry in entries { export(entry, group, &parted) }
         case .batch(let batch):
             for operation in batch.operations {
                 var shown = RecordSelection()
@@ -270,8 +272,8 @@ extension WALReplay {
         }
     }
 
-    private func export(_ entry: Entry, _ group: GroupID) {
-        for command in LoggedCommand.commands(of: entry, group: group) {
+    private func export(_ entry: Entry, _ group: GroupID, _ parted: inout PartedCommands) {
+        for command in parted.commands(of: entry, group: group) {
             output.row(
                 "command",
                 [

@@ -22,8 +22,11 @@ struct NodeLogSearch {
     var commands: [Command] = []
     /// What is wrong with the log: commands that do not read may be about the key, too.
     var findings: [InspectionFinding] = []
-    /// Why there is nothing to look at.
+    /// Why commands may be missing.
     var note: String?
+    fileprivate var parted = PartedCommands()
+
+    init(directory: String) { self.directory = directory }
 }
 
 extension SSTDump {
@@ -80,7 +83,11 @@ extension NodeLogSearch {
         about key: [UInt8]
     ) {
         for entry in entries {
-            for command in LoggedCommand.commands(of: entry, group: group) where command.names(key) {
+            let all = parted.commands(of: entry, group: group)
+            if parted.isIncomplete {
+                note = "the log starts within a large write, so that write's commands are missing"
+            }
+            for command in all where command.names(key) {
                 commands.append(
                     Command(
                         location: "segment \(location.number), offset \(location.offset)",

@@ -1,0 +1,58 @@
+import KVBase
+import KVCollections
+import KVRaft
+import KVReplication
+import KVService
+
+/// Finds the commands of writes that were logged in parts; it must see a group's entries in order.
+struct PartedCommands {
+    /// The parts that have not run yet.
+    private var parts: [PageKey: [UInt8]] = [:]
+    /// Whether an entry has run parts that were no longer in the log.
+    private(set) var isIncomplete = false
+
+    /// The entry's own commands, followed by those of the parts that it runs.
+    mutating func commands(of entry: Entry, group: GroupID) -> [LoggedCommand] {
+        let own = LoggedCommand.commands(of: entry, group: group)
+        return own.isEmpty ? [] : own + commands(runBy: entry)
+    }
+
+    /// Also keeps the parts that the entry stores.
+    private mutating func commands(runBy entry: Entry) -> [LoggedCommand] {
+        entry.payload.withUnsafeBytes { payload in
+            var (reader, commands) = (EntryReader(payload), [LoggedCommand]())
+            while let command = try? reader.next(),
+                let request = try? Request(command.request(in: payload), from: .logged)
+            {
+                if case .rows(let fields) = request.body, let rows = try? LoggedRows(fields, in: request.slot) {
+                    for change in rows.changes.pages where LoggedParts.isID(change.key.id) && change.key.part == .node {
+                        parts[change.key] = change.page
+                    }
+                } else if case .runParts(let fields) = request.body,
+                    let logged = try? LoggedParts(fields, in: request.slot)
+                {
+                    commands += take(logged, for: command)
+                }
+            }
+            return commands
+        }
+    }
+
+    private mutating func take(_ logged: LoggedParts, for command: EntryCommand) -> [LoggedCommand] {
+        var joined: [UInt8] = []
+        for number in 0..<logged.count {
+            guard let part = parts.removeValue(forKey: logged.page(number)) else {
+                isIncomplete = true
+                return []
+            }
+            joined += part
+        }
+        return joined.withUnsafeBytes { bytes in
+            var (reader, commands) = (ByteReader(bytes), [LoggedCommand]())
+            while let encoded = try? reader.readLengthPrefixed(), let request = try? Request(encoded, from: .logged) {
+                commands.append(LoggedCommand(command, request))
+            }
+            return commands
+        }
+    }
+}
