@@ -176,8 +176,8 @@ extension ShardStateMachine {
         let pages = exchange(&collections.pages, with: PageChanges())
         func prefetchHeader(_ address: UnsafeRawPointer, count _: Int) { prefetchMemory(address, count: 1) }
         pages.visit(prefetch: prefetchHeader) { key, page in
+            longPages.note(bytes: page?.count ?? 0, of: key)
             guard let name = key.remembered else { return }
-            longPages.note(bytes: page?.count ?? 0, in: key.id)
             store.remember(page?.count ?? 0 <= CollectionStage.rememberedBytesMax ? page : nil, as: name)
         }
     }
