@@ -147,6 +147,9 @@ package final class Node: KeyValueService, @unchecked Sendable {
         outbox.attach(transport)
         turnEnd.onEnd { [weak self] in self?.endTurn() }
         messageLinks.onDue = { [weak self] in self?.turnEnd.ask() }
+        messageLinks.leadsKeys = { [weak self] in
+            self?.sortedGroups.contains { $0.id != .controller && $0.isLeader } ?? false
+        }
         controller.onChange = { [weak self] in self?.controllerChanged() }
         controller.onAccessChange = { [weak self] in self?.accessChanged() }
         accessChanged()

@@ -11,7 +11,7 @@ import Testing
     private let far: NodeID
 
     init() throws {
-        let placed = try PlacedCluster(seed: 1, nodes: 3, spares: 0)
+        let placed = try PlacedCluster(seed: 1, nodes: 3, spares: 0) { $0.keyspaceFlags = [.keyevent, .expired] }
         let leader = try placed.leader(of: GroupID(1))
         let followers = placed.running.filter { $0 != leader }
         (self.placed, near, far) = (placed, followers[0], followers[1])
@@ -77,6 +77,17 @@ import Testing
         placed.start(far)
         try placed.run(for: .seconds(3))
         #expect(try listener.heard() == ["x"])
+    }
+
+    @Test func `a peer that returns through a relay disturbs no subscriber`() throws {
+        let listener = try listen(at: near, to: channel)
+        placed.crash(far)
+        placed.cut(near, far)
+        placed.start(far)
+        try placed.run(for: .seconds(6))
+        placed.heal()
+        try placed.run(for: .seconds(6))
+        #expect(try listener.heard().isEmpty)
     }
 
     @Test func `invalidations are relayed from a leader that a node cannot reach`() throws {

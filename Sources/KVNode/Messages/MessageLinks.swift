@@ -45,6 +45,8 @@ final class MessageLinks: @unchecked Sendable {
     private var isDue = false
     /// Asks for a call of `flush`.
     var onDue: () -> Void = {}
+    /// Whether this node leads a group with keys; only such a node makes notifications.
+    var leadsKeys: () -> Bool = { true }
 
     init(_ hub: MessageHub, home: any Scheduler) {
         self.hub = hub
@@ -53,7 +55,7 @@ final class MessageLinks: @unchecked Sendable {
 
     func connect(_ node: NodeID, through relay: NodeID? = nil) {
         // Notifications are not counted, because none are made without a known subscriber.
-        let mayLackNotifications = (relay ?? self.relay(to: node)) != nil && hub.keyspaceFlags.publishes
+        let mayLackNotifications = (relay ?? self.relay(to: node)) != nil && hub.keyspaceFlags.publishes && leadsKeys()
         disconnect(node)
         let hasMissed = mayLackNotifications || publishedBeforeBreak[node, default: 0] != hub.statistics.published
         let outlet = hub.attach(isPeer: true, hasMissed: hasMissed) { [weak self] in
