@@ -56,7 +56,7 @@ package struct BackupFolder: Sendable {
     /// The backups in the repository here, by name, with what is wrong with a manifest where something is.
     package func list() throws(BackupError) -> [(name: String, manifest: Result<BackupManifest, BackupError>)] {
         let names: [String]
-        do throws(FileError) { names = try fileSystem.list(path).sorted() } catch {
+        do throws(FileError) { names = try fileSystem.list(path).ordered() } catch {
             throw BackupError(.file, "\(error)")
         }
         return names.compactMap { name in

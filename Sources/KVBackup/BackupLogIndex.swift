@@ -59,7 +59,7 @@ package struct BackupLogIndex: Codable, Equatable, Sendable {
     mutating func note(_ group: UInt32, reaches timeMs: UInt64) {
         let others = (reached ?? []).filter { $0.group != group }
         let before = (reached ?? []).first { $0.group == group }?.timeMs ?? 0
-        reached = (others + [Reach(group: group, timeMs: max(before, timeMs))]).sorted { $0.group < $1.group }
+        reached = (others + [Reach(group: group, timeMs: max(before, timeMs))]).ordered { $0.group < $1.group }
     }
 
     func encoded() throws(BackupError) -> [UInt8] { try ChecksummedJSON.encode(self) }

@@ -135,7 +135,7 @@ package struct BackupManifest: Codable, Equatable, Sendable {
 
     /// Names the sources for messages, such as "nodes 1, 4".
     package var sourceText: String {
-        let nodes = Set(groups.map { $0.node ?? node }).sorted { ($0.count, $0) < ($1.count, $1) }
+        let nodes = Set(groups.map { $0.node ?? node }).ordered { ($0.count, $0) < ($1.count, $1) }
         return (nodes.count == 1 ? "node " : "nodes ") + nodes.joined(separator: ", ")
     }
 

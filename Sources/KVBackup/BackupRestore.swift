@@ -106,7 +106,7 @@ package struct BackupRestore {
                 "the plan has the id of the cluster that was backed up: create a new plan with 'kvctl snapshot plan'"
             )
         }
-        let layout = RestoreLayout(manifest, members: plan.members.keys.sorted())
+        let layout = RestoreLayout(manifest, members: plan.members.keys.ordered())
         let all = try Self.shards(of: manifest, RestorePoint(backup, manifest).cuts(end), layout)
         return (manifest, layout, all)
     }
@@ -117,7 +117,7 @@ package struct BackupRestore {
     {
         guard plan.members[node] != nil else { throw BackupError(.usage, "the plan has no member \(node)") }
         let manifest = try backup.manifest()
-        let layout = RestoreLayout(manifest, members: plan.members.keys.sorted())
+        let layout = RestoreLayout(manifest, members: plan.members.keys.ordered())
         return manifest.groups.flatMap { group in
             group.tablets.filter { layout.holds(node, shard: $0.shard) }.map { tablet in
                 (BackupManifest.path(group.group, tablet.shard, ""), tablet.files.reduce(0) { $0 + $1.size })
@@ -143,7 +143,7 @@ package struct BackupRestore {
     ) throws(BackupError) -> [Shard] {
         guard !manifest.groups.isEmpty else { throw BackupError(.damage, "the backup has no groups") }
         let found = manifest.groups.flatMap { group in group.tablets.map { (tablet: $0, group: group) } }
-            .sorted { $0.tablet.shard < $1.tablet.shard }
+            .ordered { $0.tablet.shard < $1.tablet.shard }
         if let (one, _) = zip(found, found.dropFirst()).first(where: { $0.tablet.shard == $1.tablet.shard }) {
             throw BackupError(.damage, "the backup has shard \(one.tablet.shard) in more than one group")
         }
@@ -365,7 +365,7 @@ package struct BackupRestore {
     }
 
     private func writeGroups(_ shards: [Shard], _ cut: LogCut, _ layout: RestoreLayout, _ directory: String) throws {
-        for (group, owned) in Dictionary(grouping: shards, by: \.owner).sorted(by: { $0.key < $1.key }) {
+        for (group, owned) in Dictionary(grouping: shards, by: \.owner).ordered(by: { $0.key < $1.key }) {
             try writeGroup(group, owned.map(\.name), cut, layout, directory)
         }
     }
@@ -381,7 +381,7 @@ package struct BackupRestore {
         let nodes = layout.founders(of: group)
         var state = GroupManifestState()
         state.membership =
-            GroupMembership(configuration: Configuration(voters: nodes.keys.sorted()), nodes: nodes).encoded
+            GroupMembership(configuration: Configuration(voters: nodes.keys.ordered()), nodes: nodes).encoded
         state.tablets = tablets
         state.nextNumber = (tablets.map(\.number).max() ?? 0) + 1
         for tablet in tablets { state.highestEpoch[tablet.shard] = tablet.epoch }

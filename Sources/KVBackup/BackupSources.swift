@@ -51,7 +51,7 @@ package struct BackupSources {
     /// `earlier` names each group's source in the previous backup. Tables can be reused only from the same source.
     package func choose(among replicas: [Replica], earlier: [UInt32: String] = [:]) -> [String: [UInt32]] {
         let byGroup = Dictionary(grouping: replicas, by: \.group).mapValues(eligible)
-        let groups = byGroup.keys.sorted()
+        let groups = byGroup.keys.ordered()
         let complete = Dictionary(grouping: byGroup.values.joined(), by: \.node).filter { $1.count == groups.count }
         if let node = complete.map({ (unsuitableCount($1), $0) }).min(by: <)?.1 { return [node: groups] }
         var chosen: [String: [UInt32]] = [:]

@@ -29,7 +29,7 @@ struct RestoreLayout {
         }
         let sizes = manifest.groups.flatMap(\.tablets).map { ($0.files.reduce(UInt64(1)) { $0 &+ $1.size }, $0.shard) }
         var loads = Array(repeating: UInt64(0), count: count)
-        for (bytes, shard) in sizes.sorted(by: >) {
+        for (bytes, shard) in sizes.ordered(by: >) {
             let lightest = loads.indices.min { loads[$0] < loads[$1] } ?? 0
             loads[lightest] &+= bytes
             owners[Int(shard)] = GroupID(UInt32(lightest + 1))

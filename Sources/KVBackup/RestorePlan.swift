@@ -44,7 +44,7 @@ package struct RestorePlan: Equatable, Sendable {
     package var text: String {
         var text = "format: \(versionsFrom > 0 ? 2 : 1)\ncluster: \(cluster)\n"
         if versionsFrom > 0 { text += "versions_from: \(versionsFrom)\n" }
-        for (node, member) in members.sorted(by: { $0.key < $1.key }) {
+        for (node, member) in members.ordered(by: { $0.key < $1.key }) {
             text += "member.\(node): \(member.peer) \(member.directory)\n"
         }
         return text
@@ -89,7 +89,7 @@ package struct RestorePlan: Equatable, Sendable {
             versionsFrom = number
         }
         members = [:]
-        for (key, value) in values.sorted(by: { $0.key < $1.key }) {
+        for (key, value) in values.ordered(by: { $0.key < $1.key }) {
             let words = value.split(separator: " ")
             guard key.hasPrefix("member."), let node = UInt64(key.dropFirst(7)), node > 0, words.count == 2 else {
                 throw BackupError(

@@ -12,7 +12,7 @@ extension ControllerCommand {
             bytes.append(plan.cluster)
             bytes.append(varint: UInt64(plan.featureLevel))
             bytes.append(varint: UInt64(plan.nodes.count))
-            for (node, addresses) in plan.nodes.sorted(by: { $0.key < $1.key }) {
+            for (node, addresses) in plan.nodes.ordered(by: { $0.key < $1.key }) {
                 bytes.append(varint: node.rawValue)
                 bytes.append(addresses)
             }
@@ -52,7 +52,7 @@ extension ControllerCommand {
         case .movesPlanned(let moves):
             bytes.append(ControllerFormat.movesPlanned)
             bytes.append(varint: UInt64(moves.count))
-            for move in moves.sorted(by: { $0.shard < $1.shard }) {
+            for move in moves.ordered(by: { $0.shard < $1.shard }) {
                 bytes.append(varint: UInt64(move.shard.rawValue))
                 bytes.append(varint: UInt64(move.target.rawValue))
             }

@@ -41,10 +41,10 @@ package enum ControllerCommand: Sendable, Equatable {
                 return "placement with \(placedReplicas) replicas is not possible at feature level \(featureLevel)"
             }
             guard groups[.controller] != nil else { return "no replicas for group 0" }
-            for (group, replicas) in groups.sorted(by: { $0.key < $1.key }) {
+            for (group, replicas) in groups.ordered(by: { $0.key < $1.key }) {
                 if replicas.isEmpty { return "group \(group) has no replicas" }
                 if Set(replicas.values).count != replicas.count { return "group \(group) has two replicas on one node" }
-                for (replica, node) in replicas.sorted(by: { $0.key < $1.key }) where nodes[node] == nil {
+                for (replica, node) in replicas.ordered(by: { $0.key < $1.key }) where nodes[node] == nil {
                     return "replica \(replica) of group \(group) is on node \(node), which is not in the plan"
                 }
             }

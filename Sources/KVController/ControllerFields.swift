@@ -27,7 +27,7 @@ extension [UInt8] {
 
     mutating func append(_ addresses: [String: String]) {
         append(varint: UInt64(addresses.count))
-        for (edge, address) in addresses.sorted(by: { $0.key.utf8.lexicographicallyPrecedes($1.key.utf8) }) {
+        for (edge, address) in addresses.ordered(by: { $0.key.utf8.lexicographicallyPrecedes($1.key.utf8) }) {
             append(lengthPrefixed: Array(edge.utf8))
             append(lengthPrefixed: Array(address.utf8))
         }
@@ -35,10 +35,10 @@ extension [UInt8] {
 
     mutating func append(_ groups: [GroupID: [ReplicaID: NodeID]]) {
         append(varint: UInt64(groups.count))
-        for (group, replicas) in groups.sorted(by: { $0.key < $1.key }) {
+        for (group, replicas) in groups.ordered(by: { $0.key < $1.key }) {
             append(varint: UInt64(group.rawValue))
             append(varint: UInt64(replicas.count))
-            for (replica, node) in replicas.sorted(by: { $0.key < $1.key }) {
+            for (replica, node) in replicas.ordered(by: { $0.key < $1.key }) {
                 append(varint: replica.rawValue)
                 append(varint: node.rawValue)
             }

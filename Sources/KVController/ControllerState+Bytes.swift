@@ -11,7 +11,7 @@ extension ControllerState {
         bytes.append(cluster)
         bytes.append(varint: UInt64(featureLevel))
         bytes.append(varint: UInt64(nodes.count))
-        for (id, node) in nodes.sorted(by: { $0.key < $1.key }) {
+        for (id, node) in nodes.ordered(by: { $0.key < $1.key }) {
             bytes.append(varint: id.rawValue)
             var flags = node.isVoter ? ControllerFormat.Flag.isVoter : 0
             if node.isLeaving { flags |= ControllerFormat.Flag.isLeaving }
@@ -19,10 +19,10 @@ extension ControllerState {
             bytes.append(node.addresses)
         }
         bytes.append(varint: UInt64(groups.count))
-        for (group, replicas) in groups.sorted(by: { $0.key < $1.key }) {
+        for (group, replicas) in groups.ordered(by: { $0.key < $1.key }) {
             bytes.append(varint: UInt64(group.rawValue))
             bytes.append(varint: UInt64(replicas.count))
-            for (replica, placement) in replicas.sorted(by: { $0.key < $1.key }) {
+            for (replica, placement) in replicas.ordered(by: { $0.key < $1.key }) {
                 bytes.append(varint: replica.rawValue)
                 bytes.append(varint: placement.node.rawValue)
                 let flags = placement.isLeaving ? ControllerFormat.Flag.isLeaving : 0
@@ -31,7 +31,7 @@ extension ControllerState {
         }
         bytes.append(varint: nextReplica)
         bytes.append(varint: UInt64(removed.count))
-        for (id, lives) in removed.sorted(by: { $0.key < $1.key }) {
+        for (id, lives) in removed.ordered(by: { $0.key < $1.key }) {
             bytes.append(varint: id.rawValue)
             bytes.append(varint: UInt64(lives.count))
             for life in lives { bytes.append(littleEndian: life.rawValue) }
@@ -46,13 +46,13 @@ extension ControllerState {
         var bytes = [ControllerFormat.shardsVersion]
         bytes.append(founders)
         bytes.append(varint: UInt64(moves.count))
-        for (shard, move) in moves.sorted(by: { $0.key < $1.key }) {
+        for (shard, move) in moves.ordered(by: { $0.key < $1.key }) {
             bytes.append(varint: UInt64(shard.rawValue))
             bytes.append(varint: UInt64(move.target.rawValue))
             bytes.append(varint: move.epoch.rawValue)
         }
         bytes.append(varint: UInt64(arrivals.count))
-        for (shard, arrival) in arrivals.sorted(by: { $0.key < $1.key }) {
+        for (shard, arrival) in arrivals.ordered(by: { $0.key < $1.key }) {
             bytes.append(varint: UInt64(shard.rawValue))
             bytes.append(varint: UInt64(arrival.source.rawValue))
             bytes.append(varint: arrival.epoch.rawValue)

@@ -4,7 +4,7 @@ package import KVBase
 
 extension ControllerState {
     /// The groups that can own shards, ascending.
-    package var dataGroups: [GroupID] { groups.keys.filter { $0 != .controller }.sorted() }
+    package var dataGroups: [GroupID] { groups.keys.filter { $0 != .controller }.ordered() }
 
     /// Whether there are several data groups, so that shards may move.
     package var hasFurtherGroups: Bool { groups.count > 2 }
@@ -43,7 +43,7 @@ extension ControllerState {
             return .refused(reason)
         }
         var placements: [ReplicaID: Placement] = [:]
-        for (replica, placement) in (groups[model] ?? [:]).sorted(by: { $0.value.node < $1.value.node }) {
+        for (replica, placement) in (groups[model] ?? [:]).ordered(by: { $0.value.node < $1.value.node }) {
             placements[plantedBugs.contains(.reusesGroupNumber) ? replica : takeReplicaID()] = placement
         }
         found(group, placements)

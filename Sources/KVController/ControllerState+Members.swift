@@ -28,7 +28,7 @@ extension ControllerState {
 
     /// The nodes that are to vote, as far as the aim goes.
     package var voters: [NodeID] {
-        nodes.filter { $0.value.isVoter && !$0.value.isLeaving }.keys.sorted()
+        nodes.filter { $0.value.isVoter && !$0.value.isLeaving }.keys.ordered()
     }
 
     var refusalWhileMembersChange: String? {

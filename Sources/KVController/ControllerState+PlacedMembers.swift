@@ -18,7 +18,7 @@ extension ControllerState {
     }
 
     private mutating func handReplicas(of old: NodeID, to new: NodeID) {
-        for group in groups.keys.sorted() {
+        for group in groups.keys.ordered() {
             guard let (id, before) = replica(of: group, on: old) else { continue }
             markLeaving(id, of: group)
             // If the old replica was still arriving, the new one takes over its predecessor.
@@ -62,7 +62,7 @@ extension ControllerState {
 
     /// Takes the steps for leaving nodes that have become possible; called after every change.
     mutating func advanceDepartures() {
-        let leaving = nodes.filter(\.value.isLeaving).keys.sorted()
+        let leaving = nodes.filter(\.value.isLeaving).keys.ordered()
         guard !leaving.isEmpty else { return }
         let staying = joinedVoters
         for id in leaving {

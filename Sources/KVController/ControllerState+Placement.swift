@@ -6,12 +6,12 @@ package import KVBase
 extension ControllerState {
     /// The nodes that should hold a group, ascending: arriving replicas count, and leaving ones do not.
     package func nodes(of group: GroupID) -> [NodeID] {
-        placements(of: group).filter { !$0.isLeaving }.map(\.node).sorted()
+        placements(of: group).filter { !$0.isLeaving }.map(\.node).ordered()
     }
 
     /// The nodes that should vote in a group, ascending: arriving replicas count, and leaving ones do not.
     package func voterNodes(of group: GroupID) -> [NodeID] {
-        placements(of: group).filter { $0.isVoter && !$0.isLeaving }.map(\.node).sorted()
+        placements(of: group).filter { $0.isVoter && !$0.isLeaving }.map(\.node).ordered()
     }
 
     /// A group's replica on a node, unless the replica is leaving.
@@ -38,7 +38,7 @@ extension ControllerState {
 
     /// The data groups, in sets of groups on the same nodes, ordered by their lowest group.
     package var groupsByNodes: [Set<GroupID>] {
-        Dictionary(grouping: dataGroups) { nodes(of: $0) }.values.sorted { $0[0] < $1[0] }.map { Set($0) }
+        Dictionary(grouping: dataGroups) { nodes(of: $0) }.values.ordered { $0[0] < $1[0] }.map { Set($0) }
     }
 
     /// Why no shard can move between two groups; nil if they are twins.

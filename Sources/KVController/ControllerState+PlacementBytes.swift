@@ -11,20 +11,20 @@ extension ControllerState {
         bytes.append(flags: placement.isPaused, placement.mayDivide)
         bytes.append(varint: UInt64(highestRemovedGroup.rawValue))
         bytes.append(varint: reversals)
-        for (_, node) in nodes.sorted(by: { $0.key < $1.key }) {
+        for (_, node) in nodes.ordered(by: { $0.key < $1.key }) {
             bytes.append(flags: node.isDraining)
             bytes.append(lengthPrefixed: Array(node.zone.utf8))
         }
-        for (group, replicas) in groups.sorted(by: { $0.key < $1.key }) {
+        for (group, replicas) in groups.ordered(by: { $0.key < $1.key }) {
             bytes.append(flags: pinnedGroups.contains(group), manualGroups.contains(group))
             bytes.append(varint: lastMultiSlotUse[group] ?? 0)
             bytes.append(varint: recoveries[group] ?? 0)
-            for (_, replica) in replicas.sorted(by: { $0.key < $1.key }) {
+            for (_, replica) in replicas.ordered(by: { $0.key < $1.key }) {
                 bytes.append(flags: replica.isVoter, replica.isArriving)
             }
         }
-        for shard in moves.keys.sorted() { bytes.append(flags: startedShards.contains(shard)) }
-        for shard in arrivals.keys.sorted() { bytes.append(flags: unsettledShards.contains(shard)) }
+        for shard in moves.keys.ordered() { bytes.append(flags: startedShards.contains(shard)) }
+        for shard in arrivals.keys.ordered() { bytes.append(flags: unsettledShards.contains(shard)) }
         return bytes
     }
 
@@ -37,11 +37,11 @@ extension ControllerState {
         read.placement = try reader.readPolicy()
         read.highestRemovedGroup = try reader.readGroup()
         read.reversals = try reader.readVarint()
-        for id in nodes.keys.sorted() {
+        for id in nodes.keys.ordered() {
             read.nodes[id]?.isDraining = try reader.readFlag()
             read.nodes[id]?.zone = try reader.readText(atMost: ControllerFormat.textBytesMax)
         }
-        for (group, replicas) in groups.sorted(by: { $0.key < $1.key }) {
+        for (group, replicas) in groups.ordered(by: { $0.key < $1.key }) {
             let (isPinned, isManual) = try reader.readTwoFlags()
             if isPinned { read.pinnedGroups.insert(group) }
             if isManual { read.manualGroups.insert(group) }
@@ -49,13 +49,13 @@ extension ControllerState {
             if time > 0 { read.lastMultiSlotUse[group] = time }
             let recovery = try reader.readVarint()
             if recovery > 0 { read.recoveries[group] = recovery }
-            for (id, var replica) in replicas.sorted(by: { $0.key < $1.key }) {
+            for (id, var replica) in replicas.ordered(by: { $0.key < $1.key }) {
                 (replica.isVoter, replica.isArriving) = try reader.readTwoFlags()
                 read.groups[group]?[id] = replica
             }
         }
-        for shard in moves.keys.sorted() where try reader.readFlag() { read.startedShards.insert(shard) }
-        for shard in arrivals.keys.sorted() where try reader.readFlag() { read.unsettledShards.insert(shard) }
+        for shard in moves.keys.ordered() where try reader.readFlag() { read.startedShards.insert(shard) }
+        for shard in arrivals.keys.ordered() where try reader.readFlag() { read.unsettledShards.insert(shard) }
         try reader.expectEnd()
         self = read
     }

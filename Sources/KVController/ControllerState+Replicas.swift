@@ -12,7 +12,7 @@ extension ControllerState {
     /// Why a node cannot take another voting replica; nil if it can.
     package func refusalOfTarget(_ id: NodeID) -> String? {
         guard let node = nodes[id] else {
-            return "node \(id) is not a member; members are \(Self.list(nodes.keys.sorted()))"
+            return "node \(id) is not a member; members are \(Self.list(nodes.keys.ordered()))"
         }
         if node.isLeaving { return "node \(id) is leaving the cluster: choose another node" }
         if node.isDraining { return "node \(id) is being drained: run 'kvctl member drain \(id) --cancel' first" }

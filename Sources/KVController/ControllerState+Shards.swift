@@ -61,7 +61,7 @@ extension ControllerState {
 
     /// The shards whose moves are carried out now, ascending; the other planned moves wait.
     package var movingShards: [ShardID] {
-        placement == nil ? currentMove.map { [$0.shard] } ?? [] : startedShards.sorted()
+        placement == nil ? currentMove.map { [$0.shard] } ?? [] : startedShards.ordered()
     }
 
     /// Whether a planned or unsettled move has a group as its source or target.
@@ -126,7 +126,7 @@ extension ControllerState {
     /// Starts the planned moves for which there is room; a started move is never displaced, as its shard may be frozen.
     mutating func startMoves() {
         startedShards = startedShards.filter { moves[$0] != nil }
-        for (shard, move) in moves.sorted(by: { $0.key < $1.key }) where !unsettledShards.contains(shard) {
+        for (shard, move) in moves.ordered(by: { $0.key < $1.key }) where !unsettledShards.contains(shard) {
             guard startedShards.count < ControllerFormat.startedMovesMax else { return }
             // A group adopts one shard after the other, so a second one would only wait while it is frozen.
             guard !startedShards.contains(where: { moves[$0]?.target == move.target }),

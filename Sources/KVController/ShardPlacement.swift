@@ -34,7 +34,7 @@ package enum ShardPlacement {
         let count = map.owners.count { !ignored.contains($0.group) }
         let (least, odd) = count.quotientAndRemainder(dividingBy: groups.count)
         // The odd shards stay with those that own most.
-        let bySize = groups.sorted { ((owned[$1]?.count ?? 0), $0) < ((owned[$0]?.count ?? 0), $1) }
+        let bySize = groups.ordered { ((owned[$1]?.count ?? 0), $0) < ((owned[$0]?.count ?? 0), $1) }
         var room: [GroupID: Int] = [:]
         for (index, group) in bySize.enumerated() { room[group] = least + (index < odd ? 1 : 0) }
         var homeless: [(shard: ShardID, source: GroupID)] = []
@@ -43,7 +43,7 @@ package enum ShardPlacement {
             let source = map.owner(of: shard).group
             if !groups.contains(source), !ignored.contains(source) { homeless.append((shard, source)) }
         }
-        for group in groups.sorted() {
+        for group in groups.ordered() {
             while let shards = owned[group], shards.count > room[group] ?? 0, let last = shards.last {
                 homeless.append((last, group))
                 owned[group]?.removeLast()
@@ -52,7 +52,7 @@ package enum ShardPlacement {
         homeless.sort { $0.shard < $1.shard }
         var steps: [Step] = []
         for (shard, source) in homeless {
-            guard let target = groups.sorted().first(where: { (owned[$0]?.count ?? 0) < room[$0] ?? 0 }) else { break }
+            guard let target = groups.ordered().first(where: { (owned[$0]?.count ?? 0) < room[$0] ?? 0 }) else { break }
             owned[target]?.append(shard)
             steps.append(Step(shard, from: source, to: target))
         }

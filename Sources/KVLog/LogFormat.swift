@@ -58,7 +58,7 @@ package enum LogFormat {
 
     /// The backup of a cut segment among the names of a log's directory: the log lacks what is in it.
     package static func backup(in names: [String]) -> String? {
-        names.sorted().first { name in
+        names.ordered().first { name in
             guard let range = name.firstRange(of: backupInfix) else { return false }
             return segmentNumber(String(name[..<range.lowerBound])) != nil
         }

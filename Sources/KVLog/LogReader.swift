@@ -1,3 +1,4 @@
+import KVBase
 package import KVEnvironment
 
 /// One record of a log as it is read.
@@ -87,7 +88,7 @@ package enum LogReader {
     ) throws(LogError) -> LogContents {
         let numbers: [UInt32]
         do {
-            numbers = try fileSystem.list(directory).compactMap(LogFormat.segmentNumber).sorted()
+            numbers = try fileSystem.list(directory).compactMap(LogFormat.segmentNumber).ordered()
         } catch {
             return LogContents(verdict: .inputOutput(error))
         }

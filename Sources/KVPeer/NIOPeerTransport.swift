@@ -135,7 +135,7 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
 
     package var peers: [NodeID] {
         loop.preconditionInEventLoop()
-        return links.keys.sorted()
+        return links.keys.ordered()
     }
 
     /// Closes every connection to a node and forgets it.

@@ -36,7 +36,7 @@ extension PlacementDriver {
         plan.lossesSurvivedBefore = present.lossesSurvived
         plan.lossesSurvivedAfter = future.lossesSurvived
         let (vitalBefore, vitalAfter) = (present.vitalZones, future.vitalZones)
-        for (zone, groups) in vitalAfter.sorted(by: { $0.key < $1.key })
+        for (zone, groups) in vitalAfter.ordered(by: { $0.key < $1.key })
         where vitalBefore[zone] == nil || vitalBefore[zone] == [.controller] && groups != [.controller] {
             plan.notes.append(
                 "The cluster will no longer survive the loss of zone \(zone), which would stop"
@@ -61,7 +61,7 @@ extension Situation {
     fileprivate var vitalZones: [String: [GroupID]] {
         let zoneOfNode = Dictionary(uniqueKeysWithValues: Layout(self).hosts.map { ($0.id, $0.zoneName) })
         var vital: [String: [GroupID]] = [:]
-        for group in state.groups.keys.sorted() {
+        for group in state.groups.keys.ordered() {
             let zones = state.voterNodes(of: group).map { zoneOfNode[$0] ?? "" }
             for zone in Set(zones) where !zone.isEmpty && zones.count(where: { $0 == zone }) * 2 >= zones.count {
                 vital[zone, default: []].append(group)
@@ -72,7 +72,7 @@ extension Situation {
 
     /// Completes everything that is under way, and makes the groups' reports agree.
     fileprivate mutating func finishSteps() {
-        for (shard, move) in state.moves.sorted(by: { $0.key < $1.key }) {
+        for (shard, move) in state.moves.ordered(by: { $0.key < $1.key }) {
             _ = state.apply(.shardMoved(shard, move.epoch, revision: 0, chainedHash: 0))
         }
         for shard in state.unsettledShards {

@@ -93,7 +93,8 @@ extension Situation {
         let staying = Set(state.voters).intersection(state.nodes(of: .controller))
         // The nodes that are being emptied already have the first claim to the room.
         for source in layout.hosts.indices.filter({ layout.hosts[$0].isEmptying && $0 != host }) + [host] {
-            for index in layout.hosts[source].groups.sorted(by: { layout.groups[$0].bytes > layout.groups[$1].bytes }) {
+            for index in layout.hosts[source].groups.ordered(by: { layout.groups[$0].bytes > layout.groups[$1].bytes })
+            {
                 let (group, fill) = (layout.groups[index], Layout.urgentFillMax)
                 if group.voters.count > replicas || (isRemoval && staying.isSubset(of: layout.ids(group.voters))) {
                     layout.shift(index, from: source, to: nil)

@@ -223,7 +223,7 @@ final class RESPShared: Sendable {
 
     /// All clients by id.
     var clients: [ClientInfo] {
-        state.withLock { $0.members.values.map(\.info).sorted { $0.id < $1.id } }
+        state.withLock { $0.members.values.map(\.info).ordered { $0.id < $1.id } }
     }
 
     /// Changes how many clients may be connected at once.
@@ -233,7 +233,7 @@ final class RESPShared: Sendable {
 
     /// All connections by id.
     var connections: [RESPConnection] {
-        state.withLock { $0.members.values.compactMap(\.connection).sorted { $0.info.id < $1.info.id } }
+        state.withLock { $0.members.values.compactMap(\.connection).ordered { $0.info.id < $1.info.id } }
     }
 
     func connection(_ id: UInt64) -> RESPConnection? { state.withLock { $0.members[id]?.connection } }

@@ -1,3 +1,4 @@
+import KVBase
 import Synchronization
 
 /// All metrics of a process: hands out the instruments that hot code keeps, and writes them down when asked.
@@ -108,7 +109,7 @@ package final class MetricRegistry: Sendable {
         // one, then the state's.
         scrape.withLock { _ in
             for collector in state.withLock({ $0.collectors }) { collector(self) }
-            return state.withLock { $0.families.values.sorted { $0.metric.name < $1.metric.name } }
+            return state.withLock { $0.families.values.ordered { $0.metric.name < $1.metric.name } }
         }
     }
 }

@@ -1,4 +1,5 @@
 package import CoreMetrics
+import KVBase
 
 extension MetricRegistry {
     /// What swift-metrics hands out to libraries that measure themselves; their numbers land in this registry.
@@ -72,7 +73,7 @@ private struct RegistryFactory: MetricsFactory {
         _ dimensions: [(String, String)],
         _ unit: Metric.Unit = .none
     ) -> (Metric, [String]) {
-        let sorted = dimensions.sorted { $0.0 < $1.0 }
+        let sorted = dimensions.ordered { $0.0 < $1.0 }
         let metric = Metric(
             name,
             kind,

@@ -83,7 +83,7 @@ final class Operations: OperationsService {
             let remedy = "run 'kvctl placement on --replicas N' instead"
             return ServiceError(.conflict, "\(name) is read only when the cluster is created; \(remedy)")
         case .isFixed:
-            let live = LoadedConfiguration.livePaths.sorted().joined(separator: ", ")
+            let live = LoadedConfiguration.livePaths.ordered().joined(separator: ", ")
             return ServiceError(.conflict, "\(name) cannot change without a restart; these settings can: \(live)")
         case .wrong(let text): return ServiceError(.badRequest, text)
         }

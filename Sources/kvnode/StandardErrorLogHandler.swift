@@ -1,4 +1,5 @@
 import Glibc
+import KVBase
 import KVConfiguration
 import KVTelemetry
 import Logging
@@ -30,7 +31,7 @@ struct StandardErrorLogHandler: LogHandler {
         var all = metadata
         if let provided = metadataProvider?.get() { all.merge(provided) { $1 } }
         if let own = event.metadata { all.merge(own) { $1 } }
-        let fields = all.sorted { $0.key < $1.key }.map { ($0.key, $0.value.description) }
+        let fields = all.ordered { $0.key < $1.key }.map { ($0.key, $0.value.description) }
         switch format {
         case .text: StandardError.write(text(event, fields))
         case .json: StandardError.write(json(event, fields))

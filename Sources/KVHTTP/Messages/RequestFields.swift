@@ -17,9 +17,9 @@ struct RequestFields {
     func has(_ name: String) -> Bool { members[name] != nil }
 
     func check(_ known: Set<String>) throws(HTTPFailure) {
-        for name in members.keys.sorted() where !known.contains(name) {
+        for name in members.keys.ordered() where !known.contains(name) {
             throw .badRequest(
-                "\(location): unknown field '\(name)'; allowed: \(known.sorted().joined(separator: ", "))"
+                "\(location): unknown field '\(name)'; allowed: \(known.ordered().joined(separator: ", "))"
             )
         }
     }

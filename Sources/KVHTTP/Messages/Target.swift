@@ -1,3 +1,4 @@
+import KVBase
 import KVListening
 
 /// A request's target, taken apart by hand: keys are bytes, percent-decoded once, and may hold encoded and plain slashes.
@@ -76,7 +77,7 @@ struct Target {
     /// Refuses parameters that the route does not know: a misspelt condition must not be ignored.
     func check(_ known: Set<String>) throws(HTTPFailure) {
         for parameter in parameters where !known.contains(parameter.name) && parameter.name != "redirect" {
-            let names = known.sorted().joined(separator: ", ")
+            let names = known.ordered().joined(separator: ", ")
             throw .badRequest("unknown parameter '\(parameter.name)'; allowed: \(names.isEmpty ? "none" : names)")
         }
     }

@@ -206,9 +206,9 @@ extension HTTPEdge {
         do {
             if case .object(let object) = try JSONValue(bytes) {
                 let names = Set(members.map(\.rawValue))
-                let stranger = object.keys.sorted().first { !names.contains($0) }
+                let stranger = object.keys.ordered().first { !names.contains($0) }
                 if let stranger { throw HTTPFailure.badRequest("unknown field '\(stranger)' in the body") }
-                let empty = object.keys.sorted().first { object[$0] == .null }
+                let empty = object.keys.ordered().first { object[$0] == .null }
                 if let empty { throw HTTPFailure.badRequest("'\(empty)' is null: give a value or leave it out") }
             }
             let body = try JSONDecoder().decode(AdminBody.self, from: Data(bytes))
@@ -305,7 +305,7 @@ extension ClusterMembers.Member {
             $0.field("reachable", isReachable)
             $0.key("addresses")
             $0.object { json in
-                for (edge, address) in addresses.sorted(by: { $0.key < $1.key }) { json.field(edge, address) }
+                for (edge, address) in addresses.ordered(by: { $0.key < $1.key }) { json.field(edge, address) }
             }
             $0.key("replicas")
             $0.array(replicas) { json, replica in

@@ -93,7 +93,7 @@ private struct BatchPlan {
 
     init(_ json: JSONValue, _ limits: RequestLimits) throws(HTTPFailure) {
         guard case .object(let members) = json else { throw .badRequest("a batch must be a JSON object") }
-        for name in members.keys.sorted() where name != "conditions" && name != "operations" {
+        for name in members.keys.ordered() where name != "conditions" && name != "operations" {
             throw .badRequest("unknown field '\(name)'; allowed: conditions, operations")
         }
         for (index, condition) in try Self.list(members["conditions"], "conditions").enumerated() {

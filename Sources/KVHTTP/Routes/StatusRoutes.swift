@@ -64,7 +64,7 @@ extension NodeStatus {
                     $0.field("connected", peer.isConnected)
                     $0.key("addresses")
                     $0.object { json in
-                        for (edge, address) in peer.addresses.sorted(by: { $0.key < $1.key }) {
+                        for (edge, address) in peer.addresses.ordered(by: { $0.key < $1.key }) {
                             json.field(edge, address)
                         }
                     }
@@ -123,7 +123,7 @@ extension NodeStatus.Group {
             $0.field("logBytes", logBytes)
             $0.key("lag")
             $0.object { json in
-                for (node, entries) in lag.sorted(by: { $0.key < $1.key }) { json.field(node.description, entries) }
+                for (node, entries) in lag.ordered(by: { $0.key < $1.key }) { json.field(node.description, entries) }
             }
             $0.key("shards")
             $0.array(shards) { $0.string($1.description) }

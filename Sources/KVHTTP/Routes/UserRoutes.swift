@@ -214,7 +214,7 @@ extension AccessState {
         json.object {
             $0.field("enabled", isEnabled)
             $0.key("users")
-            $0.array(users.sorted { $0.key < $1.key }) { json, entry in
+            $0.array(users.ordered { $0.key < $1.key }) { json, entry in
                 json.object {
                     $0.field("name", entry.key)
                     $0.field("admin", entry.value.isAdministrator)
@@ -228,7 +228,7 @@ extension AccessState {
                         }
                     }
                     $0.key("tokens")
-                    $0.array(entry.value.tokens.keys.sorted()) { $0.string(hexadecimal($1)) }
+                    $0.array(entry.value.tokens.keys.ordered()) { $0.string(hexadecimal($1)) }
                 }
             }
         }

@@ -1,3 +1,4 @@
+import KVBase
 import KVEnvironment
 import KVLog
 import KVStorage
@@ -30,7 +31,7 @@ extension Paths {
                 !isDirectory(path) || isDataDirectory(path) || logDirectory(path) != nil
                 || ManifestInspection.isTablet(fileSystem, path)
             // What cannot be listed was refused above.
-            let below = isOther ? [] : ((try? fileSystem.list(path)) ?? []).sorted().map { path + "/" + $0 }
+            let below = isOther ? [] : ((try? fileSystem.list(path)) ?? []).ordered().map { path + "/" + $0 }
             let nodes = below.filter(isDataDirectory)
             found += nodes.isEmpty ? [path] : nodes
         }

@@ -227,7 +227,7 @@ extension WALReplay {
             if let directory = target.directory, let log = try? OfflineNodeLog(fileSystem, directory: directory),
                 !log.groups.isEmpty
             {
-                for (group, state) in log.groups.sorted(by: { $0.key < $1.key }) where selection.takes(group) {
+                for (group, state) in log.groups.ordered(by: { $0.key < $1.key }) where selection.takes(group) {
                     try exportEntries(log, group, state)
                 }
             } else {

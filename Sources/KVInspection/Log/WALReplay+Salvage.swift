@@ -82,7 +82,7 @@ extension WALReplay {
             bounds.last = max(bounds.last, last)
             seen[group] = bounds
         }
-        for (group, bounds) in seen.sorted(by: { $0.key < $1.key }) {
+        for (group, bounds) in seen.ordered(by: { $0.key < $1.key }) {
             let missing = bounds.missing.map { "\($0.lowerBound)..\($0.upperBound)" }
             output.row(
                 "indexes",

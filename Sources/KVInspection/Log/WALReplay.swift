@@ -149,7 +149,7 @@ package struct WALReplay {
             output.table(
                 "group",
                 ["log", "group", "term", "vote", "commit", "first", "last", "lastTerm", "cut", "cutTerm"],
-                log.groups.sorted { $0.key < $1.key }.map { group, state in
+                log.groups.ordered { $0.key < $1.key }.map { group, state in
                     [
                         .text(directory), .number(UInt64(group.rawValue)), .number(state.hardState.term),
                         .optional(state.hardState.vote?.rawValue), .number(state.hardState.commit),

@@ -44,7 +44,7 @@ struct NodeLook {
         readIdentity()
         let groups = readGroups()
         let offline = readLog()
-        for group in offline?.groups.keys.sorted() ?? [] where group != .controller { requireDirectory(of: group) }
+        for group in offline?.groups.keys.ordered() ?? [] where group != .controller { requireDirectory(of: group) }
         for (group, manifest) in groups { verifyTablets(group, manifest, offline) }
     }
 

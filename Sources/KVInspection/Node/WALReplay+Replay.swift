@@ -84,7 +84,7 @@ extension WALReplay {
     private func otherGroups(_ data: String, than chosen: UInt32) -> [UInt32] {
         // Where the groups cannot be listed, the replay has failed.
         let names = (try? fileSystem.list(data + "/groups")) ?? []
-        return names.compactMap { UInt32($0) }.sorted().filter { group in
+        return names.compactMap { UInt32($0) }.ordered().filter { group in
             let state = GroupManifestInspection.read(fileSystem, "\(data)/groups/\(group)").state
             return group != 0 && group != chosen && state?.tablets.isEmpty == false
         }
@@ -161,7 +161,7 @@ private struct ReplaySource {
     /// The tablets that are asked for, each checked to its last byte.
     func tablets(_ shard: UInt32?) throws(ToolFailure) -> [Tablet] {
         let names = (manifest.state?.tablets ?? []).filter { shard == nil || $0.shard.rawValue == shard }
-            .sorted { $0.shard < $1.shard }
+            .ordered { $0.shard < $1.shard }
         guard !names.isEmpty else {
             throw ToolFailure(.usage, "group \(group) has no \(shard.map { "shard \($0)" } ?? "shards") on this node")
         }

@@ -43,7 +43,7 @@ extension SSTDump {
                 logs.insert(data + "/log")
             }
         }
-        return logs.sorted()
+        return logs.ordered()
     }
 
     /// Reads all of a node's log for what it has about a stored key.

@@ -106,6 +106,6 @@ extension SSTDump {
         guard !behind.isEmpty else { return "" }
         return
             " in the tables; the node's log may hold newer writes. To include them, export the result of 'walreplay replay' on "
-            + behind.sorted().joined(separator: " and ")
+            + behind.ordered().joined(separator: " and ")
     }
 }

@@ -1,3 +1,4 @@
+import KVBase
 package import KVEnvironment
 import KVReplication
 import KVStorage
@@ -249,7 +250,7 @@ package struct SSTDump {
                 output.heading("\(directory):")
             }
             let levels = Dictionary(grouping: target.tables) { $0.level ?? -1 }
-            let rows = levels.sorted { $0.key < $1.key }.map { level, tables in statsRow(level, tables, target) }
+            let rows = levels.ordered { $0.key < $1.key }.map { level, tables in statsRow(level, tables, target) }
             output.table(
                 "level",
                 [

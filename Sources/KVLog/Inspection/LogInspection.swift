@@ -1,3 +1,4 @@
+import KVBase
 package import KVEnvironment
 
 /// What a look at one file of a log found.
@@ -45,7 +46,7 @@ package enum LogInspection {
         identity: [UInt8]? = nil,
         _ body: (LogRecord) -> Void = { _ in }
     ) throws(FileError) -> [LogFileReport] {
-        let numbers = try fileSystem.list(directory).compactMap(LogFormat.segmentNumber).sorted()
+        let numbers = try fileSystem.list(directory).compactMap(LogFormat.segmentNumber).ordered()
         var reports: [LogFileReport] = []
         var contents = LogContents(emptyIn: directory)
         for (index, number) in numbers.enumerated() {

@@ -49,7 +49,7 @@ extension Node {
     /// Why these groups cannot be captured now; `wanted` is nil for all groups.
     private func backupRefusal(_ cut: BackupCut, _ wanted: [GroupID]?) -> ServiceError? {
         if let retirement { return retirement }
-        for id in wanted ?? Set(shardMap.owners.map(\.group)).sorted() {
+        for id in wanted ?? Set(shardMap.owners.map(\.group)).ordered() {
             guard id != .controller, let group = groups[id] else {
                 let text =
                     "node \(settings.node) holds no shards of group \(id); 'kvctl snapshot save' of this release reads each"
@@ -152,7 +152,7 @@ extension Node {
                 incarnation: identity.incarnation,
                 shardCount: shardMap.shardCount,
                 isFenced: isFenced,
-                groups: found.values.map(\.description).sorted { $0.id < $1.id },
+                groups: found.values.map(\.description).ordered { $0.id < $1.id },
                 replicas: controller.state.placement?.replicas
             )
         )

@@ -116,7 +116,7 @@ extension Node {
     }
 
     private func unknown(_ node: NodeID) -> ServiceError {
-        let ids = controller.state.nodes.keys.sorted().map(\.description).joined(separator: ", ")
+        let ids = controller.state.nodes.keys.ordered().map(\.description).joined(separator: ", ")
         return ServiceError(.notFound, "node \(node) is not a member; members are \(ids)")
     }
 

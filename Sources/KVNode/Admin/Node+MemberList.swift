@@ -21,7 +21,7 @@ extension Node {
     var currentMembers: ClusterMembers {
         let state = controller.state
         guard state.cluster != nil else {
-            let first = members.sorted { $0.key < $1.key }.map { id, address in
+            let first = members.ordered { $0.key < $1.key }.map { id, address in
                 ClusterMembers.Member(
                     id: id,
                     incarnation: nil,
@@ -34,7 +34,7 @@ extension Node {
             }
             return ClusterMembers(cluster: identity.cluster, leader: controllerLeader, members: first)
         }
-        let all = state.nodes.sorted { $0.key < $1.key }.map { id, node in
+        let all = state.nodes.ordered { $0.key < $1.key }.map { id, node in
             let replicas = replicas(of: id)
             return ClusterMembers.Member(
                 id: id,
@@ -70,7 +70,7 @@ extension Node {
     func replicas(of id: NodeID) -> [ClusterMembers.Replica] {
         controller.state.groups.flatMap { group, placements in
             placements.compactMap { $1.node == id ? describe($0, $1, of: group) : nil }
-        }.sorted { ($0.group, $0.replica) < ($1.group, $1.replica) }
+        }.ordered { ($0.group, $0.replica) < ($1.group, $1.replica) }
     }
 
     private func describe(

@@ -15,7 +15,7 @@ extension Node {
     func poll(_ call: RollCall) -> Set<NodeID> {
         if settings.plantedBugs.contains(.skipsRollCall) { return [] }
         let silent = connected.keys.filter { !call.hasAnswer(from: $0) }
-        for node in silent.sorted() where call.beginAsking(node) { ask(node, forCursor: RollCall.cursor, sink: call) }
+        for node in silent.ordered() where call.beginAsking(node) { ask(node, forCursor: RollCall.cursor, sink: call) }
         return Set(silent)
     }
 
@@ -58,7 +58,7 @@ extension Node {
     /// Why a group would have no majority without `node` and the `silent` peers; nil if every group keeps one.
     func quorumLoss(without node: NodeID, isRemoval: Bool, silent: Set<NodeID>) -> String? {
         let state = controller.state
-        for id in isPlaced ? state.groups.keys.sorted() : sortedGroups.map(\.id) {
+        for id in isPlaced ? state.groups.keys.ordered() : sortedGroups.map(\.id) {
             let holders = state.voterNodes(of: id)
             let hasSpare = isPlaced && state.voters.contains { !holders.contains($0) && isReachable($0) }
             let loss: GroupQuorum.Loss = isRemoval ? (hasSpare ? .moved : .removed) : .stopped
@@ -85,7 +85,8 @@ extension Node {
                     ($0.node, report.knowsStandings ? $0.shortfall : nil)
                 }
             } else {
-                (controller.state.groups[id] ?? [:]).values.filter { $0.isVoter && !$0.isArriving }.map(\.node).sorted()
+                (controller.state.groups[id] ?? [:]).values.filter { $0.isVoter && !$0.isArriving }.map(\.node)
+                    .ordered()
                     .map { ($0, nil) }
             }
         return GroupQuorum(group: id, voters: voters.map { ($0, fitness(of: $0, $1, silent: silent)) })

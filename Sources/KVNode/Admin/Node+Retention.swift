@@ -170,7 +170,7 @@ extension Node {
 
     /// Asks this node and its connected peers; those that do not answer in time are left out.
     private func collectHistories(_ completion: @escaping @Sendable ([HistoryReport]) -> Void) {
-        let nodes = [settings.node] + connected.filter { $0.value.featureLevel >= FeatureLevel.changes }.keys.sorted()
+        let nodes = [settings.node] + connected.filter { $0.value.featureLevel >= FeatureLevel.changes }.keys.ordered()
         let answers = Mutex<[HistoryReport?]>([])
         for node in nodes {
             call(node, .histories, [], timeoutNanoseconds: Self.historyReportNanoseconds) { answer in

@@ -85,7 +85,7 @@ extension Node: ShardAdministration {
     func rise(to needed: UInt32, for feature: String) throws(ServiceError) -> ControllerCommand {
         var levels = connected.mapValues(\.featureLevel)
         levels[settings.node] = settings.featureLevel
-        for id in controller.state.nodes.keys.sorted() {
+        for id in controller.state.nodes.keys.ordered() {
             guard let level = levels[id] else {
                 throw ServiceError(
                     .conflict,
@@ -167,7 +167,7 @@ extension Node: ShardAdministration {
         let aim = state.aimedMap ?? map
         let owners = Set(aim.owners.map(\.group))
         // Asked twice, it is the same change: what is left of it.
-        let underWay = state.moves.sorted { $0.key < $1.key }.map {
+        let underWay = state.moves.ordered { $0.key < $1.key }.map {
             ShardMove($0.key, from: map.owner(of: $0.key).group, to: $0.value.target)
         }
         // Shards are spread within each set of groups on the same nodes.

@@ -42,5 +42,5 @@ struct OpenCalls {
     }
 
     /// The open calls to a node, in a repeatable order.
-    func ids(to node: NodeID) -> [UInt64] { calls[node]?.keys.sorted() ?? [] }
+    func ids(to node: NodeID) -> [UInt64] { calls[node]?.keys.ordered() ?? [] }
 }

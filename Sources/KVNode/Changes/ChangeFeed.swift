@@ -36,7 +36,7 @@ struct ChangeFeed {
     }
 
     /// In the order of their arrival, so that a simulated run repeats exactly.
-    var sortedQueries: [OpenChangeQuery] { queries.values.sorted { $0.id < $1.id } }
+    var sortedQueries: [OpenChangeQuery] { queries.values.ordered { $0.id < $1.id } }
 
     var measured: ChangeCounts {
         var measured = counts

@@ -34,7 +34,7 @@ final class ChangeFetch: @unchecked Sendable {
     private func beginRound() {
         let groups = Dictionary(grouping: read.starts) { node.shardMap.owner(of: $0.shard).group }
         openAnswers = groups.count
-        for (group, starts) in groups.sorted(by: { $0.key < $1.key }) {
+        for (group, starts) in groups.ordered(by: { $0.key < $1.key }) {
             var part = read
             (part.starts, part.bytesMax) = (starts, max(1, read.bytesMax / groups.count))
             let (source, shards) = (source(of: group), part.shards)
@@ -48,7 +48,7 @@ final class ChangeFetch: @unchecked Sendable {
     private func source(of group: GroupID) -> NodeID? {
         let own = node.groups[group].map(node.mayRead) == true ? [node.settings.node] : []
         let leader = node.reachableLeader(of: group).map { [$0] } ?? []
-        let others = node.remote.isPlaced ? node.remote.holders.others(of: group) : node.connected.keys.sorted()
+        let others = node.remote.isPlaced ? node.remote.holders.others(of: group) : node.connected.keys.ordered()
         let candidates = own + (leader + others).filter(node.canCall)
         return node.changeFeed.sources.choose(from: candidates, for: group, now: node.clock.monotonicNanoseconds)
     }

@@ -12,7 +12,7 @@ extension Node {
     func readChanges(_ read: ChangeRead, _ reply: @escaping ChangesReply) {
         if let retirement { return reply(.failure(retirement)) }
         let known = read.shards.filter { $0.rawValue < shardMap.shardCount }
-        let owners = Set(known.map { shardMap.owner(of: $0).group }).sorted().compactMap { groups[$0] }.filter(mayRead)
+        let owners = Set(known.map { shardMap.owner(of: $0).group }).ordered().compactMap { groups[$0] }.filter(mayRead)
         // A replica that seems to be behind must catch up before it can tell that a position is wrong, or the stream off.
         let isBehind = served(read, by: owners).contains { !$0.history.isOn || $0.history.revision < $0.start.reached }
         guard read.isLinearizable || isBehind else { return holdWhileQuiet(read, at: owners, reply) }
@@ -24,7 +24,7 @@ extension Node {
 
     package func historyChanged(_ group: GroupReplica) {
         guard !changeFeed.held.isEmpty else { return }
-        for id in changeFeed.held.filter({ $0.value.group == group.id }).keys.sorted() { resumeHeldRead(id) }
+        for id in changeFeed.held.filter({ $0.value.group == group.id }).keys.ordered() { resumeHeldRead(id) }
     }
 
     func resumeHeldRead(_ id: UInt64) {

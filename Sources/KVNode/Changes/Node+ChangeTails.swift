@@ -22,7 +22,7 @@ extension Node {
         guard now - changeFeed.wantedAt < Self.lingerNanoseconds else { return stopFollowing() }
         let owned = Dictionary(grouping: allShards) { shardMap.owner(of: $0).group }
         changeFeed.rounds = changeFeed.rounds.filter { owned[$0.key] == $0.value.shards }
-        for (group, shards) in owned.sorted(by: { $0.key < $1.key }) where changeFeed.rounds[group] == nil {
+        for (group, shards) in owned.ordered(by: { $0.key < $1.key }) where changeFeed.rounds[group] == nil {
             let id = changeFeed.makeID()
             changeFeed.rounds[group] = ChangeFeed.Round(id: id, shards: shards)
             let read = nextRead(of: shards, round: id, now: now)
@@ -94,7 +94,7 @@ extension Node {
                 }
             }
         }
-        return woken.sorted { $0.id < $1.id }
+        return woken.ordered { $0.id < $1.id }
     }
 
     /// Fails the queries that wait for these shards.

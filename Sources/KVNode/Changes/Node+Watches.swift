@@ -35,13 +35,13 @@ extension Node {
     /// The shards that can have a key that matches, ascending.
     func shards(matching filter: ChangeFilter) -> [ShardID] {
         guard filter.prefixes.isEmpty, !filter.keys.isEmpty else { return allShards }
-        return Set(filter.keys.map { shardMap.shard(of: Slot(key: $0)) }).sorted()
+        return Set(filter.keys.map { shardMap.shard(of: Slot(key: $0)) }).ordered()
     }
 
     /// Answers all open queries and held reads, because the node stops or the stream is off.
     func endWatches(with error: ServiceError) {
         for query in changeFeed.sortedQueries { query.fail(ChangeFailure(error)) }
         stopFollowing()
-        for id in changeFeed.held.keys.sorted() { resumeHeldRead(id) }
+        for id in changeFeed.held.keys.ordered() { resumeHeldRead(id) }
     }
 }

@@ -56,7 +56,7 @@ struct MovingShards {
     init(frozenNanosecondsMax: UInt64) { self.frozenNanosecondsMax = frozenNanosecondsMax }
 
     /// Why recent moves were aborted, by shard.
-    var alarmTexts: [String] { aborts.sorted { $0.key < $1.key }.map(\.value.text) }
+    var alarmTexts: [String] { aborts.ordered { $0.key < $1.key }.map(\.value.text) }
 
     /// Waits until the writes that were applied at the first call are flushed, but not for long.
     mutating func flushStep(
@@ -98,7 +98,7 @@ struct MovingShards {
     /// Counts the judged moves that group 0 has decided, and returns them; a finished move has no text.
     mutating func conclude(by state: ControllerState, now: UInt64) -> [(shard: ShardID, abortText: String?)] {
         var ended: [(shard: ShardID, abortText: String?)] = []
-        for (shard, watch) in watches.sorted(by: { $0.key < $1.key }) where state.moves[shard]?.epoch != watch.epoch {
+        for (shard, watch) in watches.ordered(by: { $0.key < $1.key }) where state.moves[shard]?.epoch != watch.epoch {
             watches[shard] = nil
             if state.arrivals[shard]?.epoch == watch.epoch {
                 guard watch.isFinishing else { continue }

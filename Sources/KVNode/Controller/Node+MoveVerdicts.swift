@@ -22,7 +22,7 @@ extension Node {
         for shard in state.movingShards {
             if let move = state.moves[shard] { judge(shard, move, from: map.owner(of: shard).group) }
         }
-        for shard in state.unsettledShards.sorted() {
+        for shard in state.unsettledShards.ordered() {
             guard let epoch = state.arrivals[shard]?.epoch, let owner = groups[map.owner(of: shard).group],
                 owner.isLeader, hasSettled(shard, epoch, in: owner)
             else { continue }

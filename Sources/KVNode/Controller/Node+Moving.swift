@@ -45,7 +45,7 @@ extension Node {
         let state = controller.state
         var mayPropose = group.hasAppliedItsTerm && !group.isTransferring && !group.hasControlInFlight
         var hasStep = false
-        for shard in Set(owned).union(group.tablets.filter { !$0.isReleased }.map(\.shard)).sorted() {
+        for shard in Set(owned).union(group.tablets.filter { !$0.isReleased }.map(\.shard)).ordered() {
             let tablet = group.tablet(of: shard)
             let holding = tablet.map {
                 ShardHolding(epoch: $0.presentEpoch, isFrozen: $0.isFrozen, isReleased: $0.isReleased)

@@ -21,7 +21,7 @@ struct DesiredReplicas {
                 if !placement.isLeaving || isFounder { found.append((group, replica)) }
             }
         }
-        return found.sorted { $0 < $1 }
+        return found.ordered { $0 < $1 }
     }
 
     /// Whether group 0 once listed the replica and no longer does.

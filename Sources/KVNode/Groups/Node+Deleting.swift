@@ -32,9 +32,9 @@ extension Node {
             retire(group)
             beginDeletion(of: group.id, group)
         }
-        for id in groups.leftovers.sorted() { beginDeletion(of: id, nil) }
+        for id in groups.leftovers.ordered() { beginDeletion(of: id, nil) }
         // The alarm about a replica that cannot be created stays for as long as the replica is needed.
-        for id in groups.unopened.sorted() where !desired.replicas.contains(where: { $0.group == id }) {
+        for id in groups.unopened.ordered() where !desired.replicas.contains(where: { $0.group == id }) {
             beginDeletion(of: id, nil)
         }
     }
@@ -68,7 +68,7 @@ extension Node {
 
     /// Retries failed steps and checks again for readers; called periodically.
     func continueDeletions() {
-        for id in groups.deletions.keys.sorted() { continueDeletion(of: id) }
+        for id in groups.deletions.keys.ordered() { continueDeletion(of: id) }
     }
 
     private func continueDeletion(of id: GroupID) {

@@ -32,7 +32,7 @@ struct HealthReports {
     private var hostTexts: [NodeAlarm: String] = [:]
 
     /// The alarms that events raised, by name and group.
-    var eventAlarms: [Alarm] { eventTexts.sorted { $0.key.rank < $1.key.rank }.map { ($0.key.alarm, $0.value) } }
+    var eventAlarms: [Alarm] { eventTexts.ordered { $0.key.rank < $1.key.rank }.map { ($0.key.alarm, $0.value) } }
 
     /// The alarms about the host's disk, memory, descriptors and certificates.
     var hostAlarms: [Alarm] { NodeAlarm.allCases.compactMap { alarm in hostTexts[alarm].map { (alarm, $0) } } }
@@ -58,7 +58,7 @@ struct HealthReports {
         guard let newest = fresh.last else { return ([], 0) }
         let count = newest.id - lastSlowID
         lastSlowID = newest.id
-        let picked = Array(fresh.sorted { $0.nanoseconds > $1.nanoseconds }.prefix(Self.slowLinesMax))
+        let picked = Array(fresh.ordered { $0.nanoseconds > $1.nanoseconds }.prefix(Self.slowLinesMax))
         return (picked, count - min(count, UInt64(picked.count)))
     }
 }

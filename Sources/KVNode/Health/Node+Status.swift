@@ -22,7 +22,7 @@ extension Node {
             isReady: isReady,
             alarms: currentAlarms,
             groups: sortedGroups.map(status(of:)),
-            peers: members.keys.filter { $0 != settings.node }.sorted().map { id in
+            peers: members.keys.filter { $0 != settings.node }.ordered().map { id in
                 NodeStatus.Peer(
                     id: id,
                     isConnected: isConnected(id),
@@ -61,7 +61,7 @@ extension Node {
                 id: id,
                 leader: leader(of: id),
                 term: max(groups[id]?.term ?? 0, remote.leaders[id]?.term ?? 0),
-                nodes: Set(placements.values.filter { !$0.isArriving || id == .controller }.map(\.node)).sorted(),
+                nodes: Set(placements.values.filter { !$0.isArriving || id == .controller }.map(\.node)).ordered(),
                 voterCount: min(voters.count { !$0.isArriving }, voters.count { !$0.isLeaving })
             )
         }

@@ -147,7 +147,7 @@ extension Node {
                 + " storage.threads.background, or reduce the load"
             found.append((.writesStalled, text))
         }
-        for (target, reason) in snapshots.givenUp.sorted(by: { $0.key < $1.key }) {
+        for (target, reason) in snapshots.givenUp.ordered(by: { $0.key < $1.key }) {
             let text = "the snapshot of group \(target.group) for node \(target.node) was abandoned: \(reason)"
             found.append((.snapshotGivenUp, text))
         }

@@ -100,7 +100,7 @@ struct GroupReconciler {
     }
 
     private func replicas(where isIncluded: (ReplicaID, ControllerState.Placement) -> Bool) -> [ReplicaID] {
-        placements.compactMap { isIncluded($0, $1) ? $0 : nil }.sorted()
+        placements.compactMap { isIncluded($0, $1) ? $0 : nil }.ordered()
     }
 
     private func hasRole(_ id: ReplicaID, _ placement: ControllerState.Placement) -> Bool {

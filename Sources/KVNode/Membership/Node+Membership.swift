@@ -18,7 +18,9 @@ extension Node {
 
     /// The nodes whose votes count, for messages.
     var voterNodes: [NodeID] {
-        guard let group = groups[.controller], !group.configuration.voters.isEmpty else { return members.keys.sorted() }
+        guard let group = groups[.controller], !group.configuration.voters.isEmpty else {
+            return members.keys.ordered()
+        }
         return group.configuration.voters.compactMap { group.node(of: $0) }
     }
 
@@ -45,8 +47,8 @@ extension Node {
         }
         if identity.isJoined, !identityStore.identity.isFormed, !participation.isForming { noteJoined() }
         let introduced = introducedVoters
-        for (id, node) in state.nodes.sorted(by: { $0.key < $1.key }) where id != settings.node && introduced[id] == nil
-        {
+        for (id, node) in state.nodes.ordered(by: { $0.key < $1.key })
+        where id != settings.node && introduced[id] == nil {
             // Another life than group 0 knows now: it must introduce itself again.
             if let hello = connected[id], let incarnation = node.incarnation, incarnation != hello.incarnation {
                 transport.removePeer(id)
@@ -88,7 +90,7 @@ extension Node {
 
     /// The command that records a member's new incarnation or addresses; nil if group 0 is up to date.
     func announcement() -> ControllerCommand? {
-        for said in [hello] + connected.values.sorted(by: { $0.node < $1.node }) {
+        for said in [hello] + connected.values.ordered(by: { $0.node < $1.node }) {
             guard let known = controller.state.nodes[said.node], !isAwaited(said.node),
                 let addresses = said.announcedAddresses(known: known.addresses)
             else { continue }

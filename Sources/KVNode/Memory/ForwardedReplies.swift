@@ -47,7 +47,7 @@ final class ForwardedReplies {
     func resend(through outbox: Outbox) {
         if !admitted.isEmpty { admitted.removeAll(keepingCapacity: true) }
         guard !unsent.isEmpty else { return }
-        for node in unsent.keys.sorted() {
+        for node in unsent.keys.ordered() {
             while let replies = unsent[node]?.first,
                 outbox.transport?.isConnected(node) != true || outbox.sendNow(.replies(replies), to: node)
             {

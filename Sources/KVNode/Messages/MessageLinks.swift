@@ -87,7 +87,7 @@ final class MessageLinks: @unchecked Sendable {
     func checkRelayedLinks(_ send: Send) {
         guard links.values.contains(where: { $0.relay != nil }) else { return }
         flush(send)
-        for (node, link) in links.sorted(by: { $0.key < $1.key })
+        for (node, link) in links.ordered(by: { $0.key < $1.key })
         where link.relay != nil && link.unanswered.batches == 0 {
             transmit([], end: 0, to: node, link, send)
         }
@@ -102,7 +102,7 @@ final class MessageLinks: @unchecked Sendable {
     func flush(_ send: Send) {
         guard isDue else { return }
         isDue = false
-        for (node, link) in links.sorted(by: { $0.key < $1.key }) {
+        for (node, link) in links.ordered(by: { $0.key < $1.key }) {
             while !link.isPaused, link.unanswered.batches < Self.window.batches,
                 link.unanswered.bytes < Self.window.bytes, let batch = hub.take(from: link.outlet)
             {

@@ -28,9 +28,9 @@ struct MessageRelay {
         else { return }
         let missing = node.members.keys.filter(lacksLink)
         guard !missing.isEmpty,
-            let relay = links.nextRelay(among: node.connected.keys.filter(links.isLinked).sorted())
+            let relay = links.nextRelay(among: node.connected.keys.filter(links.isLinked).ordered())
         else { return }
-        for member in missing.sorted() {
+        for member in missing.ordered() {
             node.call(relay, .relayedMessages, header(to: member)) { [node] result in
                 guard case .success = result, MessageRelay(node).lacksLink(member) else { return }
                 node.log.notice(

@@ -113,7 +113,7 @@ extension Node {
             return true
         }
         guard state.placement != nil, let map = state.shardMap else { return [] }
-        return Set(map.owners.map(\.group)).sorted().filter { id in
+        return Set(map.owners.map(\.group)).ordered().filter { id in
             guard let group = groups[id] else { return true }
             return group.configuration.voters.isEmpty || state.isGone(group.replica, of: id)
         }

@@ -53,7 +53,7 @@ extension NodeOpener {
         let first =
             founders[replica] == nil
             ? GroupMembership(configuration: Configuration(), nodes: [:])
-            : GroupMembership(configuration: Configuration(voters: founders.keys.sorted()), nodes: founders)
+            : GroupMembership(configuration: Configuration(voters: founders.keys.ordered()), nodes: founders)
         state.membership = first.encoded
         state.replica = replica.rawValue
         return try GroupStore.open(
@@ -110,7 +110,7 @@ extension NodeOpener {
         let nodes = Dictionary(uniqueKeysWithValues: settings.members.map { (ReplicaID($0.id.rawValue), $0.id) })
         state.membership =
             GroupMembership(
-                configuration: Configuration(voters: nodes.keys.sorted()),
+                configuration: Configuration(voters: nodes.keys.ordered()),
                 nodes: nodes
             ).encoded
         let shards = id == .controller ? 1 : settings.shardCount

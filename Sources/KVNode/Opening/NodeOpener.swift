@@ -60,11 +60,11 @@ struct NodeOpener {
         try fileSystem.createDirectory(directory + "/groups")
         try fileSystem.synchronizeDirectory(directory)
         let found = try findGroups(identity.identity)
-        let ids = found.live.sorted()
+        let ids = found.live.ordered()
         try removeUnfinishedSnapshots(directory, ids)
         for id in ids { stores[id] = try openStore(id, identity.identity) }
         let (nodeLog, recovered) = try openLog(identity.identity, stores, reserve)
-        if let lost = recovered.groups.keys.sorted().first(where: { stores[$0] == nil && !found.gone.contains($0) }) {
+        if let lost = recovered.groups.keys.ordered().first(where: { stores[$0] == nil && !found.gone.contains($0) }) {
             throw NodeError(
                 "\(directory)/groups/\(lost)/MANIFEST is missing although the log has records of group \(lost): the data directory is incomplete."
                     + " Restore it, or move the directory away and replace the node"
@@ -97,7 +97,7 @@ struct NodeOpener {
         for id in ids {
             guard let store = stores[id] else { continue }
             let home = TabletHome(group: id, lease: store.lease, shared: shared, reporter: reporter)
-            let tablets = try store.state.tablets.sorted { $0.shard < $1.shard }.map { name in
+            let tablets = try store.state.tablets.ordered { $0.shard < $1.shard }.map { name in
                 HostedTablet(
                     name: name,
                     tablet: try openOrCreate(store.path(name.directory), name, isUncut: store.state.cutIndex == 0, home)
@@ -159,7 +159,7 @@ struct NodeOpener {
         guard state.cluster != nil, settings.join == nil, listed != members, Set(listed.keys) != [settings.node]
         else { return }
         func text(_ nodes: [NodeID: String]) -> String {
-            nodes.sorted { $0.key < $1.key }.map { "\($0.key) \($0.value)" }.joined(separator: ", ")
+            nodes.ordered { $0.key < $1.key }.map { "\($0.key) \($0.value)" }.joined(separator: ", ")
         }
         log.warning(
             "cluster.nodes differs from the current membership and is ignored",

@@ -45,10 +45,10 @@ extension Node: OverviewService {
         overview.layoutTag = "\(identity.cluster).\(controller.appliedIndex)"
         if overview.layoutTag != knownLayout { overview.layout = layout }
         var led: [NodeID: [GroupID]] = [:]
-        for group in controller.state.groups.keys.sorted() {
+        for group in controller.state.groups.keys.ordered() {
             if let leader = reachableLeader(of: group) { led[leader, default: []].append(group) }
         }
-        overview.members = Set(members.keys).union([settings.node]).sorted().map { id in
+        overview.members = Set(members.keys).union([settings.node]).ordered().map { id in
             var member = describeMember(id)
             member.leads = led[id] ?? []
             return member
@@ -77,7 +77,7 @@ extension Node: OverviewService {
         let state = controller.state
         let groups = state.groups.sorted { $0.key < $1.key }.map { id, placements in
             func nodes(where isListed: (ControllerState.Placement) -> Bool) -> [NodeID] {
-                Set(placements.values.filter(isListed).map(\.node)).sorted()
+                Set(placements.values.filter(isListed).map(\.node)).ordered()
             }
             var group = ClusterOverview.Group(id: id)
             group.nodes = nodes { _ in true }
@@ -86,7 +86,7 @@ extension Node: OverviewService {
             group.leaving = nodes { $0.isLeaving }
             return group
         }
-        let moves = state.moves.sorted { $0.key < $1.key }.map {
+        let moves = state.moves.ordered { $0.key < $1.key }.map {
             ShardMove($0.key, from: shardMap.owner(of: $0.key).group, to: $0.value.target)
         }
         return ClusterOverview.Layout(groups: groups, owners: shardMap.owners.map(\.group), moves: moves)

@@ -38,7 +38,7 @@ struct PulseRounds {
     /// Begins a round if one is due, and returns the peers to ask; those that were asked longest ago come first.
     mutating func begin(among peers: [NodeID], now: UInt64) -> [NodeID] {
         guard missingCount == 0, begunAt.map({ now >= $0 + Self.pauseNanoseconds }) ?? true else { return [] }
-        let ranked = peers.map { (known[$0]?.askedAt ?? 0, $0) }.sorted { $0 < $1 }
+        let ranked = peers.map { (known[$0]?.askedAt ?? 0, $0) }.ordered { $0 < $1 }
         let asked = ranked.prefix(Self.askedMax).map(\.1)
         for peer in asked { known[peer, default: Known(askedAt: now)].askedAt = now }
         (begunAt, missingCount) = (now, asked.count)

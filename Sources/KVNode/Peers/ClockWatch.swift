@@ -61,13 +61,13 @@ struct ClockWatch {
     var problems: [String] {
         let tools = "(timedatectl, chronyc tracking)"
         guard comparison.majority == nil else {
-            return comparison.wrong.sorted { $0.key < $1.key }.map { node, ahead in
+            return comparison.wrong.ordered { $0.key < $1.key }.map { node, ahead in
                 "the clock of node \(node) is \(Self.distance(ahead)) the clocks of most nodes, so that node leads no group."
                     + " Correct the clock on that host \(tools)"
             }
         }
         guard comparison.isUnanimous else {
-            let nodes = compared.keys.sorted().map(\.description).joined(separator: " and ")
+            let nodes = compared.keys.ordered().map(\.description).joined(separator: " and ")
             return [
                 "the clocks of nodes \(nodes) differ, and too few connected nodes agree to tell which is wrong."
                     + " Compare the clocks and correct the wrong one \(tools)"

@@ -71,7 +71,7 @@ struct DuplicateProcesses {
     /// The nodes that run twice, with where the one is that goes on and where its copy.
     func copies(now: UInt64) -> [(node: NodeID, original: String, copy: String)] {
         callers.values.filter { $0.isCopy && now < $0.calledAt + Self.memoryNanoseconds }
-            .sorted { ($0.hello.node.rawValue, $0.hello.process) < ($1.hello.node.rawValue, $1.hello.process) }
+            .ordered { ($0.hello.node.rawValue, $0.hello.process) < ($1.hello.node.rawValue, $1.hello.process) }
             .map { caller in
                 let locations = Self.locations(caller.original, caller.hello)
                 return (caller.hello.node, locations.0, locations.1)

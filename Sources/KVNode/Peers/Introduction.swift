@@ -48,7 +48,7 @@ package struct Introduction: Equatable {
     package var encoded: [UInt8] {
         var bytes: [UInt8] = []
         bytes.append(varint: viewIndex)
-        for (node, voter) in voters.sorted(by: { $0.key < $1.key }) {
+        for (node, voter) in voters.ordered(by: { $0.key < $1.key }) {
             bytes.append(varint: node.rawValue)
             bytes.append(varint: voter.incarnation.rawValue)
             bytes.append(lengthPrefixed: Array(voter.address.utf8))

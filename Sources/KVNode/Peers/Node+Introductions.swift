@@ -15,7 +15,7 @@ extension Node {
         let introduction = Introduction(controller.state, viewIndex: controller.appliedIndex)
         let isNews = introduction.voters != peers.sentIntroduction.voters
         peers.sentIntroduction = introduction
-        for node in connected.keys.sorted() where isNews || node == peer {
+        for node in connected.keys.ordered() where isNews || node == peer {
             tell(node, .introduction, introduction.encoded)
         }
     }
@@ -26,7 +26,7 @@ extension Node {
             retirement == nil
         else { return }
         peers.receivedIntroduction = introduction
-        for (id, voter) in introduction.voters.sorted(by: { $0.key < $1.key }) where id != settings.node {
+        for (id, voter) in introduction.voters.ordered(by: { $0.key < $1.key }) where id != settings.node {
             outbox.transport?.setPeer(id, address: voter.address)
         }
     }

@@ -192,7 +192,7 @@ extension Node {
             shardCount: shardMap.shardCount,
             state: .unknown,
             text: "",
-            members: state.nodes.sorted { $0.key < $1.key }.map {
+            members: state.nodes.ordered { $0.key < $1.key }.map {
                 .init(node: $0.key, address: $0.value.addresses["peer"] ?? "", incarnation: $0.value.incarnation)
             }
         )

@@ -31,7 +31,7 @@ struct StrangeCallers {
 
     /// The nodes of other clusters that take this one for a member of theirs.
     func foreignNodes(now: UInt64) -> [NodeID] {
-        foreign.filter { now < $0.value + Self.memoryNanoseconds }.keys.sorted()
+        foreign.filter { now < $0.value + Self.memoryNanoseconds }.keys.ordered()
     }
 
     private mutating func forget(_ now: UInt64) {

@@ -32,7 +32,7 @@ extension Node {
     }
 
     private func beginRoundOfReports() {
-        let asked = Set(controller.state.nodes.keys).union([settings.node]).sorted()
+        let asked = Set(controller.state.nodes.keys).union([settings.node]).ordered()
         guard placing.reports.begin(asking: asked) else { return }
         for node in asked {
             call(node, .report, [], timeoutNanoseconds: Self.reportTimeoutNanoseconds) { [self] answer in

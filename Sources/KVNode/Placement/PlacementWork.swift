@@ -54,7 +54,7 @@ struct PlacementWork {
     }
 
     func handedGroups(now: UInt64) -> [GroupID] {
-        handedAt.filter { now - $0.value < Self.handedNanoseconds }.keys.sorted()
+        handedAt.filter { now - $0.value < Self.handedNanoseconds }.keys.ordered()
     }
 
     /// Notes the time if the count has grown, which spares the request path a look at the clock.

@@ -45,7 +45,7 @@ extension [UInt8] {
             bytes.append(varints: replica.lag, replica.arrivedBytes)
             bytes.append(bits: replica.isCaughtUp, replica.isSilent, replica.needsSnapshot)
         }
-        append(list: group.shardBytes.sorted { $0.key < $1.key }) {
+        append(list: group.shardBytes.ordered { $0.key < $1.key }) {
             $0.append(varints: UInt64($1.key.rawValue), $1.value)
         }
     }

@@ -15,7 +15,7 @@ extension Node: GroupRecoveryService {
         onHome { [self] in
             whenControllerIsIdle { [self] in
                 do throws(ServiceError) {
-                    let nodes = Set(try placementsToRecover(group).values.map(\.node)).sorted().filter(isReachable)
+                    let nodes = Set(try placementsToRecover(group).values.map(\.node)).ordered().filter(isReachable)
                     askSurvivors(of: group, on: nodes[...], found: []) { [self] survivors in
                         whenControllerIsIdle { [self] in orderRecovery(group, survivors, isDryRun, completion) }
                     }
@@ -77,7 +77,7 @@ extension Node: GroupRecoveryService {
                 survivor: others.removeValue(forKey: best.replica)?.node ?? settings.node,
                 lastIndex: best.lastIndex,
                 lastMilliseconds: best.lastMilliseconds,
-                discarded: others.values.map(\.node).sorted(),
+                discarded: others.values.map(\.node).ordered(),
                 shards: shardMap.shards(of: group)
             )
             guard !isDryRun else { return completion(.success(recovery)) }

@@ -45,7 +45,7 @@ extension Node {
             }
         }
         guard !takeovers.isEmpty, !isStopping else { return }
-        for (id, takeover) in takeovers.sorted(by: { $0.key < $1.key }) where takeover.due <= now {
+        for (id, takeover) in takeovers.ordered(by: { $0.key < $1.key }) where takeover.due <= now {
             let group = survivor(of: id, takeover.firstNewReplica)
             guard group?.mayStandAlone != false else { continue }
             takeovers[id] = nil

@@ -24,7 +24,7 @@ package struct SurvivingReplica: Sendable, Equatable {
     static func best(of survivors: [SurvivingReplica], in group: GroupID) throws(ServiceError) -> SurvivingReplica {
         let running = Set(survivors.filter { $0.condition != .stopped }.map(\.replica))
         let ranked = survivors.filter { running.contains($0.replica) && !$0.configuration.voters.isEmpty }
-            .sorted { ($0.lastTerm, $0.lastIndex, $0.replica) > ($1.lastTerm, $1.lastIndex, $1.replica) }
+            .ordered { ($0.lastTerm, $0.lastIndex, $0.replica) > ($1.lastTerm, $1.lastIndex, $1.replica) }
         if ranked.contains(where: { $0.condition == .leading }) {
             throw ServiceError(.conflict, "group \(group) has a leader, so it needs no recovery")
         }

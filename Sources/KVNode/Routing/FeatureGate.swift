@@ -85,7 +85,7 @@ extension Node {
                 routePastGate(batch, to: sink)
             }
         }
-        for level in Set(gate.waiting.map(\.batch.featureLevel)).sorted() where level > featureLevel {
+        for level in Set(gate.waiting.map(\.batch.featureLevel)).ordered() where level > featureLevel {
             if let command = try? rise(to: UInt32(level), for: Self.features(ofLevel: level)) {
                 tellController(command)
             }

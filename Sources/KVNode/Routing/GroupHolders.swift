@@ -24,7 +24,7 @@ struct GroupHolders {
         for (group, placements) in state.groups where group != .controller {
             let complete = placements.filter { !$0.value.isArriving && !$0.value.isLeaving }
             own[group] = complete.first { $0.value.node == node }?.key
-            others[group] = complete.values.map(\.node).filter { $0 != node }.sorted { distance($0) < distance($1) }
+            others[group] = complete.values.map(\.node).filter { $0 != node }.ordered { distance($0) < distance($1) }
             if complete.count < state.nodes.count { isScattered = true }
         }
     }

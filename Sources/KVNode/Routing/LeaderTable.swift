@@ -23,7 +23,7 @@ struct LeaderClaims: Equatable {
     /// The bytes that are sent.
     var encoded: [UInt8] {
         var bytes: [UInt8] = []
-        for (group, term) in terms.sorted(by: { $0.key < $1.key }) {
+        for (group, term) in terms.ordered(by: { $0.key < $1.key }) {
             bytes.append(varint: UInt64(group.rawValue))
             bytes.append(varint: term)
         }
@@ -54,7 +54,7 @@ struct LeaderTable {
         guard old != new else { return [] }
         claims[node] = new.terms.isEmpty ? nil : new
         var changed: [GroupID] = []
-        for group in Set(old.terms.keys).union(new.terms.keys).sorted() {
+        for group in Set(old.terms.keys).union(new.terms.keys).ordered() {
             let rivals = claims.compactMap { node, claims in claims.terms[group].map { Entry(node: node, term: $0) } }
             let best = rivals.max { ($0.term, $0.node) < ($1.term, $1.node) }
             if entries[group] != best { changed.append(group) }

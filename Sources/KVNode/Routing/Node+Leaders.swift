@@ -68,7 +68,7 @@ extension Node {
         guard claims != remote.announced || (isRepeat && remote.isScattered) else { return }
         remote.announced = claims
         let payload = claims.encoded
-        for node in connected.keys.sorted() { tell(node, .leaders, payload) }
+        for node in connected.keys.ordered() { tell(node, .leaders, payload) }
     }
 
     /// Tells a newly connected peer which groups this node leads.

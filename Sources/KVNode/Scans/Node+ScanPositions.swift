@@ -26,7 +26,7 @@ extension Node {
         if let known = scanPositions.find(cursor) { return completion(.success(known)) }
         onHome { [self] in
             guard !ScanPositions.isOf(cursor, settings.node),
-                let target = connected.keys.sorted().first(where: { ScanPositions.isOf(cursor, $0) }),
+                let target = connected.keys.ordered().first(where: { ScanPositions.isOf(cursor, $0) }),
                 proxies.count < settings.proxiedRequestsMax
             else { return completion(.failure(ScanPositions.expired)) }
             ask(target, forCursor: cursor, sink: PositionReply(completion))

@@ -103,7 +103,7 @@ extension Node {
             var asked: Set<GroupID> = []
             var batch = RequestBatch()
             // One key is enough for a whole group.
-            for (shard, key) in overdue.sorted(by: { $0.key < $1.key })
+            for (shard, key) in overdue.ordered(by: { $0.key < $1.key })
             where asked.insert(shardMap.owner(of: shard).group).inserted {
                 key.withUnsafeBytes { batch.head($0, tag: UInt64(shard.rawValue)) }
             }
@@ -124,7 +124,9 @@ extension Node {
     /// A tablet that is not frozen after its group's barrier holds all of its shard, even if this node's shard map is old.
     private func pinAvailableShards(_ query: ShardQuery, _ completion: @escaping @Sendable (Pinned) -> Void) {
         let wanted = Set(query.shards.filter { $0.rawValue < shardMap.shardCount })
-        let owners = Set(wanted.map { shardMap.owner(of: $0).group }).sorted().compactMap { groups[$0] }.filter(mayRead)
+        let owners = Set(wanted.map { shardMap.owner(of: $0).group }).ordered().compactMap { groups[$0] }.filter(
+            mayRead
+        )
         let pin: ParallelBarriers.Completion = { [self] passed, failure in
             let found = passed.filter(mayRead).flatMap { group in
                 pinShards(of: group).filter {
@@ -161,7 +163,7 @@ extension Node {
             }
         }
         // The successor of a frozen tablet may have newer writes, and may not be on this node yet.
-        let serving = newest.values.filter { !$0.mark.flags.contains(.frozen) }.sorted { $0.shard < $1.shard }
+        let serving = newest.values.filter { !$0.mark.flags.contains(.frozen) }.ordered { $0.shard < $1.shard }
         guard serving.count == wanted.count else {
             let text = "node \(settings.node) does not hold every shard now, since some are moving; try again"
             return .failure(ServiceError(.moving, text))

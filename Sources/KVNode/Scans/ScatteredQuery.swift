@@ -36,12 +36,12 @@ final class ScatteredQuery: @unchecked Sendable {
     func beginRound() {
         if let retirement = node.retirement { return completion(.failure(retirement)) }
         var assigned: [NodeID: [ShardID]] = [:]
-        for shard in missing.sorted() {
+        for shard in missing.ordered() {
             if let source = source(of: shard) { assigned[source, default: []].append(shard) }
         }
         guard !assigned.isEmpty else { return endRound() }
         openAnswers = assigned.count
-        for (source, shards) in assigned.sorted(by: { $0.key < $1.key }) {
+        for (source, shards) in assigned.ordered(by: { $0.key < $1.key }) {
             ask(source, query.part(shards, isShortened: isShortened)) { [self] result in
                 node.onHome { [self] in note(result) }
             }

@@ -32,7 +32,7 @@ struct ShardQuery: Sendable, Equatable {
 
     /// Reads the shards; for a worker.
     func run(over pinned: [PinnedShard<Tablet>], clock: inout ScanClock) throws -> ShardFindings {
-        let shards = pinned.map(\.shard).sorted()
+        let shards = pinned.map(\.shard).ordered()
         if let scan { return ShardFindings(shards, page: try ShardScan.page(scan, over: pinned, clock: &clock)) }
         let census = try ShardScan.census(prefix: censusPrefix ?? [], over: pinned, clock: &clock)
         return ShardFindings(shards, census: censusPrefix == nil ? KeyCensus(total: census.total) : census)

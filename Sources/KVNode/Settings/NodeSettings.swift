@@ -122,7 +122,7 @@ package struct NodeSettings: Sendable {
     /// clusters with other hosts, ports or names get another. (FNV-1a twice, 128 bits; it tells clusters apart, it is no secret.)
     package var clusterID: ClusterID {
         var text = clusterName + "\n" + String(shardCount) + "\n"
-        for member in members.sorted(by: { $0.id < $1.id }) {
+        for member in members.ordered(by: { $0.id < $1.id }) {
             // A dot at the end of a full host name makes no other host.
             text += "\(member.id) \(member.peerAddress.replacing(".:", with: ":"))\n"
         }

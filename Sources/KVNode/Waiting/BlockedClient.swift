@@ -121,7 +121,7 @@ final class BlockedClient: @unchecked Sendable {
     private func awaitSignal() {
         guard !isWithdrawn, now < deadline else { return finish(.success(nil)) }
         step += 1
-        let parts = Dictionary(grouping: request.sources) { node.group(of: $0.key) }.sorted { $0.key < $1.key }
+        let parts = Dictionary(grouping: request.sources) { node.group(of: $0.key) }.ordered { $0.key < $1.key }
         let step = step
         for (group, sources) in parts where self.step == step {
             ask((group, sources), flags: .signals, waits: true) { client, isSignal in
@@ -279,7 +279,7 @@ final class BlockedClient: @unchecked Sendable {
 
     /// Tells the leaders that their orders are void.
     private func recall() {
-        for (group, order) in asked.sorted(by: { $0.key < $1.key }) {
+        for (group, order) in asked.ordered(by: { $0.key < $1.key }) {
             var payload: [UInt8] = []
             payload.append(varint: UInt64(group.rawValue))
             claim.append(to: &payload)
@@ -344,5 +344,5 @@ extension Node {
     }
 
     /// This node's blocked clients, in a repeatable order.
-    var blockedClients: [BlockedClient] { waits.clients.sorted { $0.key < $1.key }.map(\.value) }
+    var blockedClients: [BlockedClient] { waits.clients.ordered { $0.key < $1.key }.map(\.value) }
 }

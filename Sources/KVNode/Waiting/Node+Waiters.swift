@@ -138,7 +138,7 @@ extension Node {
         let waiters = exchange(&waits.gathered, with: []).compactMap { waiter in
             waits.queues.since(waiter.ticket).map { (since: $0, waiter: waiter) }
         }
-        for (_, waiter) in waiters.sorted(by: { $0.since < $1.since }) { look(waiter.ticket, waiter.probes) }
+        for (_, waiter) in waiters.ordered(by: { $0.since < $1.since }) { look(waiter.ticket, waiter.probes) }
     }
 
     private func look(_ ticket: WaitQueues.Ticket, _ probes: [[UInt8]]) {

@@ -18,7 +18,7 @@ struct UnsentWaits {
 
     var isEmpty: Bool { queues.isEmpty }
     /// In a repeatable order.
-    var nodes: [NodeID] { queues.keys.sorted() }
+    var nodes: [NodeID] { queues.keys.ordered() }
 
     func first(for node: NodeID) -> PeerCall? { queues[node]?.calls.first }
 

@@ -152,7 +152,7 @@ struct WaitQueues {
 
     /// In a repeatable order.
     func tickets(where isWanted: (WaitOrder, NodeID) -> Bool) -> [Ticket] {
-        waiters.values.filter { isWanted($0.order, $0.node) }.map(\.ticket).sorted { $0.id < $1.id }
+        waiters.values.filter { isWanted($0.order, $0.node) }.map(\.ticket).ordered { $0.id < $1.id }
     }
 
     // MARK: Results
@@ -205,7 +205,7 @@ struct WaitQueues {
     }
 
     mutating func allKeysChanged() {
-        for key in queues.keys.sorted(by: { $0.lexicographicallyPrecedes($1) }) { keyChanged(key) }
+        for key in queues.keys.ordered(by: { $0.lexicographicallyPrecedes($1) }) { keyChanged(key) }
     }
 
     /// Takes the count of a queue's key, and serves that many waiters from the front.

@@ -47,7 +47,7 @@ extension Round {
 
     private var liveHoldersByLoad: [Int] {
         let loads = hosts.map(\.load)
-        return layout.holders.filter { hosts[$0].isUp }.sorted { loads[$0] < loads[$1] }
+        return layout.holders.filter { hosts[$0].isUp }.ordered { loads[$0] < loads[$1] }
     }
 
     private mutating func take(_ move: Move) {

@@ -12,7 +12,7 @@ extension Round {
         }
         var (voters, learners, caughtUp) = ([Int](), [Int](), Set<Int>())
         let reported = Dictionary(report.replicas.map { ($0.id, $0) }) { first, _ in first }
-        for (replica, placement) in (state.groups[.controller] ?? [:]).sorted(by: { $0.key < $1.key }) {
+        for (replica, placement) in (state.groups[.controller] ?? [:]).ordered(by: { $0.key < $1.key }) {
             let votes = placement.isVoter || reported[replica].map { $0.role != .learner } == true
             if votes, placement.isArriving || placement.isLeaving { return }
             guard let host = layout.hostIndexes[placement.node], let node = state.nodes[placement.node],

@@ -73,7 +73,7 @@ extension Round {
         if let reason = lastingObstacle(toDividing: group) { return block(.bytes, "\(step.action): \(reason)") }
         let (links, lacking) = distribute(index, bound, &sizes)
         if links.isEmpty, let reason = state.refusalOfGroup { return block(.bytes, "\(step.action): \(reason)") }
-        let involved = [index] + Set(links.map(\.twin)).sorted()
+        let involved = [index] + Set(links.map(\.twin)).ordered()
         division = .underWay
         defer { layout.groups[index].isBusy = true }
         guard mayBegin(step, for: .bytes), !group.isBusy else { return }

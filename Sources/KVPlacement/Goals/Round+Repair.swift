@@ -25,7 +25,7 @@ extension Round {
         guard let report = situation.observations.groups[group] else { return [] }
         let patience = min(Self.arrivalPatienceNanoseconds, situation.settings.repairAfterNanoseconds)
         let arriving = (state.groups[group] ?? [:]).filter { $0.value.isArriving && $0.value.isVoter }
-        return arriving.sorted { $0.key < $1.key }.compactMap { replica, placement in
+        return arriving.ordered { $0.key < $1.key }.compactMap { replica, placement in
             let node = placement.node
             guard report.replica(replica)?.role != .voter, let host = layout.hostIndexes[node] else { return nil }
             if hosts[host].isLogFull || (group != .controller && hosts[host].isFilled(above: 1)) {
@@ -53,7 +53,7 @@ extension Round {
 
     /// Gives every group its number of live replicas, starting with the groups that have the fewest.
     mutating func repair() {
-        for index in groups.indices.sorted(by: { groups[$0].fit.count < groups[$1].fit.count }) {
+        for index in groups.indices.ordered(by: { groups[$0].fit.count < groups[$1].fit.count }) {
             let group = groups[index]
             guard group.leader != nil else {
                 explainLackOfLeader(group)
@@ -74,7 +74,7 @@ extension Round {
         for host in hosts.indices where hosts[host].isEmptying {
             let node = hosts[host].id
             let isLeaving = state.nodes[node]?.isLeaving != false
-            for index in hosts[host].groups.sorted(by: { groups[$0].weight > groups[$1].weight }) {
+            for index in hosts[host].groups.ordered(by: { groups[$0].weight > groups[$1].weight }) {
                 replace(index, on: host, .drain, "node \(node) is being \(isLeaving ? "removed" : "drained")")
             }
         }

@@ -106,8 +106,8 @@ extension Round {
         memory.leaderlessSince = Dictionary(uniqueKeysWithValues: zip(leaderless.map(\.id), since))
         let lasting = zip(leaderless, since).filter { situation.now - $1 >= Self.alarmAfterNanoseconds }.map(\.0)
         guard !lasting.isEmpty, let map = state.shardMap else { return }
-        let slots = lasting.flatMap(\.shards).sorted().map(map.slots).map { "\($0.lowerBound)-\($0.upperBound - 1)" }
-        let nodes = Set(lasting.flatMap { situation.state.voterNodes(of: $0.id) }).sorted()
+        let slots = lasting.flatMap(\.shards).ordered().map(map.slots).map { "\($0.lowerBound)-\($0.upperBound - 1)" }
+        let nodes = Set(lasting.flatMap { situation.state.voterNodes(of: $0.id) }).ordered()
         decision.problems[.noMajority] =
             "there is no leader for \(Words.list("group", lasting.map(\.id))), so requests fail for \(Words.list("slot range", slots))."
             + " Check \(Words.list("node", nodes)). If a majority is lost for good, see 'kvctl group recover --help'"

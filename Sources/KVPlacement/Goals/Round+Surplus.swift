@@ -31,7 +31,7 @@ extension Round {
         for index in surplus {
             for host in groups[index].voters { assignment.loads[host] -= groups[index].weight }
         }
-        let order = surplus.sorted { groups[$0].weight > groups[$1].weight }
+        let order = surplus.ordered { groups[$0].weight > groups[$1].weight }
         for group in order.map({ groups[$0] }) {
             var kept: [Int] = []
             func rank(_ host: Int) -> (Int, Double, Int) {

@@ -38,7 +38,7 @@ extension Round {
     mutating func relieveFullDisks() {
         for source in layout.holders where hosts[source].isFilled(above: Layout.urgentFillMax) {
             var isHeldByZones = false
-            for index in hosts[source].groups.sorted(by: { groups[$0].bytes > groups[$1].bytes })
+            for index in hosts[source].groups.ordered(by: { groups[$0].bytes > groups[$1].bytes })
             where groups[index].bytes > 0 && hosts[source].isFilled(above: Layout.urgentFillMax) {
                 if groups[index].voters.count > situation.replicas {
                     drop(index, from: source, .disks, hosts[source].fillText)

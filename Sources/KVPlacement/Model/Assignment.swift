@@ -1,3 +1,5 @@
+import KVBase
+
 /// Spreads items evenly over nodes, if each item may use only some of the nodes.
 ///
 /// It chooses leaders among voters, and the replicas to keep among too many. Single exchanges can get stuck, so it looks for
@@ -44,8 +46,8 @@ struct Assignment {
     }
 
     private func nextChain(_ carried: [[Int]], lowest: Double, _ rule: Rule) -> [Link]? {
-        for start in loads.indices.sorted(by: { loads[$0] > loads[$1] }) {
-            for weight in Set(carried[start].map { items[$0].weight }).sorted(by: >)
+        for start in loads.indices.ordered(by: { loads[$0] > loads[$1] }) {
+            for weight in Set(carried[start].map { items[$0].weight }).ordered(by: >)
             where loads[start] - lowest >= weight * Self.gapMin {
                 if let chain = chain(from: start, weight: weight, carried, rule) { return chain }
             }

@@ -166,7 +166,7 @@ struct Layout {
 
     private mutating func addHosts(_ situation: Situation) {
         var zones: [String: Int] = [:]
-        for (id, node) in situation.state.nodes.sorted(by: { $0.key < $1.key }) {
+        for (id, node) in situation.state.nodes.ordered(by: { $0.key < $1.key }) {
             let report = situation.observations.nodes[id]
             let name = report?.zone ?? node.zone
             if name.isEmpty || zones[name] == nil { zones[name] = hosts.count }
@@ -221,7 +221,7 @@ struct Layout {
         let report = situation.observations.groups[id]
         groups[index].leader = report.flatMap { hostIndexes[$0.leader] }
         let isBlind = situation.plantedBugs.contains(.ignoresWhatIsUnderWay)
-        for (replica, placement) in (situation.state.groups[id] ?? [:]).sorted(by: { $0.value.node < $1.value.node }) {
+        for (replica, placement) in (situation.state.groups[id] ?? [:]).ordered(by: { $0.value.node < $1.value.node }) {
             guard let host = hostIndexes[placement.node] else { continue }
             if placement.isVoter, placement.isArriving || placement.isLeaving { groups[index].isBusy = true }
             if isBlind ? placement.isArriving : placement.isLeaving {

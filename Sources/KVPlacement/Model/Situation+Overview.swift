@@ -22,7 +22,7 @@ extension Situation {
         for id in state.dataGroups {
             var group = ClusterPlacement.Group(id: id)
             group.leader = observations.groups[id]?.leader
-            group.nodes = Set((state.groups[id] ?? [:]).values.map(\.node)).sorted()
+            group.nodes = Set((state.groups[id] ?? [:]).values.map(\.node)).ordered()
             group.shards = (shards[id] ?? []).map { ShardID(UInt32($0)) }
             group.bytes = group.shards.reduce(0) { $0 + observations.sizes.bytes(of: $1) }
             group.isPinned = state.pinnedGroups.contains(id)
@@ -33,7 +33,7 @@ extension Situation {
             if let leader = group.leader { nodes[leader]?.leaders += 1 }
             overview.groups.append(group)
         }
-        overview.nodes = nodes.values.sorted { $0.id < $1.id }
+        overview.nodes = nodes.values.ordered { $0.id < $1.id }
         overview.isEnabled = state.placement != nil
         overview.isPaused = state.placement?.isPaused == true
         overview.replicas = replicas
@@ -44,15 +44,15 @@ extension Situation {
 
     /// The changes that group 0 has recorded and the groups have not finished, without texts.
     var stepsUnderWay: [PlacementStep] {
-        let divisions = Set(state.shardsInTransit.map(\.source)).sorted().map { PlacementStep(.divide, $0) }
-        return divisions + state.groups.keys.filter(state.isChanging).sorted().flatMap(stepsUnderWay)
+        let divisions = Set(state.shardsInTransit.map(\.source)).ordered().map { PlacementStep(.divide, $0) }
+        return divisions + state.groups.keys.filter(state.isChanging).ordered().flatMap(stepsUnderWay)
     }
 
     private func stepsUnderWay(in group: GroupID) -> [PlacementStep] {
         let placements = state.groups[group] ?? [:]
         let report = observations.groups[group]
         let replaced = placements.values.filter(\.isArriving).compactMap(\.replaces)
-        return placements.sorted { $0.key < $1.key }.compactMap { id, placement in
+        return placements.ordered { $0.key < $1.key }.compactMap { id, placement in
             let node = placement.node
             if placement.isLeaving { return replaced.contains(id) ? nil : PlacementStep(.drop, group, from: node) }
             guard placement.isArriving else { return nil }

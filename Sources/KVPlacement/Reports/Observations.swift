@@ -34,7 +34,7 @@ package struct Observations: Sendable {
             // A deposed leader may not know it yet.
             for group in report.groups where group.term >= groups[group.id]?.term ?? 0 { groups[group.id] = group }
         }
-        for group in groups.values.sorted(by: { $0.id < $1.id }) {
+        for group in groups.values.ordered(by: { $0.id < $1.id }) {
             for (shard, bytes) in group.shardBytes { sizes.note(bytes, of: shard) }
             // A host that lost its data has a silent old replica next to its new one.
             for replica in group.replicas

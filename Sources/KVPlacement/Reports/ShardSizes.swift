@@ -40,7 +40,7 @@ struct ShardSizes: Sendable {
     /// Compares the weights with the latest sizes.
     mutating func weigh(now: UInt64) {
         guard !shards.isEmpty else { return }
-        let median = Double(shards.values.map(\.bytes).sorted()[(shards.count - 1) / 2])
+        let median = Double(shards.values.map(\.bytes).ordered()[(shards.count - 1) / 2])
         shards = shards.mapValues { shard in
             Self.weighed(shard, (Double(shard.bytes) + Self.cushionBytes) / (median + Self.cushionBytes), now: now)
         }

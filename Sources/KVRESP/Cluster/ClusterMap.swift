@@ -65,7 +65,7 @@ struct ClusterMap: Sendable {
     /// It prefers the master of which it lacks the fewest groups, and then the one with the fewest replicas. The nodes take
     /// turns by id, so that every node computes the same result.
     private mutating func assignReplicas() {
-        for node in nodes.sorted(by: { $0.id < $1.id }) where !masters.contains(where: { $0.node.id == node.id }) {
+        for node in nodes.ordered(by: { $0.id < $1.id }) where !masters.contains(where: { $0.node.id == node.id }) {
             let choices = masters.enumerated().compactMap { index, master in
                 let lacking = master.groups.count { !holds(node.id, $0) }
                 return lacking < master.groups.count ? (lacking, master.replicas.count, index) : nil

@@ -1,3 +1,4 @@
+import KVBase
 import KVService
 import Synchronization
 
@@ -31,7 +32,7 @@ final class PackingLimits: Sendable {
 
     /// For CONFIG GET.
     var values: [(String, String)] {
-        settings.withLock { $0 }.sorted { $0.key < $1.key }.flatMap { name, value in
+        settings.withLock { $0 }.ordered { $0.key < $1.key }.flatMap { name, value in
             let former = name.split(separator: "-").map { $0 == "listpack" ? "ziplist" : $0 }.joined(separator: "-")
             return (former == name || name.hasPrefix("set") ? [name] : [name, former]).map { ($0, String(value)) }
         }

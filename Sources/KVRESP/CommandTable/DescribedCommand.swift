@@ -1,3 +1,4 @@
+import KVBase
 import KVService
 import NIOCore
 
@@ -66,7 +67,7 @@ enum DescribedCommand {
             if command.flags.contains(.write) { found.insert(.write) }
             if command.flags.contains(.readOnly) { found.insert(.read) }
         }
-        return found.map(\.rawValue).sorted()
+        return found.map(\.rawValue).ordered()
     }
 
     // MARK: Keys

@@ -1,4 +1,5 @@
 import KVAccess
+import KVBase
 import KVService
 import NIOCore
 
@@ -80,7 +81,7 @@ extension RESPConnection {
     private func listCategories(_ arguments: Arguments) throws(RESPError) {
         guard arguments.count <= 3 else { throw .syntax }
         let commands = shared.table.described
-        guard arguments.count == 3 else { return reply(Set(commands.flatMap(\.categories)).sorted()) }
+        guard arguments.count == 3 else { return reply(Set(commands.flatMap(\.categories)).ordered()) }
         let asked = arguments.shown(2, bytesMax: 128)
         let names = commands.filter { $0.categories.contains(asked.lowercased()) }.map(\.name)
         guard !names.isEmpty else { throw .line("ERR Unknown category '\(asked)'") }

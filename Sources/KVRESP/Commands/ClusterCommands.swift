@@ -130,7 +130,7 @@ extension ByteBuffer {
     /// CLUSTER SLOTS: for each range of slots, the master and then its replicas.
     fileprivate mutating func writeSlots(_ map: ClusterMap, isRESP3: Bool) {
         let rows = map.masters.flatMap { master in master.ranges.map { ($0, master) } }
-            .sorted { $0.0.lowerBound < $1.0.lowerBound }
+            .ordered { $0.0.lowerBound < $1.0.lowerBound }
         writeArrayHead(rows.count)
         for (range, master) in rows {
             let nodes = [master.node] + map.replicas(of: master, holding: range)

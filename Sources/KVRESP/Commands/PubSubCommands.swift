@@ -1,4 +1,5 @@
 import KVAccess
+import KVBase
 import KVService
 import NIOCore
 
@@ -118,7 +119,7 @@ extension RESPConnection {
         let names = shared.messages.hub.names(of: kind).filter { name in
             pattern?.matches(name) != false && name.withUnsafeBytes { maySee(channel: $0) }
         }
-        reply { output, _ in output.writeBulks(names.sorted { $0.lexicographicallyPrecedes($1) }) }
+        reply { output, _ in output.writeBulks(names.ordered { $0.lexicographicallyPrecedes($1) }) }
     }
 
     /// PING in subscriber mode, where every reply is an array.

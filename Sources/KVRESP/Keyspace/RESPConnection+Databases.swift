@@ -56,7 +56,7 @@ extension RESPConnection {
             let patterns = SortKeys(count: arguments.count - 1) { arguments[$0 + 1] }.patterns
             indices += patterns.map { $0 + 1 }.filter { arguments[$0].contains(UInt8(ascii: "*")) }
         }
-        return indices.sorted()
+        return indices.ordered()
     }
 
     /// The database that an argument names; `refusal` is the cluster listener's error for any but database 0.

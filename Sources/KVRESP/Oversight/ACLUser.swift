@@ -1,3 +1,4 @@
+import KVBase
 import KVService
 import NIOCore
 
@@ -15,7 +16,7 @@ struct ACLUser {
         if control?.isRequired != true, !users.contains(where: { $0.name == "default" }) {
             users.append(ACLUser(name: "default", principal: nil))
         }
-        return users.sorted { $0.name < $1.name }
+        return users.ordered { $0.name < $1.name }
     }
 
     private var isUnlimited: Bool { principal?.isAdministrator ?? true }

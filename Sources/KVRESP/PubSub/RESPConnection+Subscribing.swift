@@ -1,4 +1,5 @@
 import KVAccess
+import KVBase
 import KVService
 import NIOCore
 
@@ -25,7 +26,7 @@ extension RESPConnection {
         var asked = (1..<max(1, arguments.count)).map { Subscription(kind, Array(arguments[$0])) }
         if asked.isEmpty {
             asked = (listening.planned ?? listening.subscriptions).all.filter { $0.kind == kind }
-                .sorted { $0.name.lexicographicallyPrecedes($1.name) }
+                .ordered { $0.name.lexicographicallyPrecedes($1.name) }
         }
         if capture != nil { return plan(asked, kind, isOn: false) }
         let confirmations = Confirmations(asked, kind, isOn: false, listening.subscriptions)

@@ -1,3 +1,4 @@
+import KVBase
 import NIOCore
 import Synchronization
 
@@ -41,6 +42,6 @@ final class ErrorCounts: Sendable {
 
     /// Each word with its count, by the alphabet.
     var all: [(word: String, count: UInt64)] {
-        counts.withLock { $0.map { ($0.key, $0.value) } }.sorted { $0.0 < $1.0 }
+        counts.withLock { $0.map { ($0.key, $0.value) } }.ordered { $0.0 < $1.0 }
     }
 }

@@ -37,7 +37,7 @@ struct ProgressTracker: Sendable {
         let removed = configuration.replicas.filter {
             settings.plantedBugs.contains(.removedStillCounted) && !new.contains($0)
         }
-        replicas = (new.replicas + removed).sorted().map { replica in
+        replicas = (new.replicas + removed).ordered().map { replica in
             if let position = position(of: replica), !anew.contains(replica) {
                 var kept = replicas[position]
                 kept.isLearner = new.isLearner(replica)

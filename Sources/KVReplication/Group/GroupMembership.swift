@@ -83,7 +83,7 @@ package struct GroupMembership: Sendable, Equatable {
 
     private static func append(_ nodes: [ReplicaID: NodeID], _ stamp: Stamp?, to bytes: inout [UInt8]) {
         bytes.append(varint: UInt64(nodes.count))
-        for (replica, node) in nodes.sorted(by: { $0.key < $1.key }) {
+        for (replica, node) in nodes.ordered(by: { $0.key < $1.key }) {
             bytes.append(varint: replica.rawValue)
             bytes.append(varint: node.rawValue)
         }

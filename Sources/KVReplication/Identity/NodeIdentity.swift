@@ -94,7 +94,7 @@ package struct NodeIdentity: Equatable, Sendable {
         if isJoined { text += "joined: true\n" }
         if isRemoved { text += "removed: true\n" }
         if logCluster != cluster { text += "log: \(logCluster)\n" }
-        for (peer, incarnation) in peers.sorted(by: { $0.key < $1.key }) { text += "peer.\(peer): \(incarnation)\n" }
+        for (peer, incarnation) in peers.ordered(by: { $0.key < $1.key }) { text += "peer.\(peer): \(incarnation)\n" }
         return text + "checksum: \(Self.checksum(text))\n"
     }
 
@@ -136,7 +136,7 @@ package struct NodeIdentity: Equatable, Sendable {
             }
             logCluster = other
         }
-        for (key, value) in values.sorted(by: { $0.key < $1.key }) {
+        for (key, value) in values.ordered(by: { $0.key < $1.key }) {
             guard key.hasPrefix("peer."), let peer = UInt64(key.dropFirst(5)), let life = Incarnation(value) else {
                 throw Malformed(description: "unknown line '\(key): \(value)'")
             }

@@ -103,7 +103,7 @@ extension NodeLog {
         writer.waitsForRoom = true
         let states = replay.groups.mapValues { GroupLogState(hardState: $0.hardState, cut: $0.cut) }
         try writer.append(.segmentState, NodeLogFormat.encodeSegmentState(states))
-        for group in voided.sorted() {
+        for group in voided.ordered() {
             let cut = replay.groups[group]?.cut ?? LogCut()
             try writer.append(.raftReset, NodeLogFormat.encodeReset(group, cut))
             replay.segments.forget(group)
@@ -228,7 +228,7 @@ struct LogReplay {
 
     /// What the log lost, by the word of the groups' manifests; nil where it holds what it has to.
     func loss(_ cuts: [GroupID: ManifestCut], _ segments: [LogSegment]) -> LogDamage? {
-        for (group, known) in cuts.sorted(by: { $0.key < $1.key }) {
+        for (group, known) in cuts.ordered(by: { $0.key < $1.key }) {
             if let loss = Self.loss(group, groups[group] ?? GroupLogIndex(), known, segments) { return loss }
         }
         return nil

@@ -70,7 +70,7 @@ enum NodeLogFormat {
     static func encodeSegmentState(_ groups: [GroupID: GroupLogState]) -> [UInt8] {
         var bytes: [UInt8] = []
         bytes.append(littleEndian: UInt32(groups.count))
-        for (group, state) in groups.sorted(by: { $0.key < $1.key }) {
+        for (group, state) in groups.ordered(by: { $0.key < $1.key }) {
             appendState(group, state.hardState, to: &bytes)
             bytes.append(littleEndian: state.cut.index)
             bytes.append(littleEndian: state.cut.term)

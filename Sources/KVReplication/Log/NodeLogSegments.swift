@@ -85,7 +85,7 @@ struct NodeLogSegments {
     func pins(_ cuts: (GroupID) -> LogIndex) -> [(group: GroupID, through: LogIndex)] {
         guard let oldest = segments.first else { return [] }
         return oldest.lastIndexes.filter { $0.value > cuts($0.key) }.map { (group: $0.key, through: $0.value) }
-            .sorted { $0.group < $1.group }
+            .ordered { $0.group < $1.group }
     }
 
     /// Whether the oldest segment may go.

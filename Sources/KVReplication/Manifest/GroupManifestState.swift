@@ -109,10 +109,10 @@ package struct GroupManifestState: Equatable, Sendable {
             field(Tag.tablet, [UInt64(tablet.shard.rawValue), tablet.epoch.rawValue, tablet.number])
         }
         field(Tag.nextNumber, [nextNumber])
-        for (shard, drop) in dropped.sorted(by: { $0.key < $1.key }) {
+        for (shard, drop) in dropped.ordered(by: { $0.key < $1.key }) {
             field(Tag.dropped, [UInt64(shard.rawValue), drop.epoch.rawValue, drop.index])
         }
-        for (shard, epoch) in highestEpoch.sorted(by: { $0.key < $1.key }) {
+        for (shard, epoch) in highestEpoch.ordered(by: { $0.key < $1.key }) {
             field(Tag.highestEpoch, [UInt64(shard.rawValue), epoch.rawValue])
         }
         field(Tag.installed, [installedIndex])

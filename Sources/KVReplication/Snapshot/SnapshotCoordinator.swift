@@ -87,7 +87,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
 
     /// Ends all transfers of a group whose replica on this node is being deleted.
     package func forget(_ id: GroupID) {
-        for target in outgoing.keys.sorted() where target.group == id { end(target, nil, nil, succeeded: false) }
+        for target in outgoing.keys.ordered() where target.group == id { end(target, nil, nil, succeeded: false) }
         groups[id] = nil
         incoming[id] = nil
         leftTables[id] = nil
@@ -441,7 +441,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
     package var deliveries: [Delivery] {
         let now = host.clock.monotonicNanoseconds
         let targets = Set(outgoing.keys).union(preparing.keys).union(retries.keys)
-        return targets.sorted().map { target in
+        return targets.ordered().map { target in
             var delivery = Delivery(target: target)
             if let sender = outgoing[target] {
                 delivery.totalBytes = sender.totalBytes
@@ -460,7 +460,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
 
     /// Gives up what does not move, and goes on where the transport had no room.
     package func tick(now: UInt64) {
-        for target in outgoing.keys.sorted() {
+        for target in outgoing.keys.ordered() {
             guard let sender = outgoing[target] else { continue }
             let isLeader = groups[target.group]?.isLeader == true
             let isCancelled = host.isPlacementOn && !isOwed(target)
@@ -477,7 +477,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         }
         if !lingering.isEmpty { lingering = lingering.filter { $0.value.until > now } }
         if !retries.isEmpty { retries = retries.filter { isOwed($0.key) && !isOver($0, now) } }
-        for group in damages.keys.sorted() {
+        for group in damages.keys.ordered() {
             guard let (damage, receiver) = damages[group], let replica = groups[group] else { continue }
             if replica.isLeader, !replica.hasHeir(besides: receiver) { continue }
             damages[group] = nil

@@ -34,7 +34,7 @@ package struct ClockComparison: Sendable, Equatable {
     ///   - clocks: The clocks that are known.
     ///   - memberCount: How many members the cluster has.
     package init(_ clocks: [NodeID: Int64], memberCount: Int) {
-        let sorted = clocks.values.sorted()
+        let sorted = clocks.values.ordered()
         readings = sorted
         self.memberCount = memberCount
         isUnanimous = sorted.last.map { $0 - sorted[0] <= Self.toleranceMilliseconds } ?? true

@@ -83,7 +83,7 @@ package struct JoinAnswer: Sendable, Equatable {
             if let incarnation = member.incarnation { bytes.append(littleEndian: incarnation.rawValue) }
         }
         bytes.append(varint: UInt64(replicas.count))
-        for (group, replica) in replicas.sorted(by: { $0.key < $1.key }) {
+        for (group, replica) in replicas.ordered(by: { $0.key < $1.key }) {
             bytes.append(varint: UInt64(group.rawValue))
             bytes.append(varint: replica.rawValue)
         }

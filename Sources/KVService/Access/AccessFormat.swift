@@ -149,14 +149,14 @@ extension AccessState {
         bytes.append(flag: isEnabled)
         bytes.append(varint: revision)
         bytes.append(varint: UInt64(users.count))
-        for (name, user) in users.sorted(by: { $0.key.utf8.lexicographicallyPrecedes($1.key.utf8) }) {
+        for (name, user) in users.ordered(by: { $0.key.utf8.lexicographicallyPrecedes($1.key.utf8) }) {
             bytes.append(text: name)
             bytes.append(flag: user.isAdministrator)
             bytes.append(text: user.passwordHash)
             bytes.append(varint: user.credentialVersion)
             bytes.append(user.grants)
             bytes.append(varint: UInt64(user.tokens.count))
-            for (id, digest) in user.tokens.sorted(by: { $0.key < $1.key }) {
+            for (id, digest) in user.tokens.ordered(by: { $0.key < $1.key }) {
                 bytes.append(littleEndian: id)
                 bytes += digest
             }

@@ -62,7 +62,7 @@ package struct Principal: Sendable, Equatable {
         if isAdministrator { return [KeyRange(prefix: [])] }
         let prefixes = readablePrefixes
         let ranges = Database.selectable.flatMap { database in prefixes.flatMap { database.ranges(ofNames: $0) } }
-        return ranges.sorted { $0.start.lexicographicallyPrecedes($1.start) }
+        return ranges.ordered { $0.start.lexicographicallyPrecedes($1.start) }
     }
 }
 

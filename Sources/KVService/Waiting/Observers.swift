@@ -1,3 +1,4 @@
+import KVBase
 import Synchronization
 
 /// The callbacks that want to hear of a rare change.
@@ -28,6 +29,6 @@ package final class Observers: Sendable {
     package func remove(_ id: UInt64) { _ = state.withLock { $0.callbacks.removeValue(forKey: id) } }
 
     func notify() {
-        for (_, callback) in state.withLock({ $0.callbacks }).sorted(by: { $0.key < $1.key }) { callback() }
+        for (_, callback) in state.withLock({ $0.callbacks }).ordered(by: { $0.key < $1.key }) { callback() }
     }
 }

@@ -1,3 +1,5 @@
+import KVBase
+
 /// Remembers what surveys have found out about a tablet's garbage, and decides what is worth a compaction.
 ///
 /// Counting deletions misses two cases. A few deletions can free most of a table's bytes, which samples of its rows show.
@@ -42,7 +44,7 @@ struct GarbageLedger: Sendable {
         }
         // A table that was never surveyed has waited since its last row was written.
         func waiting(_ file: SSTableFile) -> UInt64 { max(surveyed(file), file.metadata.sequenceMax) }
-        return Array(due.sorted { waiting($0) < waiting($1) }.prefix(Self.tablesMax))
+        return Array(due.ordered { waiting($0) < waiting($1) }.prefix(Self.tablesMax))
     }
 
     /// Judges a table by the sizes that the keys of its samples have now, which are 0 after a deletion.

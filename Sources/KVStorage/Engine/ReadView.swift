@@ -1,3 +1,4 @@
+import KVBase
 import Synchronization
 
 /// What a read needs to hold: memtables newest first, and a version.
@@ -59,7 +60,7 @@ final class SnapshotRegistry: Sendable {
     var newest: UInt64? { counts.withLock { $0.isEmpty ? nil : $0.keys.max() } }
 
     /// Rising, each once.
-    var sequences: [UInt64] { counts.withLock { $0.keys.sorted() } }
+    var sequences: [UInt64] { counts.withLock { $0.keys.ordered() } }
 }
 
 /// What a look-up found.

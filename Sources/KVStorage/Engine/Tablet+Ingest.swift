@@ -1,3 +1,4 @@
+import KVBase
 import KVEnvironment
 import Synchronization
 
@@ -72,7 +73,7 @@ extension Tablet {
                 "\(table.path) was built for sequence \(table.metadata.sequenceMin), but the next sequence is \(last + 1)"
             )
         }
-        let sorted = tables.sorted { compareKeys($0.metadata.smallest, $1.metadata.smallest) < 0 }
+        let sorted = tables.ordered { compareKeys($0.metadata.smallest, $1.metadata.smallest) < 0 }
         for (a, b) in zip(sorted, sorted.dropFirst()) where !a.metadata.endsBefore(b.metadata.smallest) {
             throw .invalidIngest("\(a.path) and \(b.path) overlap")
         }

@@ -171,7 +171,7 @@ package enum ManifestInspection {
                 InspectionFinding(file: path, offset: file.size, length: 0, what: problem, part: "the end")
             )
         }
-        report.tables = state.tables.values.map { InspectedSSTable($0.table, level: $0.level, in: directory) }.sorted {
+        report.tables = state.tables.values.map { InspectedSSTable($0.table, level: $0.level, in: directory) }.ordered {
             if $0.level != $1.level { return $0.level < $1.level }
             if $0.level == 0 { return $0.sequenceMax > $1.sequenceMax }
             return compareKeys($0.smallest, $1.smallest) < 0

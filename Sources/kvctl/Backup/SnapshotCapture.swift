@@ -1,4 +1,5 @@
 import KVBackup
+import KVBase
 import KVClient
 
 /// The snapshot that one node holds for a backup.
@@ -128,7 +129,7 @@ struct SnapshotCapture: Sendable {
                 case .failure(let error): errors[node] = error
                 }
             }
-            return (parts.sorted { $0.held.node < $1.held.node }, errors)
+            return (parts.ordered { $0.held.node < $1.held.node }, errors)
         }
     }
 

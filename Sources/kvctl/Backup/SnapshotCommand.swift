@@ -293,7 +293,7 @@ struct SnapshotRestoreCommand: ParsableCommand {
         }
         try local.perform {
             let plan = try RestorePlan(parsing: readText(plan))
-            let chosen = member.map { [NodeID($0)] } ?? plan.members.keys.sorted()
+            let chosen = member.map { [NodeID($0)] } ?? plan.members.keys.ordered()
             if !dryRun { try plan.checkDirectories(of: chosen) }
             let environment = ToolEnvironment(
                 fileSystem: PosixFileSystem(),

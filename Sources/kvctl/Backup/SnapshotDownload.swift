@@ -1,4 +1,5 @@
 import KVBackup
+import KVBase
 import KVClient
 import Synchronization
 
@@ -38,7 +39,7 @@ final class SnapshotDownload: Sendable {
             for part in parts { tasks.addTask { try await self.fetch(part) } }
             var groups: [BackupManifest.Group] = []
             for try await fetched in tasks { groups += fetched }
-            return groups.sorted { $0.group < $1.group }
+            return groups.ordered { $0.group < $1.group }
         }
     }
 

@@ -81,7 +81,7 @@ struct SnapshotLogCommand: AsyncParsableCommand {
         let remedy = "make a new backup with 'kvctl snapshot save'"
         let replicas = nodes.compactMap { node in
             node.status.groups.first { $0.id == "\(group.group)" }.map { (state: $0, endpoint: node.endpoint) }
-        }.sorted { $0.state.appliedIndex > $1.state.appliedIndex }
+        }.ordered { $0.state.appliedIndex > $1.state.appliedIndex }
         guard !replicas.isEmpty else {
             throw ClientError.unavailable(
                 "none of the nodes that answer has group \(group.group); if the group was removed, \(remedy)"

@@ -1,4 +1,5 @@
 import ArgumentParser
+import KVBase
 import KVClient
 import SystemPackage
 
@@ -38,7 +39,7 @@ private struct GroupView: Encodable {
             guard case .success(let status) = answer.result else { continue }
             for group in status.groups { byID[group.id, default: []].append((status.node, group)) }
         }
-        return byID.sorted { (UInt64($0.key) ?? 0) < (UInt64($1.key) ?? 0) }.map { id, found in
+        return byID.ordered { (UInt64($0.key) ?? 0) < (UInt64($1.key) ?? 0) }.map { id, found in
             // Who is cut off from the leader knows the term and no more.
             let newest = found.max {
                 ($0.group.term, $0.group.leader == nil ? 0 : 1) < ($1.group.term, $1.group.leader == nil ? 0 : 1)
@@ -47,7 +48,7 @@ private struct GroupView: Encodable {
                 id: id,
                 leader: newest?.group.leader,
                 term: newest?.group.term ?? 0,
-                shards: Set(found.flatMap(\.group.shards)).sorted { (UInt64($0) ?? 0) < (UInt64($1) ?? 0) },
+                shards: Set(found.flatMap(\.group.shards)).ordered { (UInt64($0) ?? 0) < (UInt64($1) ?? 0) },
                 replicas: found.map { node, group in
                     Replica(
                         node: node,
@@ -229,7 +230,7 @@ private struct ShardView: Encodable {
             } else {
                 groups.flatMap { group in group.shards.map { ShardView($0, in: group.id, groups) } }
             }
-        return shards.sorted { (UInt64($0.shard) ?? 0) < (UInt64($1.shard) ?? 0) }
+        return shards.ordered { (UInt64($0.shard) ?? 0) < (UInt64($1.shard) ?? 0) }
     }
 
     var line: String {

@@ -1,5 +1,6 @@
 import ArgumentParser
 import FoundationEssentials
+import KVBase
 import KVClient
 import SystemPackage
 
@@ -203,7 +204,7 @@ struct MemberListCommand: AsyncParsableCommand {
 
     /// A member's replicas; the short form names each role once, with the greatest lag.
     static func groups(_ replicas: [ClusterMembers.Replica], isShort: Bool) -> String {
-        let roles = Set(replicas.map(\.role)).sorted(by: >)
+        let roles = Set(replicas.map(\.role)).ordered(by: >)
         let parts = isShort ? roles.map { role in replicas.filter { $0.role == role } } : replicas.map { [$0] }
         return parts.map { part in
             let lag = part.compactMap(\.lag).max() ?? 0

@@ -1,3 +1,4 @@
+import KVBase
 import KVClient
 
 /// Warns about the zones that a cluster cannot lose once a removal or a replacement is complete.
@@ -29,7 +30,7 @@ enum ZoneWarnings {
         guard newZone.isEmpty else {
             return texts(placement, learners: learners.subtracting([new]), cause: "With node \(new) in zone \(newZone)")
         }
-        let others = Set(placement.nodes.map(\.zone)).subtracting([""]).sorted()
+        let others = Set(placement.nodes.map(\.zone)).subtracting([""]).ordered()
         guard others.count == 2, !others.contains(zone) else { return [] }
         return [
             "Node \(new) has not reported a zone. If it is in zone \(others[0]) or \(others[1]), the cluster will not"
@@ -47,7 +48,7 @@ enum ZoneWarnings {
         var groups: [(id: String, voters: Set<String>)] = [("0", Set(placement.controllers))]
         for group in placement.groups { groups.append((group.id, Set(group.nodes).subtracting(learners))) }
         var warnings: [String] = []
-        for zone in Set(placement.nodes.map(\.zone)).sorted() where !zone.isEmpty {
+        for zone in Set(placement.nodes.map(\.zone)).ordered() where !zone.isEmpty {
             let nodes: [String] = placement.nodes.filter { $0.zone == zone }.map(\.id)
             var stopped: [String] = []
             for (id, voters) in groups where !voters.isEmpty {

@@ -1,3 +1,4 @@
+import KVBase
 import KVClient
 
 /// Lists keys and writes their records, in constant memory.
@@ -15,7 +16,7 @@ struct ExportRun {
         /// Why the export is incomplete; nil if it is complete.
         var problem: String? {
             if let skipped {
-                let types = skipped.sorted { $0.key < $1.key }.map { "\($0.key): \($0.value)" }.joined(separator: ", ")
+                let types = skipped.ordered { $0.key < $1.key }.map { "\($0.key): \($0.value)" }.joined(separator: ", ")
                 return "left out \(counted(skipped.values.reduce(0, +), "collection")) (\(types)), because TSV holds "
                     + "only strings; export with --format jsonl"
             }

@@ -1,6 +1,7 @@
 import ArgumentParser
 import FoundationEssentials
 import Glibc
+import KVBase
 import KVClient
 import SystemPackage
 
@@ -21,7 +22,7 @@ struct Latencies: Encodable {
     let maxMs: Double
 
     init(_ durations: [Duration]) {
-        let sorted = durations.map { $0 / .milliseconds(1) }.sorted()
+        let sorted = durations.map { $0 / .milliseconds(1) }.ordered()
         count = sorted.count
         meanMs = Self.round(sorted.isEmpty ? 0 : sorted.reduce(0, +) / Double(sorted.count))
         let at = { (share: Double) -> Double in
@@ -138,7 +139,7 @@ private struct CheckPerf: AsyncParsableCommand {
                 CheckFinding(
                     "failures",
                     failed == 0,
-                    "\(failed)" + (failures.keys.sorted().first.map { ": \($0)" } ?? "")
+                    "\(failed)" + (failures.keys.ordered().first.map { ": \($0)" } ?? "")
                 ),
             ]
             let passes = findings.allSatisfy(\.pass)
@@ -377,6 +378,6 @@ struct DiskMetrics {
             buckets[text == "+Inf" ? .infinity : Double(text) ?? .infinity, default: 0] += value
         }
         guard let total = buckets[.infinity], total > 0 else { return nil }
-        return buckets.sorted { $0.key < $1.key }.first { $0.value >= total * share }?.key
+        return buckets.ordered { $0.key < $1.key }.first { $0.value >= total * share }?.key
     }
 }

@@ -1,5 +1,6 @@
 import ArgumentParser
 import FoundationEssentials
+import KVBase
 import KVClient
 
 struct StatusCommand: AsyncParsableCommand {
@@ -81,8 +82,8 @@ struct StatusCommand: AsyncParsableCommand {
 
     private func show(_ answers: [NodeAnswer<NodeStatus>], _ verdict: ClusterVerdict) {
         let statuses = answers.compactMap { try? $0.result.get() }
-        let clusters = Set(statuses.map(\.cluster)).sorted().joined(separator: ", ")
-        let versions = Set(statuses.map(\.softwareVersion)).sorted().joined(separator: ", ")
+        let clusters = Set(statuses.map(\.cluster)).ordered().joined(separator: ", ")
+        let versions = Set(statuses.map(\.softwareVersion)).ordered().joined(separator: ", ")
         if !statuses.isEmpty { write("cluster \(clusters)   version \(versions)\n\n") }
         if replicas || Set(statuses.flatMap(\.groups).map(\.id)).count <= Self.listedGroupsMax {
             showReplicas(answers, statuses)

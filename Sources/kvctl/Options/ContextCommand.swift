@@ -1,5 +1,6 @@
 import ArgumentParser
 import FoundationEssentials
+import KVBase
 
 struct ContextCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -30,7 +31,7 @@ private struct ContextList: ParsableCommand {
             switch local.output {
             case .json: try writeJSON(all)
             case .table:
-                for (name, context) in all.contexts.sorted(by: { $0.key < $1.key }) {
+                for (name, context) in all.contexts.ordered(by: { $0.key < $1.key }) {
                     write("\(name == all.current ? "*" : " ") \(name)  \(context.endpoints ?? "local")")
                     write(context.user.map { "  as \($0)\n" } ?? "\n")
                 }

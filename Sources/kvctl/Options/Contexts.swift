@@ -1,6 +1,7 @@
 import ArgumentParser
 import FoundationEssentials
 import Glibc
+import KVBase
 import SystemPackage
 
 /// Clusters by name, as the configuration file of kvctl has them.
@@ -104,9 +105,9 @@ struct Contexts: Codable, Equatable {
         against known: Set<String>,
         in location: String
     ) throws {
-        guard let stranger = names.sorted().first(where: { !known.contains($0) }) else { return }
+        guard let stranger = names.ordered().first(where: { !known.contains($0) }) else { return }
         throw ValidationError(
-            "\(location) has the unknown field '\(stranger)'; expected one of \(known.sorted().joined(separator: ", "))"
+            "\(location) has the unknown field '\(stranger)'; expected one of \(known.ordered().joined(separator: ", "))"
         )
     }
 
@@ -129,7 +130,7 @@ struct Contexts: Codable, Equatable {
         let variable = ProcessInfo.processInfo.environment["KVCTL_CONTEXT"].flatMap { $0.isEmpty ? nil : $0 }
         guard let name = named ?? variable ?? all.current else { return nil }
         guard let context = all.contexts[name] else {
-            let known = all.contexts.keys.sorted().joined(separator: ", ")
+            let known = all.contexts.keys.ordered().joined(separator: ", ")
             throw ValidationError(
                 "there is no context '\(name)' in \(path)\(known.isEmpty ? "" : "; the contexts are \(known)")"
             )

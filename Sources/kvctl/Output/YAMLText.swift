@@ -1,4 +1,5 @@
 import FoundationEssentials
+import KVBase
 
 /// A value as JSON has it, kept as it was written: what `-o yaml` is made of.
 enum DataNode: Decodable {
@@ -47,7 +48,7 @@ enum YAMLText {
         switch node {
         case .object(let members) where !members.isEmpty:
             if isValue { out += "\n" }
-            for (index, member) in members.sorted(by: { $0.key < $1.key }).enumerated() {
+            for (index, member) in members.ordered(by: { $0.key < $1.key }).enumerated() {
                 out += (index == 0 && !isValue && indent > 0 ? "" : margin) + "\(key(member.key)):"
                 write(member.value, indent: indent + 1, isValue: true, to: &out)
             }

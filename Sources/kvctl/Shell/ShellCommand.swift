@@ -1,6 +1,7 @@
 import ArgumentParser
 import FoundationEssentials
 import Glibc
+import KVBase
 import KVClient
 import SystemPackage
 
@@ -188,7 +189,7 @@ struct ShellCompletion {
         }
         let names = last.hasPrefix("-") ? command.options : (command.subcommands ?? []).map(\.commandName)
         let more = before.isEmpty && !last.hasPrefix("-") ? ["exit"] : []
-        return Set(names + more).filter { $0.hasPrefix(last) && $0 != "shell" }.sorted()
+        return Set(names + more).filter { $0.hasPrefix(last) && $0 != "shell" }.ordered()
     }
 }
 

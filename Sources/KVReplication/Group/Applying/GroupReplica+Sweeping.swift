@@ -29,7 +29,9 @@ extension GroupReplica {
         // The lane waits until the whole log is applied, so removals follow its entry, like other writes.
         if !lane.holdsWrites { proposeRemovals() }
         guard expirySweep.wantsRound else { return }
-        let seeds = shards.seeds.values.filter { TabletRows.expiry.applies(to: $0.mark) }.sorted { $0.shard < $1.shard }
+        let seeds = shards.seeds.values.filter { TabletRows.expiry.applies(to: $0.mark) }.ordered {
+            $0.shard < $1.shard
+        }
         guard let round = expirySweep.beginRound(over: seeds) else { return }
         host.sweepers.submit { [weak self, home = host.home, number = expirySweep.roundNumber] in
             var round = round

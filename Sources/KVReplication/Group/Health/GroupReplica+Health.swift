@@ -7,7 +7,7 @@ extension GroupReplica {
     /// Nodes whose replicas differ from what the majority has, as far as this leader heard.
     package var differingNodes: [NodeID] {
         guard isLeader else { return [] }
-        return health.differing.keys.compactMap { membership.node(of: $0) }.sorted()
+        return health.differing.keys.compactMap { membership.node(of: $0) }.ordered()
     }
 
     /// Samples the state at each multiple of the interval.

@@ -67,7 +67,7 @@ extension GroupReplica {
     /// As leader: the node of the oldest active voter for which `isFit` holds; replica ids only increase.
     package func eldestVoter(where isFit: (NodeID) -> Bool) -> NodeID? {
         let heard = Set(core.progress.filter(\.isRecentlyActive).map(\.replica)).union([replica])
-        return core.configuration.voters.sorted().lazy.filter(heard.contains)
+        return core.configuration.voters.ordered().lazy.filter(heard.contains)
             .compactMap { self.membership.node(of: $0) }.first(where: isFit)
     }
 

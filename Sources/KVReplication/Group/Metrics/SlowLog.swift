@@ -51,10 +51,10 @@ package struct SlowLog: Sendable {
     }
 
     /// What is kept, newest first.
-    package var newestFirst: [SlowRequest] { ring.sorted { $0.id > $1.id } }
+    package var newestFirst: [SlowRequest] { ring.ordered { $0.id > $1.id } }
 
     /// What is kept and came after the request with this id, oldest first.
     package func after(_ id: UInt64) -> [SlowRequest] {
-        total > id ? ring.filter { $0.id > id }.sorted { $0.id < $1.id } : []
+        total > id ? ring.filter { $0.id > id }.ordered { $0.id < $1.id } : []
     }
 }

@@ -89,7 +89,7 @@ final class GroupTrial<Store: RowStore> {
         twins = [:]
         var parted = PartedWrite(stamp, partBytes: limits.partBytes)
         let byShard = Dictionary(grouping: exchange(&writes, with: []), by: \.shard)
-        for (shard, writes) in byShard.sorted(by: { $0.key < $1.key }) {
+        for (shard, writes) in byShard.ordered(by: { $0.key < $1.key }) {
             guard let mark = seeds[shard]?.mark else { preconditionFailure("a shard without a seed was written") }
             parted.add(writes.map(\.request), in: writes[0].slot, of: shard, mark, stagedBytes: stagedBytes[shard] ?? 0)
         }

@@ -43,14 +43,14 @@ struct Barriers {
     }
 
     mutating func failAll(_ error: ServiceError) {
-        let all = asked.keys.sorted().compactMap { asked[$0] } + confirmed.map(\.waiting)
+        let all = asked.keys.ordered().compactMap { asked[$0] } + confirmed.map(\.waiting)
         asked = [:]
         confirmed = []
         for waiting in all { waiting.completion(error) }
     }
 
     mutating func expire(at now: UInt64, _ error: ServiceError) {
-        for context in asked.keys.sorted() where (asked[context]?.deadline ?? 0) <= now { _ = fail(context, error) }
+        for context in asked.keys.ordered() where (asked[context]?.deadline ?? 0) <= now { _ = fail(context, error) }
         let late = confirmed.filter { $0.waiting.deadline <= now }
         confirmed.removeAll { $0.waiting.deadline <= now }
         for (_, waiting) in late { waiting.completion(error) }

@@ -256,7 +256,7 @@ package final class SSTableInspector {
                 )
             )
         }
-        blocks = found.sorted { $0.offset < $1.offset }
+        blocks = found.ordered { $0.offset < $1.offset }
         return true
     }
 

@@ -1,0 +1,44 @@
+// Sorting that is quick to compile.
+//
+// The optimizer copies the standard library's sort for each call of `sorted`, and these copies can be a quarter of a
+// module. All calls of `ordered` share one copy, and pay an indirect call for each comparison. Use `sorted` only on a hot
+// path that sorts many elements.
+
+extension Sequence {
+    /// Returns the same elements as `sorted(by:)`: equal elements keep their order.
+    @inlinable
+    package func ordered(by precedes: (Element, Element) -> Bool) -> [Element] {
+        var elements = Array(self)
+        guard elements.count > 1 else { return elements }
+        elements.withUnsafeMutableBufferPointer { buffer in
+            // SAFETY: both closures get positions below the count, and neither escapes.
+            let all = buffer
+            sortPositions(count: all.count, by: { precedes(all[$0], all[$1]) }, swap: { all.swapAt($0, $1) })
+        }
+        return elements
+    }
+
+    @inlinable
+    package func ordered() -> [Element] where Element: Comparable { ordered(by: <) }
+}
+
+/// Sorts the positions of the elements, and then moves each element to its place.
+///
+/// The attributes keep other modules from making their own copies.
+@usableFromInline @inline(never) @_semantics("optimize.no.crossmodule")
+func sortPositions(count: Int, by precedes: (Int, Int) -> Bool, swap: (Int, Int) -> Void) {
+    withUnsafeTemporaryAllocation(of: Int.self, capacity: count) { buffer in
+        // `sources[place]` is the position of the element that belongs at `place`.
+        var sources = buffer
+        _ = sources.initialize(from: 0..<count)
+        sources.sort(by: precedes)
+        for start in 0..<count {
+            var place = start
+            while sources[place] != start {
+                swap(place, sources[place])
+                place = exchange(&sources[place], with: place)
+            }
+            sources[place] = place
+        }
+    }
+}
