@@ -24,7 +24,7 @@ package enum Limits {
     /// The most bytes that a script or a request over several slots can be configured to write.
     package static let atomicBytesMax = 512 << 20
     /// The longest batch of one entry for one tablet: the rows of the largest atomic write, and the history, which repeats its keys.
-    package static let appliedBytesMax = 4 * atomicBytesMax
+    package static let appliedBytesMax = 4 * atomicBytesMax + stagedBytesMax
     /// How many shards a cluster is created with unless told otherwise.
     package static let shardCountDefault = 16
 }

@@ -59,7 +59,8 @@ struct WriteScaleTests {
         #expect(weights(ofRead: command, words, on: .spread(count: 50, elementBytes: 10_000))[0] == count * 10_000)
     }
 
-    @Test func `no command on collections weighs more than the longest reply`() {
+    @Test func `a command on collections weighs at most the longest reply, and less if its size is a guess`() {
+        #expect(weights(ofRead: .lpop, ["k", "900"], on: .spread(count: 900, elementBytes: 1 << 20))[0] == 512 << 20)
         #expect(weights(ofRead: .lpop, ["k", "\(Int.max)"], on: .assumed(1 << 20))[0] == 16 << 20)
         #expect(weights(ofRead: .sort, ["k", "GET", "*"], on: .bytes(100))[0] == 16 << 20)
     }

@@ -94,7 +94,9 @@ extension RESPConnection {
         case .failure(let error):
             // The node may still be settling the claim, which a later claim of the same name would overwrite.
             blocking.claim = nil
-            failWait(sequence, error)
+            // A claim stores its reply in one row, so no setting raises this limit.
+            let tooLong = "the reply of a blocking command may have at most 16 MiB, so nothing was done: lower COUNT"
+            failWait(sequence, error == .repliesTooMuch ? ServiceError(.tooLarge, tooLong) : error)
         case .success(let reply?): finish(sequence) { write(reply, &$0, $1) }
         case .success(nil):
             guard let line = blocking.errorLine else {

@@ -411,7 +411,10 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
             // in the entry always fits, so that of writes that take effect together none fails alone.
             let size = key.count + row.count + 24
             let bytesMax = operation == .put ? Limits.stagedBytesMax : Limits.batchBytesMax
-            guard stagedBytes == 0 || stagedBytes + size <= bytesMax || allowance.admits(rowBytes: stagedBytes + size)
+            // Earlier commands may have used up the allowance, but a put must still fit.
+            guard
+                stagedBytes == 0 || stagedBytes + size <= bytesMax || allowance.admits(rowBytes: stagedBytes + size)
+                    || (operation == .put && allowance.isGranted)
             else {
                 answer = StagedReply(outcome: .failed)
                 answer.fault = note(Self.entryIsFull(shard))

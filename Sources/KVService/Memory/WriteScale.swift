@@ -103,19 +103,20 @@ package struct WriteScale {
         let sources = command.reach == .one ? keys.prefix(1) : keys.dropFirst(command.storesInFirstKey ? 1 : 0)
         let count = command.elementsReached(by: arguments)
         let weight = sources.reduce(0) { $0 + weigh(elements: count, of: stored(arguments[$1])) }
-        return min(weight, Limits.valueBytesMax)
+        return min(weight, Limits.atomicBytesMax)
     }
 
     private static func weigh(elements wanted: Int, of stored: Stored) -> Int {
-        let (count, bytes) =
+        // If nothing is known, the longest possible reply would be too cautious a guess.
+        let (count, bytes, weightMax) =
             switch stored {
-            case .bytes: (0, 0)
-            case .spread(let count, let elementBytes): (min(wanted, count), elementBytes)
-            case .assumed(let guess): (wanted, guess)
+            case .bytes: (0, 0, 0)
+            case .spread(let count, let elementBytes): (min(wanted, count), elementBytes, Limits.atomicBytesMax)
+            case .assumed(let guess): (wanted, guess, Limits.valueBytesMax)
             }
         // One short element is like any other small reply.
         guard count > 1 || bytes > elementBytesMin else { return 0 }
-        return min(min(count, Limits.valueBytesMax) * max(bytes, elementBytesMin), Limits.valueBytesMax)
+        return min(min(count, weightMax) * max(bytes, elementBytesMin), weightMax)
     }
 
     private mutating func addBitmap(

@@ -368,6 +368,18 @@ private final class LaneBench {
         #expect(try [8 << 20, 9 << 20, nil].map(grow) == [.overloaded, nil, .overloaded])
     }
 
+    @Test func `puts still fit after other commands have used up the allowance`() throws {
+        let value = String(repeating: "x", count: 1 << 20)
+        try lane.run { $0.put("{b}key", value) }
+        var (batch, entry) = (RequestBatch(), EntryBuilder())
+        for round: UInt64 in 1...50 { batch.expire("{b}key", .at(milliseconds: 9_000 + round)) }
+        for key in ["{b}one", "{b}two"] { batch.put(key, value) }
+        for item in batch.items { entry.append(item, of: batch, shard: ShardID(0), epoch: Epoch(1)) }
+        lane.limits.bytesMax = 25 << 20
+        entry.appendAllowance(lane.limits)
+        #expect(try lane.bench.apply(entry.take()).suffix(3).map(\.code) == [.overloaded, nil, nil])
+    }
+
     @Test func `a slow entry pauses elections in proportion, and for a bounded time`() {
         var grace = ElectionGrace()
         let goesOn = grace.extend(since: 0, now: 1_000)
