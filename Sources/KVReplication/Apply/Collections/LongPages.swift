@@ -7,7 +7,7 @@ import KVService
 struct LongPages {
     static let countMax = 1_024
     static let hugeCountMax = 65_536
-    /// Longer pages are *huge*. Each pop then needs a large part of an entry, so they count only while they exist.
+    /// Longer pages are *huge*, and count only while they exist, because they slow every pop.
     static let lastingBytesMax = 128 << 10
 
     /// The estimate for all collections up to an id.
