@@ -161,6 +161,7 @@ struct RequestParser {
     /// Reads a number that ends with CRLF.
     ///
     /// Numbers have at most 20 characters; Redis allows a line of 64 KiB before it gives up.
+    @inline(__always)
     private func readLine(_ bytes: UnsafeRawBufferPointer, from start: Int, tooLong: String) -> Line {
         var index = start
         var value = 0
@@ -177,6 +178,11 @@ struct RequestParser {
         {
             return .number(value, end: index + 2)
         }
+        return readUnusualLine(bytes, from: start, tooLong: tooLong)
+    }
+
+    @inline(never)
+    private func readUnusualLine(_ bytes: UnsafeRawBufferPointer, from start: Int, tooLong: String) -> Line {
         let window = UnsafeRawBufferPointer(rebasing: bytes[start..<min(bytes.count, start + inlineBytesMax)])
         guard let end = window.firstIndex(of: UInt8(ascii: "\r")) else {
             return window.count >= inlineBytesMax ? .malformed(tooLong) : .incomplete

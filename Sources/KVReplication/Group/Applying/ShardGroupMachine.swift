@@ -215,7 +215,9 @@ package final class ShardGroupMachine: GroupStateMachine {
     /// Brings the values that these requests will get into the processor's cache.
     func prefetch(_ requests: some Sequence<RoutedRequest>) {
         for request in requests where request.item.operation == .get {
-            guard let tablet = applier[request.shard]?.store, let key = try? Request(request.bytes).key else {
+            // This is only a hint, so it can skip the check of the slot.
+            guard let tablet = applier[request.shard]?.store, let key = try? Request(request.bytes, from: .logged).key
+            else {
                 continue
             }
             TabletRows.withRowKey(of: key) { tablet.announceRead($0, to: &readPrefetch) }
