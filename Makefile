@@ -58,8 +58,7 @@ endif
 build-tests: setup
 	@scripts/setup curl openssl redis-tools || true
 	@[ -z '$(M)' ] || [ -n '$(SUITE)' ] || { echo '$(M) has no test target. M is one of:' $$(ls Tests | sed -n 's/Tests$$//p') >&2; exit 2; }
-	@$(if $(TEST_PROGRAMS),scripts/build-debug $(TEST_PROGRAMS))
-	@scripts/build-debug --tests
+	@scripts/build-debug --tests $(TEST_PROGRAMS)
 
 # The filter goes through the environment, because test names contain quotes.
 test: export KV_TEST_FILTER = $(value F)
