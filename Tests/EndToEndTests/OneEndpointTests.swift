@@ -29,6 +29,15 @@ extension EndToEnd {
             }
         }
 
+        @Test(.thorough) func `digest is incomplete while a member is down`() throws {
+            try TestCluster.run(nodes: 3) { cluster in
+                try cluster.expectEqualReplicas(askingNode: 1)
+                try cluster.script("kill", "3")
+                let digest = try cluster.kvctl("digest", node: 1)
+                #expect(digest.code == 7 && digest.text.contains("INCOMPLETE"), "\(digest.everything)")
+            }
+        }
+
         @Test(.thorough) func `every command works`() throws {
             try Self.throughFollower { cluster, run in
                 let (folder, absent) = (cluster.folder.url.path, try TakenPort.free(1)[0])

@@ -63,20 +63,25 @@ extension KVClient {
 
     /// The count and content hash of every node's own tablets, asked in parallel.
     ///
-    /// Reads all their data: give it time. Running nodes that were not named are asked too, and come last.
+    /// Reads all their data: give it time. Nodes that were not named are asked too, and come last.
     public func digests(within limit: Duration) async -> [NodeAnswer<[ShardDigest]>] {
         struct Body: Decodable, Sendable {
             let digests: [ShardDigest]
         }
         var answers: [NodeAnswer<Body>] = await ask("/admin/v1/digest", configuration.httpEndpoints, limit)
-        if ClientError(ofAll: answers) == nil { answers += await ask("/admin/v1/digest", unnamedNodes(), limit) }
+        if ClientError(ofAll: answers) == nil {
+            // Without a list of each group's replicas, only a failed answer shows that one is missing.
+            let found = answers.compactMap { try? $0.result.get().digests }
+            let listsReplicas = found.contains { $0.isEmpty || $0[0].replicas != nil }
+            answers += await ask("/admin/v1/digest", unnamedNodes(withSilent: !listsReplicas), limit)
+        }
         return answers.map { NodeAnswer(endpoint: $0.endpoint, result: $0.result.map(\.digests), elapsed: $0.elapsed) }
     }
 
-    /// The running members that are not among the given endpoints.
-    func unnamedNodes(within limit: Duration? = nil) async -> [Endpoint] {
+    /// The members that are not among the given endpoints; those that do not answer only if `withSilent` is set.
+    func unnamedNodes(withSilent: Bool = false, within limit: Duration? = nil) async -> [Endpoint] {
         let further = await status(within: limit).dropFirst(configuration.httpEndpoints.count)
-        return further.filter { (try? $0.result.get()) != nil }.map(\.endpoint)
+        return further.filter { withSilent || (try? $0.result.get()) != nil }.map(\.endpoint)
     }
 
     func ask<Value: Decodable & Sendable>(
