@@ -337,7 +337,8 @@ import Testing
         for command in [
             ["GET", "12345"], ["SET", "12345", "v"], ["MGET", "1", "12345"], ["MSET", "12345", "1"], ["DEL", "12345"],
         ] {
-            #expect(try harness.send(encode(command)) == "-ERR key of 5 bytes is over the limit of 4\r\n")
+            let refusal = "-ERR key of 5 bytes is over the limit of 4; see limits.key_bytes\r\n"
+            #expect(try harness.send(encode(command)) == refusal)
         }
         #expect(harness.service.counts.requests == 0)
         #expect(try harness.call("SET", "1234", "v") == "+OK\r\n")

@@ -43,7 +43,9 @@ import Testing
     @Test func `the limit of a key counts only its name`() throws {
         let harness = try RESPHarness(limits: RequestLimits(keyBytesMax: 4, valueBytesMax: 100))
         #expect(try harness.pipeline("SELECT 1", "SET abcd 1", "MOVE abcd 2") == "+OK +OK :1")
-        #expect(try harness.pipeline("SET abcde 1") == "-ERR key of 5 bytes is over the limit of 4")
+        #expect(
+            try harness.pipeline("SET abcde 1") == "-ERR key of 5 bytes is over the limit of 4; see limits.key_bytes"
+        )
     }
 
     @Test func `MOVE and COPY reach other databases and overwrite only if asked`() throws {
@@ -120,7 +122,8 @@ import Testing
     func `anything that could not be atomic is refused`(lines: [String]) throws {
         let harness = try RESPHarness()
         let replies = try lines.map { try harness.pipeline($0) }
-        #expect(replies.firstIndex { $0.contains("cannot share a transaction") } == lines.count - 1)
+        let reason = lines.count > 3 ? "may have at most 16 commands" : "cannot share a transaction"
+        #expect(replies.firstIndex { $0.contains(reason) } == lines.count - 1)
         #expect(try harness.pipeline("EXEC").hasPrefix("-EXECABORT"))
     }
 }

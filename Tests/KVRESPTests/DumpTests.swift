@@ -85,7 +85,10 @@ struct DumpTests {
         let compressed: [UInt8] = [0, 0x61] + repeatElement([0xe0, 0xff, 0], count: 16_000).joined()
         let lengths: [UInt8] = [0x80, 0, 0, 0xbb, 0x82, 0x80, 0, 0x40, 0x74, 0x01]
         let long = DumpPayload.withChecksum([0, 0xc3] + lengths + compressed + [12, 0])
-        #expect(try restore("k", "0", long) == "-ERR value of 4224001 bytes is over the limit of 4194304\r\n")
+        #expect(
+            try restore("k", "0", long)
+                == "-ERR value of 4224001 bytes is over the limit of 4194304; see limits.value_bytes\r\n"
+        )
         #expect(try call("EXISTS k") == ":0\r\n")
     }
 

@@ -135,7 +135,9 @@ extension RESPConnection {
         let (longest, limit) = (
             payload.elements.lazy.map { max($0.member.count, $0.value.count) }.max() ?? 0, shared.limits.valueBytesMax
         )
-        guard longest <= limit else { throw .line("ERR value of \(longest) bytes is over the limit of \(limit)") }
+        guard longest <= limit else {
+            throw .line("ERR value of \(longest) bytes is over the limit of \(limit); see limits.value_bytes")
+        }
         return payload
     }
 }

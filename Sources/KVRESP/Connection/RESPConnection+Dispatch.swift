@@ -135,7 +135,7 @@ extension RESPConnection {
         guard !shared.limits.allows(key: key) else { return }
         let count = Database.name(of: key).count
         let limit = min(shared.limits.keyBytesMax, Limits.keyBytesMax - (key.count - count))
-        throw .line("ERR key of \(count) bytes is over the limit of \(limit)")
+        throw .line("ERR key of \(count) bytes is over the limit of \(limit); see limits.key_bytes")
     }
 
     /// Whether the keys are in several slots; keys start at the first argument and are `step` apart.

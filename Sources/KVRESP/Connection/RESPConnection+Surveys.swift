@@ -24,6 +24,9 @@ extension RESPConnection {
         let fits = isSurvey(index) && isSurveying && onlyReads && queue.commands.count < Self.surveysMax
         if watch.count == 0, queue.commands.isEmpty || fits { return nil }
         let survey = shared.table.commands[isSurvey(index) ? index : queue.commands[0].index].name
+        if isSurvey(index), isSurveying, queue.commands.count >= Self.surveysMax {
+            return "ERR a transaction may have at most \(Self.surveysMax) commands such as '\(survey)'; split it"
+        }
         return "ERR '\(survey)' cannot share a transaction with WATCH or other commands; send it outside MULTI"
     }
 
