@@ -14,7 +14,7 @@ import time
 import urllib.request
 
 PORT, HTTP_PORT = int(sys.argv[1]), int(sys.argv[2])
-SECONDS = 20
+SECONDS = 60
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 DATA, HEADERS, RST, SETTINGS, PING, GOAWAY, WINDOW, CONTINUATION = 0, 1, 3, 4, 6, 7, 8, 9
 END_STREAM, END_HEADERS, ACK = 1, 4, 1
