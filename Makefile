@@ -47,7 +47,8 @@ run-sharded: setup-run
 
 ifdef M
 # M names a module or its test target, in any letter case.
-SUITE = $(shell ls Tests | grep -ix '$(M:Tests=)Tests')
+SUITES = $(notdir $(wildcard Tests/*/*Tests))
+SUITE = $(shell printf '%s\n' $(SUITES) | grep -ix '$(M:Tests=)Tests')
 PROGRAMS_OF_CrashTests = kvcrash
 PROGRAMS_OF_EndToEndTests := $(filter-out kvcrash,$(TEST_PROGRAMS))
 TEST_PROGRAMS = $(PROGRAMS_OF_$(SUITE))
@@ -57,7 +58,7 @@ endif
 # Without these clients, the tests that need them are skipped.
 build-tests: setup
 	@scripts/setup curl openssl redis-tools || true
-	@[ -z '$(M)' ] || [ -n '$(SUITE)' ] || { echo '$(M) has no test target. M is one of:' $$(ls Tests | sed -n 's/Tests$$//p') >&2; exit 2; }
+	@[ -z '$(M)' ] || [ -n '$(SUITE)' ] || { echo '$(M) has no test target. M is one of: $(SUITES:Tests=)' >&2; exit 2; }
 	@scripts/build-debug --tests $(TEST_PROGRAMS)
 
 # The filter goes through the environment, because test names contain quotes.

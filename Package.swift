@@ -2,8 +2,8 @@
 import Foundation
 import PackageDescription
 
-// `modules` is the one table of what each module may import. Tests/LayeringTests compares the import lines and
-// docs/architecture.md with it.
+// `tree` is the one table of what each module may import. LayeringTests compares the import lines with it, and checks
+// that no folder of Sources imports from a later one.
 //
 // Variables select a part of the table, or add to it:
 //   KV_TESTS=KVLogTests   only this test target (`make test M=KVLog`)
@@ -11,7 +11,7 @@ import PackageDescription
 //   KV_PROGRAMS=a,b       adds the target Programs, which depends on these programs (scripts/build-release)
 //   KV_INDEX_STORE=path   indexes the test targets, and only those (scripts/lib/swift-build)
 //   KV_SANITIZE=thread    tells ThreadSanitizer about Swift's Mutex (scripts/sanitize)
-//   KV_FUZZ=1             builds the fuzzer, and extras our modules for it (scripts/fuzz)
+//   KV_FUZZ=1             builds the fuzzer, and instruments our modules for it (scripts/fuzz)
 
 /// A package on GitHub, and the products that we use of it.
 struct Library {
@@ -50,8 +50,13 @@ struct Module {
         self.name = name
         self.kind = kind
         self.imports = imports
-        self.folder = folder ?? (kind == .test ? "Tests/\(name)" : "Sources/\(name)")
+        self.folder = folder ?? name
     }
+}
+
+/// Places the folders of `modules` under `parent`.
+func folder(_ parent: String, _ modules: Module...) -> [Module] {
+    modules.map { Module($0.name, $0.kind, $0.imports, in: "\(parent)/\($0.folder)") }
 }
 
 func names(in variable: String) -> [String]? { Context.environment[variable]?.split(separator: ",").map(String.init) }
@@ -93,309 +98,331 @@ let libraries = [
     Library("swift-server/swift-service-lifecycle", "2.13.0", ["ServiceLifecycle", "UnixSignals"]),
 ]
 
-let modules: [Module] = [
-    // MARK: C
-
-    Module("CLibZstd", .system(pkgConfig: "libzstd", apt: "libzstd-dev")),
-    Module("CLibYAML", .system(pkgConfig: "yaml-0.1", apt: "libyaml-dev")),
-    Module("CLibCrypt", .system(pkgConfig: "libxcrypt", apt: "libcrypt-dev")),
-    Module("CCRC32C", .c),
-    Module("CDigest", .c),
-    Module("CMemory", .c),
-    Module("CEpoll", .c),
-    Module("CMalloc", .c),
-    Module("CLua", .c),
-    Module("CConsole", .c),
-
-    // MARK: The core, which the simulator runs
-
-    Module("KVBase", .library, ["CCRC32C"] + (sanitizesThreads ? ["CMutexEvents"] : [])),
-    Module("KVEnvironment", .library),
-    Module("KVLog", .library, ["KVBase", "KVEnvironment"]),
-    Module("KVStorage", .library, ["CLibZstd", "CMemory", "KVBase", "KVEnvironment", "KVLog"]),
-    Module("KVRaft", .library, ["KVBase", "DequeModule"]),
-    Module("KVController", .library, ["KVBase"]),
-    Module("KVService", .library, ["KVBase"]),
-    Module("KVCollections", .library, ["KVBase", "KVService"]),
-    Module("KVPlacement", .library, ["KVBase", "KVController", "KVService"]),
-    Module(
-        "KVReplication",
-        .library,
-        ["KVBase", "KVCollections", "KVEnvironment", "KVLog", "KVRaft", "KVService", "KVStorage", "DequeModule"]
+let tree: [[Module]] = [
+    folder(
+        "Sources/C",
+        Module("CCRC32C", .c),
+        Module("CConsole", .c),
+        Module("CDigest", .c),
+        Module("CEpoll", .c),
+        Module("CLibCrypt", .system(pkgConfig: "libxcrypt", apt: "libcrypt-dev")),
+        Module("CLibYAML", .system(pkgConfig: "yaml-0.1", apt: "libyaml-dev")),
+        Module("CLibZstd", .system(pkgConfig: "libzstd", apt: "libzstd-dev")),
+        Module("CLua", .c),
+        Module("CMalloc", .c),
+        Module("CMemory", .c)
     ),
-    Module("KVTelemetry", .library, ["KVBase", "CoreMetrics", "Logging"]),
-    Module(
-        "KVNode",
-        .library,
-        [
-            "KVBase", "KVController", "KVEnvironment", "KVLog", "KVPlacement", "KVRaft", "KVReplication", "KVService",
-            "KVStorage", "KVTelemetry", "DequeModule", "Logging",
-        ]
+    folder(
+        "Sources/Base",
+        Module("KVBase", .library, ["CCRC32C"] + (sanitizesThreads ? ["CMutexEvents"] : [])),
+        Module("KVConfiguration", .library, ["CLibYAML", "KVBase"]),
+        Module("KVDigest", .library, ["CDigest"]),
+        Module("KVEnvironment", .library),
+        Module("KVPosix", .library, ["CMemory", "KVBase", "KVEnvironment"]),
+        Module("KVTelemetry", .library, ["KVBase", "CoreMetrics", "Logging"]),
+        Module("KVListening", .library, ["KVTelemetry", "Logging", "NIOCore", "NIOPosix"])
     ),
-
-    // MARK: The server
-
-    Module("KVPosix", .library, ["CMemory", "KVBase", "KVEnvironment"]),
-    Module("KVConfiguration", .library, ["CLibYAML", "KVBase"]),
-    Module("KVListening", .library, ["KVTelemetry", "Logging", "NIOCore", "NIOPosix"]),
-    Module("KVTLS", .library, ["KVListening", "Logging", "NIOCore", "NIOEmbedded", "NIOPosix", "NIOSSL", "NIOTLS"]),
-    Module(
-        "KVPeer",
-        .library,
-        ["KVBase", "KVListening", "KVRaft", "KVReplication", "Logging", "NIOCore", "NIOPosix", "SwiftProtobuf"]
+    folder(
+        "Sources/Storage",
+        Module("KVLog", .library, ["KVBase", "KVEnvironment"]),
+        Module("KVStorage", .library, ["CLibZstd", "CMemory", "KVBase", "KVEnvironment", "KVLog"])
     ),
-    Module("KVDigest", .library, ["CDigest"]),
-    Module("KVAccess", .library, ["CLibCrypt", "KVBase", "KVDigest", "KVService"]),
-    Module("KVScript", .library, ["CLua"]),
-    Module("KVRedisFormat", .library, ["KVBase"]),
-    Module(
-        "KVRESP",
-        .library,
-        [
-            "KVAccess", "KVBase", "KVDigest", "KVListening", "KVRedisFormat", "KVScript", "KVService", "KVTelemetry",
-            "Logging", "NIOCore", "NIOPosix",
-        ]
+    folder(
+        "Sources/Data",
+        Module("KVService", .library, ["KVBase"]),
+        Module("KVCollections", .library, ["KVBase", "KVService"])
     ),
-    Module(
-        "KVHTTP",
-        .library,
-        [
-            "CConsole", "KVAccess", "KVBase", "KVListening", "KVService", "KVTelemetry", "HTTPTypes", "Hummingbird",
-            "HummingbirdCore", "Logging", "NIOCore", "NIOHTTP1", "NIOHTTPTypes", "NIOHTTPTypesHTTP1",
-            "ServiceLifecycle",
-        ]
+    folder(
+        "Sources/Cluster",
+        Module("KVController", .library, ["KVBase"]),
+        Module("KVPlacement", .library, ["KVBase", "KVController", "KVService"]),
+        Module("KVRaft", .library, ["KVBase", "DequeModule"]),
+        Module(
+            "KVReplication",
+            .library,
+            ["KVBase", "KVCollections", "KVEnvironment", "KVLog", "KVRaft", "KVService", "KVStorage", "DequeModule"]
+        ),
+        Module(
+            "KVNode",
+            .library,
+            [
+                "KVBase", "KVController", "KVEnvironment", "KVLog", "KVPlacement", "KVRaft", "KVReplication",
+                "KVService", "KVStorage", "KVTelemetry", "DequeModule", "Logging",
+            ]
+        ),
+        Module(
+            "KVPeer",
+            .library,
+            ["KVBase", "KVListening", "KVRaft", "KVReplication", "Logging", "NIOCore", "NIOPosix", "SwiftProtobuf"]
+        )
     ),
-    Module(
-        "KVGRPC",
-        .library,
-        [
-            "KVAccess", "KVBase", "KVListening", "KVService", "KVTelemetry", "GRPCCore",
-            "GRPCNIOTransportHTTP2TransportServices", "GRPCProtobuf", "Logging", "NIOCore", "NIOHPACK", "NIOHTTP2",
-            "NIOPosix", "SwiftProtobuf",
-        ]
+    folder(
+        "Sources/Protocols",
+        Module("KVAccess", .library, ["CLibCrypt", "KVBase", "KVDigest", "KVService"]),
+        Module(
+            "KVGRPC",
+            .library,
+            [
+                "KVAccess", "KVBase", "KVListening", "KVService", "KVTelemetry", "GRPCCore",
+                "GRPCNIOTransportHTTP2TransportServices", "GRPCProtobuf", "Logging", "NIOCore", "NIOHPACK", "NIOHTTP2",
+                "NIOPosix", "SwiftProtobuf",
+            ]
+        ),
+        Module(
+            "KVHTTP",
+            .library,
+            [
+                "CConsole", "KVAccess", "KVBase", "KVListening", "KVService", "KVTelemetry", "HTTPTypes", "Hummingbird",
+                "HummingbirdCore", "Logging", "NIOCore", "NIOHTTP1", "NIOHTTPTypes", "NIOHTTPTypesHTTP1",
+                "ServiceLifecycle",
+            ]
+        ),
+        Module("KVRedisFormat", .library, ["KVBase"]),
+        Module("KVScript", .library, ["CLua"]),
+        Module(
+            "KVRESP",
+            .library,
+            [
+                "KVAccess", "KVBase", "KVDigest", "KVListening", "KVRedisFormat", "KVScript", "KVService",
+                "KVTelemetry", "Logging", "NIOCore", "NIOPosix",
+            ]
+        ),
+        Module("KVTLS", .library, ["KVListening", "Logging", "NIOCore", "NIOEmbedded", "NIOPosix", "NIOSSL", "NIOTLS"])
     ),
-    Module(
-        "kvnode",
-        .executable,
-        [
-            "CMalloc", "KVAccess", "KVBase", "KVConfiguration", "KVEnvironment", "KVGRPC", "KVHTTP", "KVListening",
-            "KVNode", "KVPeer", "KVPosix", "KVRESP", "KVReplication", "KVService", "KVTLS", "KVTelemetry",
-            "ArgumentParser", "Logging", "NIOCore", "NIOPosix", "ServiceLifecycle", "UnixSignals",
-        ]
+    folder(
+        "Sources/Client",
+        Module("KVClient", .library, ["KVBase", "AsyncHTTPClient", "NIOCore", "NIOPosix", "NIOSSL", "SystemPackage"])
     ),
-
-    // MARK: The client and the tools
-
-    Module("KVClient", .library, ["KVBase", "AsyncHTTPClient", "NIOCore", "NIOPosix", "NIOSSL", "SystemPackage"]),
-    Module("KVStandalone", .library, ["KVBase", "KVEnvironment", "KVLog", "KVStorage"]),
-    Module(
-        "KVInspection",
-        .library,
-        [
-            "KVBase", "KVCollections", "KVEnvironment", "KVLog", "KVRaft", "KVReplication", "KVService", "KVStandalone",
-            "KVStorage",
-        ]
+    folder(
+        "Sources/Tools",
+        Module("KVStandalone", .library, ["KVBase", "KVEnvironment", "KVLog", "KVStorage"]),
+        Module(
+            "KVInspection",
+            .library,
+            [
+                "KVBase", "KVCollections", "KVEnvironment", "KVLog", "KVRaft", "KVReplication", "KVService",
+                "KVStandalone", "KVStorage",
+            ]
+        ),
+        Module(
+            "KVBackup",
+            .library,
+            [
+                "KVBase", "KVController", "KVEnvironment", "KVInspection", "KVLog", "KVRaft", "KVReplication",
+                "KVStorage",
+            ]
+        ),
+        Module("KVOfflineTool", .library, ["KVInspection", "KVPosix", "ArgumentParser"])
     ),
-    Module(
-        "KVBackup",
-        .library,
-        ["KVBase", "KVController", "KVEnvironment", "KVInspection", "KVLog", "KVRaft", "KVReplication", "KVStorage"]
+    folder(
+        "Sources",
+        Module(
+            "kvbench",
+            .executable,
+            ["CEpoll", "KVBase", "KVPosix", "KVRaft", "KVStandalone", "KVStorage", "ArgumentParser", "Histogram"]
+        ),
+        Module(
+            "kvctl",
+            .executable,
+            [
+                "KVBackup", "KVBase", "KVClient", "KVConfiguration", "KVEnvironment", "KVInspection", "KVPosix",
+                "KVRedisFormat", "ArgumentParser", "SystemPackage",
+            ]
+        ),
+        Module(
+            "kvnode",
+            .executable,
+            [
+                "CMalloc", "KVAccess", "KVBase", "KVConfiguration", "KVEnvironment", "KVGRPC", "KVHTTP", "KVListening",
+                "KVNode", "KVPeer", "KVPosix", "KVRESP", "KVReplication", "KVService", "KVTLS", "KVTelemetry",
+                "ArgumentParser", "Logging", "NIOCore", "NIOPosix", "ServiceLifecycle", "UnixSignals",
+            ]
+        ),
+        Module("sstdump", .executable, ["KVBase", "KVInspection", "KVOfflineTool", "KVPosix", "ArgumentParser"]),
+        Module("walreplay", .executable, ["KVBase", "KVInspection", "KVOfflineTool", "KVPosix", "ArgumentParser"])
     ),
-    Module("KVOfflineTool", .library, ["KVInspection", "KVPosix", "ArgumentParser"]),
-    Module(
-        "kvctl",
-        .executable,
-        [
-            "KVBackup", "KVBase", "KVClient", "KVConfiguration", "KVEnvironment", "KVInspection", "KVPosix",
-            "KVRedisFormat", "ArgumentParser", "SystemPackage",
-        ]
+    folder(
+        "Tests/Support",
+        Module("CCallgrind", .c),
+        // A dictionary behind the service's interface, for the tests of the protocols.
+        Module("KVFakeService", .library, ["KVBase", "KVCollections", "KVService"]),
+        Module("KVLinearizability", .library),
+        // A tablet on the simulated disk, with a model of what it should hold.
+        Module("KVTabletHarness", .library, ["KVBase", "KVEnvironment", "KVSimulation", "KVStorage"]),
+        // The paths of the checkout, and the traits that leave a test to `make test ALL=1` or `LONG=1`.
+        Module("KVTestSupport", .library),
+        // The hot paths in one thread, for scripts/bench-guard. CI builds it optimized, so each library costs minutes.
+        Module(
+            "kvguard",
+            .executable,
+            [
+                "CCallgrind", "KVBase", "KVEnvironment", "KVNode", "KVRESP", "KVReplication", "KVService",
+                "KVSimulation", "KVTelemetry", "Logging", "NIOCore",
+            ]
+        )
     ),
-    Module("sstdump", .executable, ["KVBase", "KVInspection", "KVOfflineTool", "KVPosix", "ArgumentParser"]),
-    Module("walreplay", .executable, ["KVBase", "KVInspection", "KVOfflineTool", "KVPosix", "ArgumentParser"]),
-    Module(
-        "kvbench",
-        .executable,
-        ["CEpoll", "KVBase", "KVPosix", "KVRaft", "KVStandalone", "KVStorage", "ArgumentParser", "Histogram"]
+    folder(
+        "Tests/Unit",
+        Module("KVAccessTests", .test, ["KVAccess", "KVBase", "KVFakeService", "KVService"]),
+        Module(
+            "KVBackupTests",
+            .test,
+            [
+                "KVBackup", "KVBase", "KVEnvironment", "KVInspection", "KVRaft", "KVReplication", "KVService",
+                "KVSimulation", "KVStorage",
+            ]
+        ),
+        Module("KVBaseTests", .test, ["CCRC32C", "KVBase"]),
+        Module("KVBenchTests", .test, ["kvbench"]),
+        Module("KVClientTests", .test, ["KVBase", "KVClient", "NIOCore", "NIOPosix"]),
+        Module("KVCollectionsTests", .test, ["KVBase", "KVCollections", "KVFakeService", "KVService"]),
+        Module("KVConfigurationTests", .test, ["KVBase", "KVConfiguration", "KVTestSupport"]),
+        Module("KVControllerTests", .test, ["KVBase", "KVController"]),
+        Module("KVCtlTests", .test, ["KVBase", "KVClient", "kvctl", "ArgumentParser"]),
+        Module("KVDigestTests", .test, ["KVDigest"]),
+        Module("KVEnvironmentTests", .test, ["KVEnvironment", "KVPosix", "KVSimulation"]),
+        Module(
+            "KVGRPCTests",
+            .test,
+            [
+                "KVAccess", "KVBase", "KVFakeService", "KVGRPC", "KVListening", "KVService", "KVTelemetry",
+                "KVTestSupport", "GRPCCore", "GRPCNIOTransportHTTP2TransportServices", "GRPCProtobuf", "Logging",
+                "NIOCore", "NIOEmbedded", "NIOHPACK", "NIOHTTP2", "NIOPosix", "SwiftProtobuf",
+            ]
+        ),
+        Module(
+            "KVHTTPTests",
+            .test,
+            [
+                "KVAccess", "KVBase", "KVFakeService", "KVHTTP", "KVListening", "KVService", "KVTelemetry",
+                "KVTestSupport", "HTTPTypes", "Hummingbird", "HummingbirdTesting", "Logging", "NIOConcurrencyHelpers",
+                "NIOCore", "NIOEmbedded", "NIOHTTP1", "NIOPosix",
+            ]
+        ),
+        Module("KVLinearizabilityTests", .test, ["KVLinearizability", "KVTestSupport"]),
+        Module("KVListeningTests", .test, ["KVListening", "NIOCore", "NIOEmbedded", "NIOPosix"]),
+        Module("KVLogTests", .test, ["KVBase", "KVEnvironment", "KVLog", "KVSimulation"]),
+        Module(
+            "KVNodeTests",
+            .test,
+            [
+                "KVBase", "KVController", "KVEnvironment", "KVLog", "KVNode", "KVPlacement", "KVRaft", "KVReplication",
+                "KVService", "KVStorage", "KVTestSupport",
+            ]
+        ),
+        Module(
+            "KVPeerTests",
+            .test,
+            ["KVBase", "KVPeer", "KVRaft", "KVReplication", "Logging", "NIOCore", "NIOEmbedded", "NIOPosix"]
+        ),
+        Module("KVPlacementTests", .test, ["KVBase", "KVController", "KVPlacement", "KVService"]),
+        Module(
+            "KVRESPTests",
+            .test,
+            [
+                "KVAccess", "KVBase", "KVFakeService", "KVRESP", "KVRedisFormat", "KVService", "KVTelemetry",
+                "KVTestSupport", "Logging", "NIOCore", "NIOEmbedded", "NIOPosix",
+            ]
+        ),
+        Module("KVRaftTests", .test, ["KVBase", "KVRaft", "KVTestSupport"]),
+        Module("KVRedisFormatTests", .test, ["KVBase", "KVRedisFormat", "KVTestSupport"]),
+        Module(
+            "KVReplicationTests",
+            .test,
+            [
+                "KVBase", "KVCollections", "KVEnvironment", "KVLog", "KVRaft", "KVReplication", "KVService",
+                "KVSimulation", "KVStorage",
+            ]
+        ),
+        Module("KVScriptTests", .test, ["KVScript"]),
+        Module("KVServiceTests", .test, ["KVBase", "KVService"]),
+        Module(
+            "KVStandaloneTests",
+            .test,
+            [
+                "KVBase", "KVEnvironment", "KVLog", "KVPosix", "KVSimulation", "KVStandalone", "KVStorage",
+                "KVTabletHarness",
+            ]
+        ),
+        Module(
+            "KVStorageTests",
+            .test,
+            [
+                "KVBase", "KVEnvironment", "KVLog", "KVPosix", "KVSimulation", "KVStandalone", "KVStorage",
+                "KVTabletHarness", "KVTestSupport",
+            ]
+        ),
+        Module("KVTLSTests", .test, ["KVTLS", "KVTestSupport", "Logging", "NIOCore", "NIOPosix", "NIOSSL"]),
+        Module("KVTelemetryTests", .test, ["KVBase", "KVTelemetry", "KVTestSupport", "Logging", "Metrics"]),
+        Module("LayeringTests", .test, ["KVTestSupport"])
     ),
-
-    // MARK: Support for tests
-
-    // A disk, a network and a clock that fail on purpose.
-    Module("KVSimulation", .library, ["KVEnvironment"], in: "Tests/KVSimulation"),
-    // A tablet on the simulated disk, with a model of what it should hold.
-    Module(
-        "KVTabletHarness",
-        .library,
-        ["KVBase", "KVEnvironment", "KVSimulation", "KVStorage"],
-        in: "Tests/KVTabletHarness"
+    folder(
+        "Tests/Simulation",
+        // A disk, a network and a clock that fail on purpose.
+        Module("KVSimulation", .library, ["KVEnvironment"]),
+        Module(
+            "KVClusterSimulation",
+            .library,
+            [
+                "KVBase", "KVCollections", "KVController", "KVEnvironment", "KVLinearizability", "KVNode", "KVRaft",
+                "KVReplication", "KVService", "KVSimulation", "KVStorage", "Logging",
+            ]
+        ),
+        Module(
+            "SimulationTests",
+            .test,
+            [
+                "KVBase", "KVClusterSimulation", "KVController", "KVEnvironment", "KVInspection", "KVNode",
+                "KVReplication", "KVService", "KVSimulation", "KVTestSupport",
+            ]
+        ),
+        Module("kvsim", .executable, ["KVBase", "KVClusterSimulation", "KVNode", "KVRaft", "ArgumentParser"])
     ),
-    // The traits that leave a test to `make test ALL=1` or `LONG=1`.
-    Module("KVTestSets", .library, in: "Tests/KVTestSets"),
-    Module("KVLinearizability", .library, in: "Tests/KVLinearizability"),
-    // A dictionary behind the service's interface, for the tests of the protocols.
-    Module("KVFakeService", .library, ["KVBase", "KVCollections", "KVService"], in: "Tests/KVFakeService"),
-    Module(
-        "KVClusterSimulation",
-        .library,
-        [
-            "KVBase", "KVCollections", "KVController", "KVEnvironment", "KVLinearizability", "KVNode", "KVRaft",
-            "KVReplication", "KVService", "KVSimulation", "KVStorage", "Logging",
-        ],
-        in: "Tests/KVClusterSimulation"
+    folder(
+        "Tests/EndToEnd",
+        Module("CrashTests", .test, ["KVTestSupport"]),
+        // Clients of real processes that record their history.
+        Module("KVHistoryClient", .library, ["KVLinearizability"]),
+        Module(
+            "EndToEndTests",
+            .test,
+            ["KVClient", "KVHistoryClient", "KVLinearizability", "KVPeer", "KVTestSupport", "NIOCore"]
+        ),
+        Module("kvchaos", .executable, ["KVHistoryClient", "KVLinearizability", "ArgumentParser"]),
+        // Writes to a real tablet until it is killed, and prints what was acknowledged.
+        Module("kvcrash", .executable, ["KVBase", "KVEnvironment", "KVPosix", "KVStandalone", "KVStorage"])
     ),
-    // Clients of real processes that record their history.
-    Module("KVHistoryClient", .library, ["KVLinearizability"], in: "Tests/KVHistoryClient"),
-    // Every parser as a function of one input.
-    Module(
-        "KVFuzzing",
-        .library,
-        [
-            "KVBase", "KVCollections", "KVConfiguration", "KVController", "KVEnvironment", "KVFakeService", "KVHTTP",
-            "KVLog", "KVNode",
-            "KVPeer", "KVPlacement", "KVRESP", "KVRaft", "KVRedisFormat", "KVReplication", "KVScript", "KVService",
-            "KVSimulation",
-            "KVStandalone", "KVStorage", "KVTelemetry", "Logging", "NIOCore", "NIOEmbedded",
-        ],
-        in: "Tests/KVFuzzing"
+    folder(
+        "Tests/Fuzz",
+        // Every parser as a function of one input.
+        Module(
+            "KVFuzzing",
+            .library,
+            [
+                "KVBase", "KVCollections", "KVConfiguration", "KVController", "KVEnvironment", "KVFakeService",
+                "KVHTTP", "KVLog", "KVNode", "KVPeer", "KVPlacement", "KVRESP", "KVRaft", "KVRedisFormat",
+                "KVReplication", "KVScript", "KVService", "KVSimulation", "KVStandalone", "KVStorage", "KVTelemetry",
+                "Logging", "NIOCore", "NIOEmbedded",
+            ]
+        ),
+        Module("FuzzTests", .test, ["KVFuzzing", "KVTestSupport"])
     ),
-    Module("kvchaos", .executable, ["KVHistoryClient", "KVLinearizability", "ArgumentParser"], in: "Tests/kvchaos"),
-    // Writes to a real tablet until it is killed, and prints what was acknowledged.
-    Module(
-        "kvcrash",
-        .executable,
-        ["KVBase", "KVEnvironment", "KVPosix", "KVStandalone", "KVStorage"],
-        in: "Tests/kvcrash"
-    ),
-    // The hot paths in one thread, for scripts/bench-guard. CI builds it optimized, so each library costs minutes.
-    Module(
-        "kvguard",
-        .executable,
-        [
-            "CCallgrind", "KVBase", "KVEnvironment", "KVNode", "KVRESP", "KVReplication", "KVService", "KVSimulation",
-            "KVTelemetry", "Logging", "NIOCore",
-        ],
-        in: "Tests/kvguard"
-    ),
-    Module("CCallgrind", .c, in: "Tests/CCallgrind"),
-    Module(
-        "kvsim",
-        .executable,
-        ["KVBase", "KVClusterSimulation", "KVNode", "KVRaft", "ArgumentParser"],
-        in: "Tests/kvsim"
-    ),
-    // The examples are packages of their own; they are also targets here so that tests can run them.
-    Module("kvwatchexamples", .executable, ["KVClient"], in: "Examples/Watch/Sources/watch"),
-    Module("kvquickstart", .executable, ["KVClient"], in: "Examples/Quickstart/Sources/quickstart"),
-
-    // MARK: Tests
-
-    Module("CrashTests", .test),
-    Module(
-        "EndToEndTests",
-        .test,
-        ["KVClient", "KVHistoryClient", "KVLinearizability", "KVPeer", "KVTestSets", "NIOCore"]
-    ),
-    Module("FuzzTests", .test, ["KVFuzzing"]),
-    Module("KVAccessTests", .test, ["KVAccess", "KVBase", "KVFakeService", "KVService"]),
-    Module(
-        "KVBackupTests",
-        .test,
-        [
-            "KVBackup", "KVBase", "KVEnvironment", "KVInspection", "KVRaft", "KVReplication", "KVService",
-            "KVSimulation", "KVStorage",
-        ]
-    ),
-    Module("KVBaseTests", .test, ["CCRC32C", "KVBase"]),
-    Module("KVBenchTests", .test, ["kvbench"]),
-    Module("KVClientTests", .test, ["KVBase", "KVClient", "NIOCore", "NIOPosix"]),
-    Module("KVCollectionsTests", .test, ["KVBase", "KVCollections", "KVFakeService", "KVService"]),
-    Module("KVConfigurationTests", .test, ["KVBase", "KVConfiguration"]),
-    Module("KVControllerTests", .test, ["KVBase", "KVController"]),
-    Module("KVCtlTests", .test, ["KVBase", "KVClient", "kvctl", "ArgumentParser"]),
-    Module("KVDigestTests", .test, ["KVDigest"]),
-    Module("KVEnvironmentTests", .test, ["KVEnvironment", "KVPosix", "KVSimulation"]),
-    Module(
-        "KVGRPCTests",
-        .test,
-        [
-            "KVAccess", "KVBase", "KVFakeService", "KVGRPC", "KVListening", "KVService", "KVTelemetry", "GRPCCore",
-            "GRPCNIOTransportHTTP2TransportServices", "GRPCProtobuf", "Logging", "NIOCore", "NIOEmbedded", "NIOHPACK",
-            "NIOHTTP2", "NIOPosix", "SwiftProtobuf",
-        ]
-    ),
-    Module(
-        "KVHTTPTests",
-        .test,
-        [
-            "KVAccess", "KVBase", "KVFakeService", "KVHTTP", "KVListening", "KVService", "KVTelemetry", "HTTPTypes",
-            "Hummingbird", "HummingbirdTesting", "Logging", "NIOConcurrencyHelpers", "NIOCore", "NIOEmbedded",
-            "NIOHTTP1", "NIOPosix",
-        ]
-    ),
-    Module("KVLinearizabilityTests", .test, ["KVLinearizability"]),
-    Module("KVLogTests", .test, ["KVBase", "KVEnvironment", "KVLog", "KVSimulation"]),
-    Module(
-        "KVNodeTests",
-        .test,
-        [
-            "KVBase", "KVController", "KVEnvironment", "KVLog", "KVNode", "KVPlacement", "KVRaft", "KVReplication",
-            "KVService", "KVStorage",
-        ]
-    ),
-    Module(
-        "KVPeerTests",
-        .test,
-        ["KVBase", "KVPeer", "KVRaft", "KVReplication", "Logging", "NIOCore", "NIOEmbedded", "NIOPosix"]
-    ),
-    Module("KVListeningTests", .test, ["KVListening", "NIOCore", "NIOEmbedded", "NIOPosix"]),
-    Module("KVPlacementTests", .test, ["KVBase", "KVController", "KVPlacement", "KVService"]),
-    Module(
-        "KVRESPTests",
-        .test,
-        [
-            "KVAccess", "KVBase", "KVFakeService", "KVRESP", "KVRedisFormat", "KVService", "KVTelemetry", "Logging",
-            "NIOCore",
-            "NIOEmbedded", "NIOPosix",
-        ]
-    ),
-    Module("KVRaftTests", .test, ["KVBase", "KVRaft"]),
-    Module("KVRedisFormatTests", .test, ["KVBase", "KVRedisFormat"]),
-    Module(
-        "KVReplicationTests",
-        .test,
-        ["KVBase", "KVEnvironment", "KVLog", "KVRaft", "KVReplication", "KVService", "KVSimulation", "KVStorage"]
-    ),
-    Module("KVScriptTests", .test, ["KVScript"]),
-    Module("KVServiceTests", .test, ["KVBase", "KVService"]),
-    Module(
-        "KVStandaloneTests",
-        .test,
-        ["KVBase", "KVEnvironment", "KVLog", "KVPosix", "KVSimulation", "KVStandalone", "KVStorage", "KVTabletHarness"]
-    ),
-    Module(
-        "KVStorageTests",
-        .test,
-        ["KVBase", "KVEnvironment", "KVLog", "KVPosix", "KVSimulation", "KVStandalone", "KVStorage", "KVTabletHarness"]
-    ),
-    Module("KVTLSTests", .test, ["KVTLS", "Logging", "NIOCore", "NIOPosix", "NIOSSL"]),
-    Module("KVTelemetryTests", .test, ["KVBase", "KVTelemetry", "Logging", "Metrics"]),
-    Module("LayeringTests", .test),
-    Module(
-        "SimulationTests",
-        .test,
-        [
-            "KVBase", "KVClusterSimulation", "KVController", "KVEnvironment", "KVInspection", "KVNode", "KVReplication",
-            "KVService", "KVSimulation", "KVTestSets",
-        ]
+    // The examples are packages of their own. They are also targets here, so that tests can run them.
+    folder(
+        "Examples",
+        Module("kvwatchexamples", .executable, ["KVClient"], in: "Watch/Sources/watch"),
+        Module("kvquickstart", .executable, ["KVClient"], in: "Quickstart/Sources/quickstart")
     ),
 ]
+
+let modules = Array(tree.joined())
 
 /// Targets that exist only if a script asks for them.
 let extras: [Module] = [
     Module("Programs", .library, programs, in: "scripts/lib/Programs"),
-    Module("CMutexEvents", .c, in: "Sanitize/CMutexEvents"),
-    Module("CFuzzer", .c, in: "Fuzz/CFuzzer"),
-    Module("kvfuzz", .executable, ["CFuzzer", "KVFuzzing"], in: "Fuzz/kvfuzz"),
+    Module("CMutexEvents", .c, in: "Tests/Sanitize/CMutexEvents"),
+    Module("CFuzzer", .c, in: "Tests/Fuzz/CFuzzer"),
+    Module("kvfuzz", .executable, ["CFuzzer", "KVFuzzing"], in: "Tests/Fuzz/kvfuzz"),
 ]
 
 // MARK: Choosing the modules

@@ -145,7 +145,7 @@ http:
   # Takes a duration from 100ms to 1h. Environment: KVNODE_HTTP_WRITE_TIMEOUT.
   write_timeout: 60s
 
-# The listener for gRPC: docs/grpc.md.
+# The listener for gRPC: docs/use/grpc.md.
 grpc:
   # The address to listen on. Port 0 picks a free port.
   # Takes host:port. Environment: KVNODE_GRPC_LISTEN.

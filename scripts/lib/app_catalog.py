@@ -43,7 +43,7 @@ class Framework:
         return [program + [word.format(apps=APPS, url=url) for word in command.split()] for command in self.commands]
 
 
-# The default pool can hang if its connections break during a job, with redis-server too. See docs/frameworks.md.
+# The default pool can hang if its connections break during a job, with redis-server too. See docs/use/frameworks.md.
 CELERY_WORKER = "-m celery -A celery_app worker --pool solo --concurrency 1 --loglevel INFO"
 # The position in this list is the number of the framework's database.
 FRAMEWORKS = [

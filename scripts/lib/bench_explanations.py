@@ -1,6 +1,6 @@
 """The explanation that scripts/bench prints for each goal that is missed."""
 
-PAGE = "docs/performance.md"
+PAGE = "docs/operations/performance.md"
 
 # The goals · a heading of the page · the explanation.
 EXPLANATIONS = [

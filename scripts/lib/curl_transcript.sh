@@ -1,5 +1,5 @@
 #!/bin/sh
-# Run curl against a new cluster and print docs/transcripts/curl.txt.
+# Run curl against a new cluster and print docs/use/transcripts/curl.txt.
 #
 # Usage: curl_transcript.sh PORT OTHER_PORT    (the HTTP ports of two nodes)
 # For TLS, set SCHEME=https and put the CA and the credentials in $CURL_HOME/.curlrc.

@@ -1,4 +1,4 @@
-"""Run grpcio against a new cluster and print docs/transcripts/grpcio.txt.
+"""Run grpcio against a new cluster and print docs/use/transcripts/grpcio.txt.
 
 Usage: grpcio_transcript.py PORT OTHER_PORT    (the gRPC ports of two nodes)
 

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Run kvctl against a new cluster and print docs/transcripts/kvctl.txt.
+# Run kvctl against a new cluster and print docs/use/transcripts/kvctl.txt.
 #
 # Usage: kvctl_transcript.sh KVCTL
 # Set KVCTL_ENDPOINTS and KVCTL_HTTP_ENDPOINTS. For a secured cluster, also set KVCTL_CA and the credentials.

@@ -1,4 +1,4 @@
-"""Run redis-py's plain and cluster clients against a cluster, and print docs/transcripts/redis-py.txt.
+"""Run redis-py's plain and cluster clients against a cluster, and print docs/use/transcripts/redis-py.txt.
 
 Usage: redis_py_transcript.py PORT CLUSTER_PORT
 

@@ -8,7 +8,7 @@ struct BatchCommand: AsyncParsableCommand {
         abstract:
             "Run several operations atomically. All keys must be in one hash slot.",
         discussion: """
-            The batch is a JSON document, described in docs/http.md. If a condition does not hold, nothing changes and \
+            The batch is a JSON document, described in docs/use/http.md. If a condition does not hold, nothing changes and \
             the exit code is 5. For example:
 
             {"conditions":[{"keyUtf8":"a","ifVersion":"3"}],"operations":[{"op":"put","keyUtf8":"a","valueUtf8":"v"}]}

@@ -1,0 +1,148 @@
+package import KVBase
+
+// Questions about the nodes of each group, and the commands that steer the placement driver.
+// See docs/design/placement.md.
+
+extension ControllerState {
+    /// The nodes that should hold a group, ascending: arriving replicas count, and leaving ones do not.
+    package func nodes(of group: GroupID) -> [NodeID] {
+        placements(of: group).filter { !$0.isLeaving }.map(\.node).ordered()
+    }
+
+    /// The nodes that should vote in a group, ascending: arriving replicas count, and leaving ones do not.
+    package func voterNodes(of group: GroupID) -> [NodeID] {
+        placements(of: group).filter { $0.isVoter && !$0.isLeaving }.map(\.node).ordered()
+    }
+
+    /// A group's replica on a node, unless the replica is leaving.
+    package func replica(of group: GroupID, on node: NodeID) -> (id: ReplicaID, placement: Placement)? {
+        groups[group]?.first { $0.value.node == node && !$0.value.isLeaving }.map { ($0.key, $0.value) }
+    }
+
+    /// Whether a replica has ended for good, so that its node may delete it.
+    ///
+    /// An old view can wrongly answer false, but never true, because no replica number is used twice.
+    package func isGone(_ replica: ReplicaID, of group: GroupID) -> Bool {
+        placement != nil && group < nextGroup && replica.rawValue < nextReplica && groups[group]?[replica] == nil
+    }
+
+    /// Whether a replica of a group is arriving or leaving.
+    package func isChanging(_ group: GroupID) -> Bool {
+        placements(of: group).contains { $0.isArriving || $0.isLeaving }
+    }
+
+    /// Whether two groups are on the same nodes and stay there, so that shards can move between them by links.
+    package func areTwins(_ one: GroupID, _ other: GroupID) -> Bool {
+        groups[one] != nil && groups[other] != nil && refusalOfTwins(one, other) == nil
+    }
+
+    /// The data groups, in sets of groups on the same nodes, ordered by their lowest group.
+    package var groupsByNodes: [Set<GroupID>] {
+        Dictionary(grouping: dataGroups) { nodes(of: $0) }.values.ordered { $0[0] < $1[0] }.map { Set($0) }
+    }
+
+    /// Why no shard can move between two groups; nil if they are twins.
+    package func refusalOfTwins(_ one: GroupID, _ other: GroupID) -> String? {
+        let (own, others) = (nodes(of: one), nodes(of: other))
+        guard own == others else {
+            return "group \(one) is on nodes \(Self.list(own)) and group \(other) is on nodes \(Self.list(others)),"
+                + " but shards move only between groups on the same nodes: use 'kvctl group move' first,"
+                + " or 'kvctl group add --like \(one)'"
+        }
+        if let reason = refusalWhileChanging(one) ?? refusalWhileChanging(other) { return reason }
+        // The replacement changes both groups as soon as the new host announces itself.
+        let replaced = nodes.values.filter { $0.incarnation == nil }.compactMap(\.replaces).filter(own.contains).min()
+        return replaced.map { "node \($0) is being replaced; wait until that has finished" }
+    }
+
+    /// Why group 0 would refuse a command now; nil if it would accept it.
+    package func refusal(of command: ControllerCommand) -> String? {
+        var copy = self
+        if case .refused(let reason) = copy.apply(command) { return reason }
+        return nil
+    }
+
+    func placements(of group: GroupID) -> some Collection<Placement> { (groups[group] ?? [:]).values }
+
+    static func list(_ nodes: [NodeID]) -> String { nodes.map(\.description).joined(separator: ", ") }
+
+    // MARK: Shared refusals
+
+    func refusalOfDataGroup(_ group: GroupID) -> String? {
+        if group == .controller { return "group 0 has a replica on every node; name a group for shards" }
+        return groups[group] == nil ? "there is no group \(group); see 'kvctl group list'" : nil
+    }
+
+    /// Names a replica that is arriving or leaving, among those for which `counts` is true.
+    func refusalWhileChanging(_ group: GroupID, counts: (Placement) -> Bool = { _ in true }) -> String? {
+        let counted = placements(of: group).filter(counts)
+        if let node = counted.filter(\.isArriving).map(\.node).min() {
+            return "group \(group) is still getting a replica on node \(node); wait until that has finished"
+        }
+        return counted.filter(\.isLeaving).map(\.node).min().map {
+            "group \(group) is still leaving node \($0); wait until that has finished"
+        }
+    }
+
+    // MARK: Commands
+
+    mutating func turnPlacementOn(replicas: Int) -> Outcome {
+        guard featureLevel >= PlacementPolicy.featureLevel else {
+            return .refused(
+                "placement requires feature level 3, and the cluster has \(featureLevel): upgrade all nodes"
+            )
+        }
+        guard PlacementPolicy.replicasRange.contains(replicas) else {
+            return .refused("a group cannot have \(replicas) replicas: choose 3 or 5")
+        }
+        guard placement == nil else { return changePolicy { $0.replicas = replicas } }
+        if let reason = refusalWhileMembersChange { return .refused(reason) }
+        if let shard = moves.keys.min() { return .refused("shard \(shard) is moving; wait until that has finished") }
+        placement = PlacementPolicy(replicas: replicas)
+        // Earlier moves ended without proof that the target has stored the shard.
+        unsettledShards = Set(arrivals.keys)
+        manualGroups = Set(founders.keys)
+        return .applied
+    }
+
+    mutating func changePolicy(_ change: (inout PlacementPolicy) -> Void) -> Outcome {
+        guard var policy = placement else { return .unchanged }
+        change(&policy)
+        guard policy != placement else { return .unchanged }
+        placement = policy
+        return .applied
+    }
+
+    mutating func setZone(of id: NodeID, _ zone: String) -> Outcome {
+        guard let node = nodes[id] else { return .refused("node \(id) is not a member") }
+        guard zone.utf8.count <= ControllerFormat.textBytesMax else {
+            return .refused("the zone of node \(id) is longer than \(ControllerFormat.textBytesMax) bytes: shorten it")
+        }
+        nodes[id]?.zone = zone
+        return node.zone == zone ? .unchanged : .applied
+    }
+
+    mutating func setDraining(_ id: NodeID, _ isDraining: Bool) -> Outcome {
+        guard let node = nodes[id] else { return .refused("node \(id) is not a member") }
+        guard !node.isLeaving else { return .refused("node \(id) is already leaving") }
+        guard node.isVoter || !isDraining else {
+            return .refused("node \(id) is a learner, which holds every group: remove it instead")
+        }
+        nodes[id]?.isDraining = isDraining
+        return node.isDraining == isDraining ? .unchanged : .applied
+    }
+
+    mutating func setPinned(_ group: GroupID, _ isPinned: Bool) -> Outcome {
+        if let reason = refusalOfDataGroup(group) { return .refused(reason) }
+        guard pinnedGroups.contains(group) != isPinned else { return .unchanged }
+        pinnedGroups.formSymmetricDifference([group])
+        return .applied
+    }
+
+    mutating func noteMultiSlotUse(of group: GroupID, at milliseconds: UInt64) -> Outcome {
+        if let reason = refusalOfDataGroup(group) { return .refused(reason) }
+        guard milliseconds > lastMultiSlotUse[group] ?? 0 else { return .unchanged }
+        lastMultiSlotUse[group] = milliseconds
+        return .applied
+    }
+}

@@ -1,0 +1,59 @@
+import KVBase
+import KVEnvironment
+import KVService
+
+/// A node's state for serving the change stream. docs/design/changes.md
+struct ChangeFeed {
+    /// A read at the end of a local replica's history, which is answered when that replica applies an entry.
+    struct HeldRead {
+        let group: GroupID
+        let timer: any ScheduledJob
+        let resume: () -> Void
+    }
+
+    /// The read by which this node follows one group.
+    struct Round {
+        let id: UInt64
+        let shards: [ShardID]
+    }
+
+    var queries: [UInt64: OpenChangeQuery] = [:]
+    /// The queries that have passed everything in the tails.
+    var waiting = WatchIndex()
+    var tails: [ShardID: ChangeTail] = [:]
+    var rounds: [GroupID: Round] = [:]
+    /// When a query that may wait was last open.
+    var wantedAt: UInt64 = 0
+    var sources = ChangeSources()
+    /// Each peer has one for each group, and one more for a moment after a shard has moved.
+    var held: [UInt64: HeldRead] = [:]
+    var counts = ChangeCounts()
+    private var lastID: UInt64 = 0
+
+    mutating func makeID() -> UInt64 {
+        lastID += 1
+        return lastID
+    }
+
+    /// In the order of their arrival, so that a simulated run repeats exactly.
+    var sortedQueries: [OpenChangeQuery] { queries.values.ordered { $0.id < $1.id } }
+
+    var measured: ChangeCounts {
+        var measured = counts
+        measured.openQueries = queries.count
+        measured.tailBytes = tails.values.reduce(0) { $0 + $1.bytes }
+        return measured
+    }
+}
+
+/// The numbers of a node's change feed.
+package struct ChangeCounts: Sendable {
+    package var openQueries = 0
+    package var tailBytes = 0
+    /// Events in the pages that this node answered.
+    package var events: UInt64 = 0
+    /// Reads of replicas that single queries needed, beyond those that all share.
+    package var reads: UInt64 = 0
+    /// Queries that were answered with `compacted`.
+    package var compacted: UInt64 = 0
+}

@@ -1,0 +1,152 @@
+package import KVBase
+import KVController
+package import KVReplication
+package import KVService
+import KVStorage
+
+// Carries out the shard moves that group 0 has planned.
+//
+// - The source group's leader freezes the shard, resumes it if the move is aborted, and finally releases its data.
+// - The target group's leader has its replicas adopt the shard.
+// - Group 0 changes the owner or aborts the move; see Node+MoveVerdicts.
+//
+// Only times are remembered between steps, so any leader can resume a move. See docs/design/core.md, "Moving shards".
+
+extension Node {
+    // MARK: Moves
+
+    /// Takes the next step of each move; called on every tick, and cheap if nothing moves.
+    func pursueMoves(isTimeToLook: Bool) {
+        if isTimeToLook {
+            syncGroups()
+            moving.expireAlarms(now: clock.monotonicNanoseconds)
+        }
+        guard moving.isBusy || isTimeToLook, isFormed, !isStopping else { return }
+        let state = controller.state
+        guard state.hasMoves, let map = state.shardMap else {
+            moving.isBusy = false
+            return
+        }
+        let isPlaced = state.placement != nil
+        let owned = Dictionary(grouping: (0..<map.shardCount).map { ShardID(UInt32($0)) }) { map.owner(of: $0).group }
+        let open = state.movingShards + state.unsettledShards
+        let awaitingAgreement = Set(open.map { map.owner(of: $0).group })
+        var isBusy = !open.isEmpty
+        for group in sortedGroups where group.id != .controller {
+            if pursueMoves(of: group, owning: owned[group.id] ?? [], map) { isBusy = true }
+            if isPlaced ? awaitingAgreement.contains(group.id) : isBusy { group.compareSoon() }
+        }
+        judgeMoves(state, map)
+        moving.isBusy = isBusy
+    }
+
+    /// Proposes at most one step if this node leads the group; returns whether the group has a step left.
+    private func pursueMoves(of group: GroupReplica, owning owned: [ShardID], _ map: ShardMap) -> Bool {
+        let state = controller.state
+        var mayPropose = group.hasAppliedItsTerm && !group.isTransferring && !group.hasControlInFlight
+        var hasStep = false
+        for shard in Set(owned).union(group.tablets.filter { !$0.isReleased }.map(\.shard)).ordered() {
+            let tablet = group.tablet(of: shard)
+            let holding = tablet.map {
+                ShardHolding(epoch: $0.presentEpoch, isFrozen: $0.isFrozen, isReleased: $0.isReleased)
+            }
+            guard let next = state.course(of: shard, in: group.id, holding: holding, isSafe: true) else { continue }
+            hasStep = true
+            if case .freeze(let epoch) = next, let tablet {
+                // Writes that wait for storage were accepted before the move, so they go first.
+                guard isFlushed(tablet, group, ahead: epoch), !group.isStorageBehind else { continue }
+                // The shard keeps serving while a new group elects its first leader.
+                if state.placement != nil, let move = state.moves[shard], !canReceiveShard(move.target) { continue }
+            }
+            if mayPropose, propose(next, shard, group, owner: map.owner(of: shard).group) { mayPropose = false }
+        }
+        return hasStep
+    }
+
+    /// Proposes the next step for a shard; returns whether it did.
+    private func propose(_ next: ShardCourse, _ shard: ShardID, _ group: GroupReplica, owner: GroupID) -> Bool {
+        switch next {
+        case .freeze(let epoch): group.propose(.freeze, shard: shard, epoch: epoch)
+        case .resume(let epoch, let since): group.propose(.resume(since: since), shard: shard, epoch: epoch)
+        case .adopt(let arrival):
+            let order = ShardOrder.adopt(
+                from: arrival.source,
+                revision: arrival.revision,
+                chainedHash: arrival.chainedHash
+            )
+            group.propose(order, shard: shard, epoch: arrival.epoch)
+        case .release(let epoch):
+            let state = controller.state
+            guard state.placement == nil ? isTaken(shard, by: owner) : state.isSettled(shard, epoch) else {
+                return false
+            }
+            group.propose(.release(to: owner), shard: shard, epoch: epoch)
+        }
+        log.info(
+            "proposed the next step of a shard move",
+            metadata: ["shard": "\(shard)", "group": "\(group.id)", "next": "\(next)"]
+        )
+        return true
+    }
+
+    /// Flushes a tablet once before its freeze; returns true when the flush has finished or taken too long.
+    private func isFlushed(_ hosted: HostedTablet, _ group: GroupReplica, ahead epoch: Epoch) -> Bool {
+        let step = moving.flushStep(
+            hosted.shard,
+            epoch,
+            applied: group.appliedIndex,
+            firstUnflushed: hosted.tablet.firstUnflushedIndex,
+            now: clock.monotonicNanoseconds
+        )
+        if step == .begin { hosted.tablet.flush() }
+        return step == .done
+    }
+
+    /// Whether a majority of the owner's replicas has taken a shard over.
+    func isTaken(_ shard: ShardID, by owner: GroupID) -> Bool {
+        guard let group = groups[owner], let tablet = group.tablet(of: shard), !tablet.isReleased,
+            let arrival = controller.state.arrivals[shard], tablet.presentEpoch >= arrival.epoch
+        else { return false }
+        return group.isAgreed(shard)
+    }
+}
+
+// MARK: Requests between groups
+
+extension Node {
+    package func source(of shard: ShardID, _ epoch: Epoch, in group: GroupID) -> ShardSource {
+        let isSettled = controller.state.isSettled(shard, epoch)
+        let pending: ShardSource = isSettled ? .late : .awaited
+        guard let former = groups[group] else {
+            return isSettled && isElsewhere(group) ? .gone("group \(group) has no replica on this node") : pending
+        }
+        guard let tablet = former.tablet(of: shard) else { return pending }
+        if settings.plantedBugs.contains(.skipsMoveCheck), !tablet.isReleased { return .ready(tablet) }
+        // A quarantined source gets a snapshot. A stopped one needs the node replaced, and other nodes lead meanwhile.
+        guard former.quarantine == nil, former.stopReason == nil, tablet.presentEpoch >= epoch else { return pending }
+        guard tablet.presentEpoch == epoch, tablet.isFrozen, !tablet.isReleased else {
+            return .gone("group \(group) has already released the shard on this node")
+        }
+        return .ready(tablet)
+    }
+
+    package func taking(_ shard: ShardID, _ epoch: Epoch, by group: GroupID) -> ShardTaking {
+        // It may not be open here yet.
+        guard let next = groups[group] else { return isElsewhere(group) ? .settled : .awaited }
+        if next.isTakingOver { return .underWay }
+        if let tablet = next.tablet(of: shard), tablet.presentEpoch >= epoch { return .settled }
+        return next.stopReason == nil && next.quarantine == nil ? .awaited : .settled
+    }
+
+    /// Whether group 0 has removed a group, or has placed it on other nodes only.
+    private func isElsewhere(_ group: GroupID) -> Bool {
+        let state = controller.state
+        return state.placement != nil && group < state.nextGroup && state.replica(of: group, on: settings.node) == nil
+    }
+
+    package func shardMoves(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin) {
+        if let retirement { return origin.fail(retirement) }
+        moving.isBusy = true
+        hold(bytes, item: item, origin: origin)
+    }
+}

@@ -1,0 +1,170 @@
+import KVBase
+import KVEnvironment
+import KVReplication
+import KVService
+
+/// Lets the requests of this node's clients wait for memory; their timeouts start afterwards. docs/design/memory.md
+///
+/// SENDABLE: touched on the home scheduler only.
+final class MemoryGate: @unchecked Sendable {
+    static let overloaded = ServiceError(
+        .overloaded,
+        "too many requests are waiting for memory; reduce the load, or raise memory.limit"
+    )
+    /// The memory of a waiting request besides its bytes.
+    static let overheadBytes = 256
+
+    let budget: ReplyBudget
+    let writes = HeavyWrites()
+    let forwarded: ForwardedReplies
+    private let home: any Scheduler
+    private let clock: any Clock
+    private let heldBytesMax: Int
+    private var heldBytes = 0
+    private var queue: MemoryQueue
+    private var isTimerSet = false
+    private var isLookQueued = false
+
+    init(_ budget: ReplyBudget, _ environment: NodeEnvironment) {
+        (self.budget, home, clock) = (budget, environment.home, environment.clock)
+        heldBytesMax = max(budget.bytesMax, Limits.batchBytesMax)
+        queue = MemoryQueue(budget)
+        forwarded = ForwardedReplies(budget)
+    }
+
+    // MARK: Waiting
+
+    /// Counts the bytes of a request that is about to wait; returns false if too many wait already.
+    func hold(bytes: Int) -> Bool {
+        guard heldBytes < heldBytesMax else { return false }
+        heldBytes += bytes + Self.overheadBytes
+        return true
+    }
+
+    func release(bytes: Int) { heldBytes -= bytes + Self.overheadBytes }
+
+    func grant(_ claim: MemoryQueue.Claim) -> ReplyCharge? { queue.grant(claim) }
+
+    func wait(_ claim: MemoryQueue.Claim, _ start: @escaping MemoryQueue.Start) {
+        queue.add(claim, start)
+        setTimer()
+    }
+
+    func reserve(_ claim: MemoryQueue.Claim, _ start: @escaping MemoryQueue.Start) {
+        if let charge = grant(claim) { start(charge) } else { wait(claim, start) }
+    }
+
+    /// Charges end on any thread and without notice, so the queue is polled; a long one less often.
+    private func setTimer() {
+        guard !isTimerSet, queue.count > 0 else { return }
+        isTimerSet = true
+        _ = home.schedule(afterNanoseconds: 1_000_000 + 5_000 * UInt64(queue.lineCount)) { [weak self] in
+            self?.isTimerSet = false
+            self?.look()
+        }
+    }
+
+    /// Saves the wait for the timer, if that is cheap.
+    func lookSoon() {
+        guard !isLookQueued, (1...64).contains(queue.lineCount) else { return }
+        isLookQueued = true
+        home.execute { [weak self] in
+            self?.isLookQueued = false
+            self?.look()
+        }
+    }
+
+    private func look() {
+        for (start, charge) in queue.takeGranted(now: clock.monotonicNanoseconds) { start(charge) }
+        setTimer()
+    }
+
+    // MARK: Pages
+
+    /// Calls `start` when there is room for a page of keys or changes, and for its encoded form.
+    func reservePage(of bytes: Int, _ start: @escaping MemoryQueue.Start) {
+        reserve(MemoryQueue.Claim(kind: .page, bytes: 2 * bytes), start)
+    }
+
+    /// The charge that replaces a reservation once the page is read; any thread.
+    func charge(forPageOf bytes: Int) -> ReplyCharge { ReplyCharge(2 * bytes, to: budget) }
+
+    // MARK: Reads
+
+    /// Whether a reply may be delivered now; otherwise its read is repeated when there is room.
+    func admitsReply(
+        of bytes: Int,
+        to request: UnsafeRawBufferPointer,
+        _ item: RequestBatch.Item,
+        _ origin: Origin,
+        mustQueue: Bool = false,
+        at node: Node
+    ) -> Bool {
+        // A later part was paid for before it was asked for, and may not be available twice.
+        if item.operation == .readOn || origin.sink is PaidRead { return true }
+        let (sink, tag) = Self.client(origin.sink, origin.tag)
+        guard !mustQueue, let charge = grant(MemoryQueue.Claim(kind: .read, bytes: bytes, sink: sink, tag: tag)) else {
+            read(Array(request), item, replyBytes: bytes, for: origin.sink, origin.tag, at: node)
+            return false
+        }
+        sink.keep(charge, for: tag)
+        return true
+    }
+
+    /// Routes a read when there is room for its reply.
+    func read(
+        _ request: [UInt8],
+        _ item: RequestBatch.Item,
+        replyBytes: Int,
+        for waiter: any ReplySink,
+        _ tag: UInt64,
+        at node: Node
+    ) {
+        let sink = (waiter as? PaidRead)?.end() ?? waiter
+        guard hold(bytes: request.count) else { return sink.complete(tag, .failed(Self.overloaded)) }
+        let client = Self.client(sink, tag)
+        let claim = MemoryQueue.Claim(kind: .read, bytes: replyBytes, sink: client.sink, tag: client.tag)
+        wait(claim) { [unowned self, weak node] charge in
+            release(bytes: request.count)
+            let paid = PaidRead(sink, charge, self)
+            guard let node, client.sink.demand(for: client.tag, bytes: 0) != .gone else {
+                return paid.complete(tag, .failed(ServiceError(.unavailable, "the connection has closed")))
+            }
+            let deadline = clock.monotonicNanoseconds + node.settings.group.requestTimeoutNanoseconds
+            let origin = Origin(sink: paid, tag: tag, deadline: deadline, arrival: node.remote.takeArrivals(1))
+            request.withUnsafeBytes { node.route($0, item: item, origin: origin) }
+            node.turnEnd.ask()
+        }
+    }
+
+    /// The sink that will hold a reply in the end.
+    private static func client(_ sink: any ReplySink, _ tag: UInt64) -> (sink: any ReplySink, tag: UInt64) {
+        (sink as? JoinedReads)?.nextReader ?? (sink, tag)
+    }
+
+    /// A read whose reply has been charged in advance.
+    ///
+    /// SENDABLE: touched on the home scheduler only.
+    private final class PaidRead: ReplySink, @unchecked Sendable {
+        private let sink: any ReplySink
+        private var charge: ReplyCharge?
+        private let gate: MemoryGate
+
+        init(_ sink: any ReplySink, _ charge: ReplyCharge, _ gate: MemoryGate) {
+            (self.sink, self.charge, self.gate) = (sink, charge, gate)
+        }
+
+        /// Gives the charge back, and returns the sink that waits for the reply.
+        func end() -> any ReplySink {
+            if let charge = charge.take() { gate.queue.readEnded(bytes: charge.bytes) }
+            return sink
+        }
+
+        func complete(_ tag: UInt64, _ reply: borrowing Reply) {
+            let client = MemoryGate.client(sink, tag)
+            client.sink.keep(ReplyCharge(reply.value?.count ?? 0, to: gate.budget), for: client.tag)
+            end().complete(tag, reply)
+            gate.lookSoon()
+        }
+    }
+}

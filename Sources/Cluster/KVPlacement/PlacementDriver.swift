@@ -1,0 +1,74 @@
+import KVBase
+package import KVController
+package import KVService
+
+/// Decides on which nodes each group lives, a few steps at a time.
+///
+/// The driver has no clock, randomness or I/O. The leader of group 0 calls it after each round of reports and proposes the
+/// commands. The groups' leaders carry them out. See docs/design/placement.md.
+package struct PlacementDriver: Sendable {
+    /// The outcome of one round.
+    package struct Decision: Sendable, Equatable {
+        /// The commands to propose, in this order; group 0 accepts them all unless its state changes first.
+        package var commands: [ControllerCommand] = []
+        /// The steps that begin now; those of kind `lead` have no command, and the caller asks the leader instead.
+        package var steps: [PlacementStep] = []
+        /// The cluster with these steps under way.
+        package var status = ClusterPlacement()
+        /// The conditions that an operator should look at.
+        package var problems: [Problem: String] = [:]
+        /// How many groups lack live replicas.
+        package var underReplicatedCount = 0
+        /// For how long each unmet goal has had no new step.
+        package var unmetNanoseconds: [PlacementGoal: UInt64] = [:]
+
+        /// A decision to do nothing.
+        package init() {}
+    }
+
+    /// A reason for an alarm.
+    package enum Problem: Sendable, CaseIterable {
+        case noMajority
+        case underReplicated
+        case clusterFull
+        case oneZone
+        case stuck
+    }
+
+    var memory = DriverMemory()
+
+    /// A driver that remembers nothing.
+    package init() {}
+
+    /// Chooses the next steps; the caller must carry them out.
+    package mutating func decide(_ situation: Situation) -> Decision { decide(situation, limitsTransfers: true) }
+
+    /// Describes the cluster and the next steps, without taking them.
+    package func status(_ situation: Situation) -> ClusterPlacement {
+        var copy = self
+        return copy.decide(situation).status
+    }
+
+    /// Lets balancing move every group again, because an operator changed the rules.
+    package mutating func endRests() { memory.endRests() }
+
+    mutating func decide(_ situation: Situation, limitsTransfers: Bool) -> Decision {
+        var round = Round(situation, memory, limitsTransfers: limitsTransfers)
+        if situation.state.placement != nil {
+            round.recordFacts()
+            round.cancelFailedArrivals()
+            round.repair()
+            round.drain()
+            round.chooseControllers()
+            round.divide()
+            round.dropSurplus()
+            round.spreadOverZones()
+            round.relieveFullDisks()
+            round.balanceBytes()
+            round.balanceLeaders()
+        }
+        round.conclude()
+        memory = round.memory
+        return round.decision
+    }
+}

@@ -1,0 +1,132 @@
+package import KVBase
+package import KVService
+
+/// The outcome of a command.
+package struct CommandOutcome {
+    /// The reply's tokens, unless the command was refused.
+    package var result: Result<[UInt8], ServiceError>
+    /// Empty if the command was refused.
+    package var changes = RowChanges()
+    /// The rest of a listing that did not fit into this part of the reply.
+    package var rest: Listing?
+    /// How many bytes the command read.
+    package var workBytes = 0
+    /// Whether the outcome depends on `CommandContext.secret`.
+    package var usesSecret = false
+    package var allowanceUse = Allowance.Use.unused
+}
+
+/// Runs commands on hashes, lists, sets, sorted sets, streams and bits.
+///
+/// A command is a pure function of its request, the rows and the context, so all replicas reach the same outcome. It changes
+/// nothing itself: the caller stores the outcome's changes. docs/design/collections.md gives the reasons.
+///
+/// All functions throw an `Interruption`, a `DecodingError` for damaged rows, or the errors of `rows`.
+package enum CollectionEngine {
+    /// Runs a command; `slot` is that of all its keys, or nil if `rows` has those of several slots.
+    package static func run(
+        _ request: CollectionRequest,
+        in slot: Slot?,
+        on rows: any CollectionRows,
+        _ context: CommandContext
+    ) throws -> CommandOutcome {
+        let workspace = Workspace(rows, context, slot: slot, packedElementsMax: request.packedElementsMax)
+        let call = try Call(request, workspace)
+        return try call.outcome { try call.dispatch() }
+    }
+
+    /// Continues a listing; the rows and the time must be those of its first part.
+    package static func resume(
+        _ listing: Listing,
+        on rows: any CollectionRows,
+        _ context: CommandContext
+    ) throws -> CommandOutcome {
+        let call = Call(.page, [], workspace(for: listing.key, rows, context))
+        return try call.outcome {
+            guard let row = try call.workspace.row(of: listing.key) else { throw DecodingError.inconsistent("no key") }
+            try call.emit(listing, of: StoredCollection(listing.key, row, call.workspace))
+        }
+    }
+
+    /// Gives a spread collection another key of its slot, or copies it to a key of any slot.
+    package static func move(
+        _ row: KeyRow,
+        from source: Bytes,
+        to destination: Bytes,
+        keepsSource: Bool,
+        on rows: any CollectionRows,
+        _ context: CommandContext
+    ) throws -> CommandOutcome {
+        var context = context
+        // The caller knows the events of the whole command.
+        context.recordsEvents = false
+        let workspace = Workspace(rows, context, slot: nil, packedElementsMax: CollectionLimits.packedElementsMax)
+        let call = Call(.load, [], workspace)
+        return try call.outcome {
+            let collection = try StoredCollection(source, row, call.workspace)
+            if keepsSource {
+                let copy = call.replace(destination, collection.type)
+                copy.expiresAt = row.expiresAt
+                try collection.visitAll(copy.add)
+            } else {
+                try call.workspace.set(collection.space.key(.head), to: Array(destination))
+                call.workspace.set(destination, to: row)
+                call.workspace.set(source, to: nil)
+            }
+        }
+    }
+
+    /// Copies a value of any type to a key of any slot.
+    ///
+    /// It gives other rows than `move`, so it is only for changes that are logged as rows.
+    package static func copy(
+        _ row: KeyRow,
+        from source: Bytes,
+        to destination: Bytes,
+        on rows: any CollectionRows,
+        _ context: CommandContext
+    ) throws -> CommandOutcome {
+        guard !row.kind.isSpread else {
+            var context = context
+            context.recordsEvents = false
+            let workspace = Workspace(rows, context, slot: nil, packedElementsMax: CollectionLimits.packedElementsMax)
+            return try Call(.load, [], workspace).outcome {
+                try StoredCollection(source, row, workspace).copyPages(of: row, to: destination)
+            }
+        }
+        var outcome = CommandOutcome(result: .success([]), workBytes: row.bytes.count)
+        outcome.changes.keys = [(destination, row)]
+        return outcome
+    }
+
+    /// Reads a whole collection, and throws unless its counts, its order and its pages agree.
+    ///
+    /// - Returns: the rows that the collection uses, apart from its key's row.
+    package static func verify(_ row: KeyRow, of key: Bytes, on rows: any CollectionRows) throws -> Set<PageKey> {
+        let recorder = RecordingRows(rows)
+        let collection = try StoredCollection(key, row, workspace(for: key, recorder, CommandContext(time: 0)))
+        try collection.verify()
+        return recorder.found
+    }
+
+    private static func workspace(for key: Bytes, _ rows: any CollectionRows, _ context: CommandContext) -> Workspace {
+        let slot = key.withUnsafeBytes { Slot(key: $0) }
+        return Workspace(rows, context, slot: slot, packedElementsMax: CollectionLimits.packedElementsMax)
+    }
+}
+
+/// Notes which pages are found.
+private final class RecordingRows: CollectionRows {
+    private let rows: any CollectionRows
+    private(set) var found: Set<PageKey> = []
+
+    init(_ rows: any CollectionRows) { self.rows = rows }
+
+    func row(of key: Bytes) throws -> KeyRow? { try rows.row(of: key) }
+
+    func page(_ key: PageKey) throws -> [UInt8]? {
+        let page = try rows.page(key)
+        if page != nil { found.insert(key) }
+        return page
+    }
+}

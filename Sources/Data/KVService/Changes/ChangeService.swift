@@ -1,0 +1,112 @@
+import Synchronization
+
+/// The change stream, as the edges use it; every `KeyValueService` is one. docs/design/changes.md
+///
+/// A stream is a loop over `changes`, in which each query starts after the previous page's position. The service keeps nothing
+/// between two queries. Any thread; each `completion` is called once, on any thread.
+package protocol ChangeService: AnyObject, Sendable {
+    typealias ChangeCompletion = @Sendable (Result<ChangePage, ChangeFailure>) -> Void
+    typealias ChangeStatusCompletion = @Sendable (Result<ChangeStatus, ServiceError>) -> Void
+
+    /// Answers as soon as there are matching changes, or with an empty page when the query's wait is over.
+    ///
+    /// Besides the usual errors, it fails with `changesOff`, `compacted` and `badPosition`.
+    @discardableResult
+    func changes(_ query: ChangeQuery, completion: @escaping ChangeCompletion) -> ChangeWait
+
+    /// Whether the stream is on, as far as this node knows; it costs no more than reading a flag.
+    var keepsChanges: Bool { get }
+
+    /// Whether the node has been without its cluster for longer than a failover takes, so that waiting here is futile.
+    var isCutOff: Bool { get }
+
+    /// Reads the retention and the extent of the history; it succeeds while the stream is off, too.
+    func changeStatus(completion: @escaping ChangeStatusCompletion)
+
+    /// Sets the cluster's retention, or turns the stream off with nil; only for administrators.
+    ///
+    /// When it succeeds, every shard follows the new setting.
+    func keepChanges(_ retention: ChangeRetention?, completion: @escaping ChangeStatusCompletion)
+}
+
+/// Lets a caller end the wait of its query early, for example because its client has gone.
+package struct ChangeWait: Sendable {
+    /// Makes the query finish as if its wait were over; it may be called at any time, on any thread, and repeatedly.
+    package let end: @Sendable () -> Void
+
+    package init(end: @escaping @Sendable () -> Void = {}) { self.end = end }
+}
+
+// A service without a change stream.
+extension ChangeService {
+    @discardableResult
+    package func changes(_ query: ChangeQuery, completion: @escaping ChangeCompletion) -> ChangeWait {
+        completion(.failure(ChangeFailure(.changesOff)))
+        return ChangeWait()
+    }
+
+    package var keepsChanges: Bool { false }
+    package var isCutOff: Bool { false }
+
+    package func changeStatus(completion: @escaping ChangeStatusCompletion) { completion(.success(ChangeStatus())) }
+
+    package func keepChanges(_ retention: ChangeRetention?, completion: @escaping ChangeStatusCompletion) {
+        completion(.failure(ServiceError(.badRequest, "this service has no change stream; ask a kvnode")))
+    }
+}
+
+extension ChangeService {
+    /// Takes the position for a listing; call it before the first page is read.
+    ///
+    /// All pages that are read afterwards hold every change up to this position, so one position serves the whole listing. They may
+    /// also hold later changes, which the stream then repeats. The result is nil if the stream is off, and for a stale listing,
+    /// whose replica may be behind the position.
+    package func listingPosition(
+        _ consistency: Consistency,
+        completion: @escaping @Sendable (Result<ChangePosition?, ServiceError>) -> Void
+    ) {
+        guard keepsChanges, consistency != .stale else { return completion(.success(nil)) }
+        changes(ChangeQuery(.all, from: .now)) { result in
+            switch result {
+            case .success(let page): completion(.success(page.position))
+            case .failure(let failure):
+                // A user who may read nothing gets an empty listing, not an error.
+                let hasNone = failure.error.code == .changesOff || failure.error.code == .permissionDenied
+                completion(hasNone ? .success(nil) : .failure(failure.error))
+            }
+        }
+    }
+
+    /// Takes the position for a listing; call it before the first page is read.
+    package func listingPosition(_ consistency: Consistency) async throws(ServiceError) -> ChangePosition? {
+        try await withCheckedContinuation { continuation in
+            listingPosition(consistency) { continuation.resume(returning: $0) }
+        }.get()
+    }
+
+    /// Reads a page of changes; cancelling the task ends the wait, so the caller should then check for cancellation.
+    package func changes(_ query: ChangeQuery) async throws(ChangeFailure) -> ChangePage {
+        let pending = Mutex<ChangeWait?>(nil)
+        return try await withTaskCancellationHandler {
+            await withCheckedContinuation { continuation in
+                let wait = changes(query) { continuation.resume(returning: $0) }
+                pending.withLock { $0 = wait }
+                if Task.isCancelled { wait.end() }
+            }
+        } onCancel: {
+            pending.withLock { $0 }?.end()
+        }.get()
+    }
+
+    package func changeStatus() async throws(ServiceError) -> ChangeStatus {
+        try await withCheckedContinuation { continuation in
+            changeStatus { continuation.resume(returning: $0) }
+        }.get()
+    }
+
+    package func keepChanges(_ retention: ChangeRetention?) async throws(ServiceError) -> ChangeStatus {
+        try await withCheckedContinuation { continuation in
+            keepChanges(retention) { continuation.resume(returning: $0) }
+        }.get()
+    }
+}

@@ -1,0 +1,176 @@
+package import KVBase
+import Synchronization
+
+/// The numbers of one node's messaging.
+package struct MessageStatistics: Sendable {
+    /// The subscriptions of this node's clients.
+    package var subscriptions: [Subscription.Kind: Int] = [:]
+    /// The messages that clients and scripts published here.
+    package var published: UInt64 = 0
+    /// How often a queue was dropped, because it overflowed or its peer did not answer.
+    package var restarts: UInt64 = 0
+    package var queuedBytes = 0
+}
+
+/// Carries published messages and changes of keys to the outlets that have subscribers. docs/design/messages.md
+///
+/// Any thread. Callbacks run on the thread whose call caused them, after the lock is released.
+package final class MessageHub: Sendable {
+    package let limits: MessageLimits
+    private let router: Mutex<MessageRouter>
+    private let wanted = Atomic<UInt16>(0)
+    private let olderPeerExists = Atomic(false)
+    private let lacksContact = Atomic(false)
+    /// Notified when the node becomes cut off.
+    package let cutOffObservers = Observers()
+
+    package init(limits: MessageLimits = MessageLimits(), keyspaceFlags: KeyspaceFlags = []) {
+        self.limits = limits
+        router = Mutex(MessageRouter(limits, keyspaceFlags))
+    }
+
+    private func change<Value: Sendable>(_ body: (inout MessageRouter) -> Value) -> Value {
+        let (value, effects) = router.withLock { router in
+            let value = body(&router)
+            wanted.store(router.wantedEvents.rawValue, ordering: .releasing)
+            return (value, exchange(&router.effects, with: []))
+        }
+        for effect in effects { effect() }
+        return value
+    }
+
+    // MARK: Outlets
+
+    /// Adds an outlet; after `wake` is called, its owner takes batches until there are none.
+    ///
+    /// A peer that `hasMissed` messages is told so first.
+    package func attach(isPeer: Bool, hasMissed: Bool = false, wake: @escaping @Sendable () -> Void) -> MessageOutlet {
+        let outlet = MessageOutlet(isPeer: isPeer, wake: wake)
+        change { $0.attach(outlet, hasMissed: hasMissed) }
+        return outlet
+    }
+
+    /// Forgets a peer and its subscribers, and returns whether the peer had confirmed all its records.
+    @discardableResult
+    package func detach(_ peer: MessageOutlet) -> Bool {
+        change { router in
+            defer { router.detach(peer) }
+            return peer.unsettledBytes == 0
+        }
+    }
+
+    package func take(from outlet: MessageOutlet) -> MessageOutlet.Batch? { router.withLock { _ in outlet.take() } }
+
+    /// Notes that the batches up to a position have been handled.
+    package func settle(_ outlet: MessageOutlet, through position: UInt64) {
+        change { $0.settle(outlet, through: position) }
+    }
+
+    /// Starts anew with a peer that may have missed the batch before this position, unless that has happened since.
+    package func restart(_ peer: MessageOutlet, afterLosing position: UInt64) {
+        change { if position > peer.settled { $0.restart(peer) } }
+    }
+
+    /// Calls `completion` once every outlet has handled or lost the records that are queued now.
+    package func whenSettled(_ completion: @escaping @Sendable () -> Void) { change { $0.whenSettled(completion) } }
+
+    /// Applies a peer's batch, up to its first malformed record.
+    package func receive(_ bytes: UnsafeRawBufferPointer, from peer: MessageOutlet) throws(DecodingError) {
+        try change { router in
+            Result { () throws(DecodingError) in try MessageRecord.read(bytes) { router.receive($0, from: peer) } }
+        }.get()
+    }
+
+    /// Whether a connected peer is too old to take part; the keys that it leads would change unnoticed.
+    package var hasOlderPeer: Bool { olderPeerExists.load(ordering: .acquiring) }
+
+    package func noteOlderPeers(exist: Bool) {
+        if olderPeerExists.exchange(exist, ordering: .acquiringAndReleasing) != exist { invalidateAll() }
+    }
+
+    /// Whether the node has lost contact with its cluster, so that subscribers would miss messages without noticing.
+    package var isCutOff: Bool { lacksContact.load(ordering: .acquiring) }
+
+    package func note(isCutOff: Bool) {
+        if !lacksContact.exchange(isCutOff, ordering: .acquiringAndReleasing), isCutOff { cutOffObservers.notify() }
+    }
+
+    // MARK: Subscribers
+
+    /// Counts one subscriber for each of these different subscriptions, or for none if a limit is reached.
+    package func subscribe(_ subscriptions: [Subscription], at outlet: MessageOutlet) throws(ServiceError) {
+        try change { router in
+            Result { () throws(ServiceError) in
+                try router.checkRoom(for: subscriptions)
+                for subscription in subscriptions { router.count(subscription, 1, at: outlet) }
+            }
+        }.get()
+    }
+
+    /// - Precondition: the outlet has a subscriber for each.
+    package func unsubscribe(_ subscriptions: [Subscription], at outlet: MessageOutlet) {
+        change { router in for subscription in subscriptions { router.count(subscription, -1, at: outlet) } }
+    }
+
+    /// The number of subscribers on all nodes.
+    package func subscriberCount(of subscription: Subscription) -> Int {
+        router.withLock { $0.index[subscription].reduce(0) { $0 + $1.count } }
+    }
+
+    /// The number of deliveries that a message would cause on all nodes, including those through patterns.
+    package func receiverCount(on channel: UnsafeRawBufferPointer, _ kind: Subscription.Kind) -> Int {
+        change { $0.receiverCount(on: channel, kind) }
+    }
+
+    /// The names that have subscribers on any node, in no order.
+    package func names(of kind: Subscription.Kind) -> [[UInt8]] {
+        router.withLock { $0.index.subscriptions }.filter { $0.kind == kind }.map(\.name)
+    }
+
+    /// The number of different subscriptions of a kind on all nodes.
+    package func nameCount(of kind: Subscription.Kind) -> Int { router.withLock { $0.index.count(of: kind) } }
+
+    // MARK: Messages and events
+
+    /// Queues a message; if a queue is congested, the publisher should pause until `whenSettled`.
+    @discardableResult
+    package func publish(
+        _ payload: UnsafeRawBufferPointer,
+        on channel: UnsafeRawBufferPointer,
+        _ kind: Subscription.Kind
+    ) -> (receivers: Int, isCongested: Bool) {
+        change { router in
+            router.statistics.published += 1
+            let receivers = router.publish(payload, on: channel, kind)
+            return (receivers, receivers > 0 && router.isCongested)
+        }
+    }
+
+    /// The classes of events that anybody on any node listens for; it takes no lock.
+    package var wantedEvents: KeyspaceFlags { KeyspaceFlags(rawValue: wanted.load(ordering: .acquiring)) }
+
+    package var wantsKeyEvents: Bool { !wantedEvents.isEmpty }
+
+    /// Passes on the events of an entry that a leader on this node has applied.
+    package func report(_ events: KeyEvents) {
+        if wantsKeyEvents { change { $0.report(events) } }
+    }
+
+    /// Tells this node's tracking clients that changes may have gone unnoticed.
+    package func invalidateAll() { change { $0.invalidateAll() } }
+
+    package var keyspaceFlags: KeyspaceFlags { router.withLock { $0.setting.flags } }
+
+    /// Changes `notify-keyspace-events` on all nodes; `now` is the wall clock in milliseconds.
+    package func setKeyspaceFlags(_ flags: KeyspaceFlags, now: UInt64) {
+        change { $0.adopt(KeyspaceSetting(flags: flags, stamp: max(now, $0.setting.stamp + 1))) }
+    }
+
+    package var statistics: MessageStatistics {
+        router.withLock { router in
+            var statistics = router.statistics
+            statistics.queuedBytes = router.outlets.reduce(0) { $0 + $1.unsettledBytes }
+            return statistics
+        }
+    }
+}

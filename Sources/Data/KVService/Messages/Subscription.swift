@@ -1,0 +1,82 @@
+/// Something that a client listens to.
+package struct Subscription: Hashable, Sendable {
+    /// The numbers are sent between nodes.
+    package enum Kind: UInt8, Sendable, CaseIterable {
+        case channel = 0
+        case pattern = 1
+        /// A channel of SSUBSCRIBE and SPUBLISH; patterns never match it.
+        case shardChannel = 2
+        /// The names of all keys that change, for CLIENT TRACKING.
+        case changes = 3
+    }
+
+    package static let changes = Subscription(.changes, [])
+
+    package let kind: Kind
+    package let name: [UInt8]
+
+    package init(_ kind: Kind, _ name: [UInt8]) {
+        self.kind = kind
+        self.name = name
+    }
+
+    /// Compares without copying the name.
+    package func equals(_ kind: Kind, _ name: UnsafeRawBufferPointer) -> Bool {
+        self.kind == kind && self.name.count == name.count && self.name.elementsEqual(name)
+    }
+
+    /// The memory that it is charged with.
+    var byteCount: Int { name.count + MessageLimits.subscriptionOverheadBytes }
+
+    /// Whether a keyspace notification could reach it.
+    var mayHearNotifications: Bool {
+        switch kind {
+        case .channel: name.starts(with: KeyspaceChannel.stem)
+        case .pattern: (try? GlobPattern(name))?.mayMatch(prefix: KeyspaceChannel.stem) ?? false
+        case .shardChannel, .changes: false
+        }
+    }
+}
+
+extension GlobPattern {
+    /// Whether the text before its first wildcard agrees with a prefix.
+    package func mayMatch(prefix other: [UInt8]) -> Bool { prefix.starts(with: other) || other.starts(with: prefix) }
+}
+
+/// The bounds of one node's messaging. docs/design/messages.md
+package struct MessageLimits: Sendable {
+    static let subscriptionOverheadBytes = 128
+
+    /// The memory for the subscriptions of all clients.
+    package var subscriptionBytesMax = 64 << 20
+    /// The number of different patterns; each message is compared with every pattern.
+    package var patternsMax = 10_000
+    /// The size at which a queue starts a new batch.
+    package var batchBytes = 256 << 10
+    /// The size of a queue from which publishers wait for it.
+    package var congestedBytes = 4 << 20
+    /// The size at which a queue is dropped; it must hold all subscriptions.
+    package var queueBytesMax = 96 << 20
+
+    package init() {}
+
+    /// Throws if so many subscriptions would not fit even on an empty node.
+    package func check(count: Int, of kind: Subscription.Kind) throws(ServiceError) {
+        try check(bytes: count * Self.subscriptionOverheadBytes, patterns: kind == .pattern ? count : 0)
+    }
+
+    func check(bytes: Int, patterns: Int) throws(ServiceError) {
+        guard patterns <= patternsMax else {
+            throw ServiceError(
+                .tooLarge,
+                "a node holds at most \(patternsMax) different patterns; use channels, or fewer and wider patterns"
+            )
+        }
+        guard bytes <= subscriptionBytesMax else {
+            throw ServiceError(
+                .tooLarge,
+                "the subscriptions of a node may take at most \(subscriptionBytesMax) bytes; unsubscribe, or use another node"
+            )
+        }
+    }
+}

@@ -1,0 +1,150 @@
+import KVBase
+
+// Clients name moments in real time: in requests when a key is to expire, in replies when it will. The log of a group has a time of its own, which may be
+// ahead (docs/design/core.md, "Reads, time and leases"). Moments are moved where requests enter the log, and back where replies leave it.
+
+extension Request {
+    /// A token's request must be the same bytes when it is sent again, so its moments move by whole minutes.
+    private static let tokenStepMilliseconds: Int64 = 60_000
+
+    /// An encoded write with its moments moved by `milliseconds`, to later or earlier ones; nil if it names none.
+    package static func movingMoments(of bytes: UnsafeRawBufferPointer, by milliseconds: Int64) -> [UInt8]? {
+        // What cannot be read is refused when it is applied.
+        try? moved(bytes, milliseconds)
+    }
+
+    private static func moved(
+        _ bytes: UnsafeRawBufferPointer,
+        _ milliseconds: Int64
+    ) throws(DecodingError) -> [UInt8]? {
+        var reader = ByteReader(bytes)
+        let operation = Operation(rawValue: try reader.readByte())
+        // Flags and slot.
+        _ = try reader.readBytes(3)
+        _ = try reader.readLengthPrefixed()
+        var distance = milliseconds
+        switch operation {
+        case .put:
+            _ = try readCondition(&reader)
+            return try movedExpiry(&reader, of: bytes, milliseconds)
+        case .expire: return try movedExpiry(&reader, of: bytes, milliseconds)
+        case .collectionWrite: return try movedCollection(&reader, of: bytes, milliseconds)
+        case .transaction: return try movedTransaction(&reader, of: bytes, milliseconds)
+        case .inSession:
+            _ = try reader.readBytes(8)
+            _ = try reader.readVarint()
+            _ = try reader.readVarint()
+        case .once:
+            _ = try reader.readLengthPrefixed()
+            _ = try reader.readVarint()
+            let steps = (milliseconds.magnitude + tokenStepMilliseconds.magnitude - 1) / tokenStepMilliseconds.magnitude
+            distance = Int64(clamping: steps) * tokenStepMilliseconds * milliseconds.signum()
+        default: return nil
+        }
+        let start = reader.offset
+        guard let inner = try moved(try reader.readBytes(reader.remaining), distance) else { return nil }
+        return Array(bytes[..<start]) + inner
+    }
+
+    private static func movedExpiry(
+        _ reader: inout ByteReader,
+        of bytes: UnsafeRawBufferPointer,
+        _ milliseconds: Int64
+    ) throws(DecodingError) -> [UInt8]? {
+        guard try reader.readByte() == RequestBatch.expiryAt else { return nil }
+        var made = Array(bytes[..<reader.offset])
+        let moment = try reader.readVarint()
+        // One that is too far stays so, and the first moments of 1970 stay over.
+        let isTooFar = moment > StoredValue.expiryMax - milliseconds.magnitude
+        made.append(varint: isTooFar ? moment : UInt64(max(1, Int64(moment) + milliseconds)))
+        return made + bytes[reader.offset...]
+    }
+
+    /// The arguments stay as they are; the request records the distance.
+    private static func movedCollection(
+        _ reader: inout ByteReader,
+        of bytes: UnsafeRawBufferPointer,
+        _ milliseconds: Int64
+    ) throws(DecodingError) -> [UInt8]? {
+        guard CollectionCommand(rawValue: try reader.readByte())?.namesMoments == true else { return nil }
+        _ = try reader.readByte()
+        var made = Array(bytes[..<reader.offset])
+        let ahead = Int64(min(try reader.readVarint(), 1 << 62))
+        made.append(varint: UInt64(max(0, ahead &+ milliseconds)))
+        return made + bytes[reader.offset...]
+    }
+
+    private static func movedTransaction(
+        _ reader: inout ByteReader,
+        of bytes: UnsafeRawBufferPointer,
+        _ milliseconds: Int64
+    ) throws(DecodingError) -> [UInt8]? {
+        var made = Array(bytes[..<reader.offset])
+        var isChanged = false
+        while !reader.isAtEnd {
+            let request = try reader.readLengthPrefixed()
+            let changed = try moved(request, milliseconds)
+            if let changed { made.append(lengthPrefixed: changed) } else { made.append(lengthPrefixed: request) }
+            isChanged = isChanged || changed != nil
+        }
+        return isChanged ? made : nil
+    }
+
+    /// Whether an encoded request is a transaction, by itself or as one that is done once.
+    package static func isTransaction(_ bytes: UnsafeRawBufferPointer) -> Bool {
+        // What cannot be read is refused when it is applied.
+        guard let request = try? Request(bytes, from: .logged) else { return false }
+        return switch request.body {
+        case .transaction: true
+        case .inSession(_, let inner), .once(_, _, let inner): isTransaction(inner)
+        default: false
+        }
+    }
+}
+
+extension Reply {
+    /// Hands the reply over with its moments moved to earlier ones; those inside a transaction's reply too.
+    package func movingMoments(
+        earlierBy milliseconds: UInt64,
+        isOfTransaction: Bool,
+        _ body: (borrowing Reply) -> Void
+    ) {
+        var moved = self
+        if expiresAt > 0 { moved.expiresAt = max(expiresAt, milliseconds + 1) - milliseconds }
+        guard outcome == .result || (isOfTransaction && outcome == .done), let value else { return body(moved) }
+        var replies: [UInt8] = []
+        do throws(DecodingError) {
+            if outcome == .result {
+                replies = try Self.movingMoments(inResult: value, earlierBy: milliseconds)
+            } else {
+                try ReplyFormat.decode(value) { tag, reply in
+                    reply.movingMoments(earlierBy: milliseconds, isOfTransaction: false) {
+                        ReplyFormat.append($0, tag: tag, to: &replies)
+                    }
+                }
+            }
+        } catch {
+            // Whoever asked finds out what is wrong with it.
+            return body(moved)
+        }
+        replies.withUnsafeBytes {
+            moved.value = $0
+            body(moved)
+        }
+    }
+
+    private static func movingMoments(
+        inResult bytes: UnsafeRawBufferPointer,
+        earlierBy distance: UInt64
+    ) throws(DecodingError) -> [UInt8] {
+        var (reader, moved) = (ByteReader(bytes), [UInt8]())
+        while !reader.isAtEnd {
+            var token = try reader.readToken()
+            if case .moment(let moment) = token, moment > 0 {
+                token = .moment(milliseconds: max(moment, distance + 1) - distance)
+            }
+            moved.append(token: token)
+        }
+        return moved
+    }
+}

@@ -1,0 +1,94 @@
+import FoundationEssentials
+import GRPCCore
+import KVBase
+import KVService
+
+// The change stream over gRPC. docs/use/changes.md
+
+extension GRPCEdge {
+    func watch(
+        request: ServerRequest<Kv_V1_WatchRequest>,
+        context: ServerContext
+    ) async throws -> StreamingServerResponse<Kv_V1_WatchResponse> {
+        await stream(.watchChanges, request.metadata, context) { [self] call, writer in
+            let follower = ChangeFollower(call.session, try ChangeQuery(request.message))
+            // The library also cancels a call when the node stops.
+            try await withRPCCancellationHandler {
+                try await send(follower, to: writer)
+            } onCancelRPC: {
+                follower.stop()
+            }
+            throw call.endedEarly
+        }
+    }
+
+    /// Sends pages until the follower is stopped; a write returns only when the client has room for it.
+    private func send(_ follower: ChangeFollower, to writer: RPCWriter<Kv_V1_WatchResponse>) async throws {
+        do {
+            while !follower.isStopped { try await send(try await follower.next(), to: writer) }
+        } catch let error as ChangeFailure {
+            var failure = GRPCFailure(error.error)
+            if let oldest = error.oldest?.text {
+                // Many client libraries make the details of an error hard to read.
+                var message = Kv_V1_WatchResponse()
+                message.compacted.oldest = oldest
+                try await writer.write(message)
+                failure.metadata["oldest"] = oldest
+            }
+            throw failure
+        }
+    }
+
+    /// Sends a page in messages of a bounded size; only the last one has the position.
+    private func send(_ page: ChangePage, to writer: RPCWriter<Kv_V1_WatchResponse>) async throws {
+        defer { page.charge?.end() }
+        var message = Kv_V1_WatchResponse()
+        var bytes = 0
+        for event in page.events {
+            if bytes > 0, bytes + event.pageBytes > settings.scanMessageBytes {
+                message.hasMore_p = true
+                try await writer.write(message)
+                (message, bytes) = (Kv_V1_WatchResponse(), 0)
+            }
+            message.events.append(Kv_V1_WatchResponse.Event(event))
+            bytes += event.pageBytes
+        }
+        message.position = page.position.text
+        message.hasMore_p = page.hasMore
+        try await writer.write(message)
+    }
+}
+
+extension ChangeQuery {
+    fileprivate init(_ message: Kv_V1_WatchRequest) throws(GRPCFailure) {
+        var databases: DatabaseSet = message.databases.isEmpty ? DatabaseSet(.first) : .none
+        for number in message.databases {
+            guard let database = Database(number) else {
+                throw .badRequest("'databases' has \(number); expected 0 to \(Database.count - 1)")
+            }
+            databases.rawValue |= DatabaseSet(database).rawValue
+        }
+        let (keys, prefixes) = (message.keys.map { [UInt8]($0) }, message.prefixes.map { [UInt8]($0) })
+        self.init(ChangeFilter(keys: keys, prefixes: prefixes, databases: databases), wantsValues: !message.keysOnly)
+        guard !message.position.isEmpty else { return }
+        do throws(ServiceError) { start = try Start(parsing: message.position) } catch { throw GRPCFailure(error) }
+    }
+}
+
+extension Kv_V1_WatchResponse.Event {
+    fileprivate init(_ event: ChangeEvent) {
+        self.init()
+        kind = event.kind.name
+        key = Data(event.key)
+        removed = event.isRemoval
+        if let type = event.type { self.type = Kv_V1_ValueType(type) }
+        if let value = event.value { self.value = Data(value) }
+        superseded = event.isSuperseded
+        revision = event.revision
+        shard = UInt32(event.shard.rawValue)
+        timeMilliseconds = event.time
+        expiresAtMilliseconds = event.expiresAt
+        database = UInt32(event.database.number)
+        if let range = event.slots { (slots.first, slots.last) = (UInt32(range.lowerBound), UInt32(range.upperBound)) }
+    }
+}

@@ -1,0 +1,158 @@
+import HTTPTypes
+import Hummingbird
+import KVBase
+import KVService
+import NIOCore
+
+// The change stream. docs/use/changes.md
+//
+//     GET    /v1/changes?prefix=&key=&from=      server-sent events
+//     GET    /v1/changes/page?…&limit=&wait=     one page as JSON
+//     GET    /admin/v1/changes                   the retention and the extent of the history
+//     PUT    /admin/v1/changes?time=&bytes=      turns the stream on, or sets its retention
+//     DELETE /admin/v1/changes                   turns the stream off
+
+extension HTTPEdge {
+    /// Finds and runs one of these routes; nil if the path is another's.
+    func changeRoute(
+        _ request: Request,
+        _ context: HTTPContext,
+        _ target: Target,
+        _ endpoint: inout Endpoint
+    ) async throws(HTTPFailure) -> Response? {
+        switch Endpoint(rawValue: String(target.path)) {
+        case .changes:
+            endpoint = .changes
+            guard request.method == .get else { throw notAllowed("GET") }
+            return try await streamChanges(request, context, target)
+        case .changePage:
+            endpoint = .changePage
+            guard request.method == .get else { throw notAllowed("GET") }
+            return try await pollChanges(request, context, target)
+        case .retention:
+            endpoint = .retention
+            return json(.ok, try await retention(request.method, target).json)
+        default: return nil
+        }
+    }
+
+    private func streamChanges(
+        _ request: Request,
+        _ context: HTTPContext,
+        _ target: Target
+    ) async throws(HTTPFailure) -> Response {
+        try target.check(ChangeQuery.parameters)
+        let query = try ChangeQuery(target, lastEventID: request.headers[.lastEventID])
+        let follower = ChangeFollower(service, query)
+        let first: Result<ChangePage, ChangeFailure>
+        do throws(ChangeFailure) {
+            first = .success(try await follower.next())
+        } catch {
+            // After an error status, a browser's EventSource neither shows the body nor reconnects.
+            guard error.error.isRetryable || error.error.code == .compacted else { throw HTTPFailure(error) }
+            first = .failure(error)
+        }
+        let stream = EventStream(
+            follower,
+            from: query.start,
+            first: first,
+            connection: await ChangeConnection.of(context.channel),
+            requestID: requestID,
+            metrics: metrics
+        )
+        return stream.response
+    }
+
+    private func pollChanges(
+        _ request: Request,
+        _ context: HTTPContext,
+        _ target: Target
+    ) async throws(HTTPFailure) -> Response {
+        try target.check(ChangeQuery.parameters.union(["limit", "wait"]))
+        var query = try ChangeQuery(target, lastEventID: nil)
+        if let text = target.text("limit") {
+            guard let limit = Int(text), (1...ChangeLimits.pageEventsMax).contains(limit) else {
+                throw .badRequest("'limit' is '\(text)'; expected 1 to \(ChangeLimits.pageEventsMax)")
+            }
+            query.limit = limit
+        }
+        let wait = try target.milliseconds("wait") ?? 0
+        guard wait <= ChangeLimits.waitMillisecondsMax else {
+            throw .badRequest("'wait' is over one minute; to wait longer, ask again or use GET /v1/changes")
+        }
+        let follower = ChangeFollower(service, query)
+        await ChangeConnection.of(context.channel)?.serve(follower, isStream: false)
+        let page: ChangePage
+        do throws(ChangeFailure) {
+            page = try await follower.poll(waitMilliseconds: wait)
+        } catch {
+            throw HTTPFailure(error)
+        }
+        var body = JSONText()
+        body.object {
+            $0.field("events", objects: page.events) { $1.writeFields(to: &$0) }
+            page.writeProgress(page.position.text, to: &$0)
+        }
+        return json(.ok, body)
+    }
+
+    private func retention(_ method: HTTPRequest.Method, _ target: Target) async throws(HTTPFailure) -> ChangeStatus {
+        switch method {
+        case .get:
+            try target.check([])
+            return try await value { service.changeStatus(completion: $0) }
+        case .put:
+            try target.check(["time", "bytes"])
+            var retention = ChangeRetention.standard
+            retention.milliseconds = try target.milliseconds("time") ?? retention.milliseconds
+            if let text = target.text("bytes") {
+                guard let bytes = Int64(text), bytes > 0 else {
+                    throw .badRequest("'bytes' is '\(text)'; expected a positive number of bytes, such as 1073741824")
+                }
+                retention.bytes = UInt64(bytes)
+            }
+            return try await value { service.keepChanges(retention, completion: $0) }
+        case .delete:
+            try target.check([])
+            return try await value { service.keepChanges(nil, completion: $0) }
+        default: throw notAllowed("GET, PUT, DELETE")
+        }
+    }
+}
+
+extension ChangeQuery {
+    fileprivate static let parameters: Set = ["prefix", "key", "from", "keys_only", "database"]
+
+    /// Reads the parameters that the stream and the page share.
+    init(_ target: Target, lastEventID: String?) throws(HTTPFailure) {
+        let key = target.bytes("key")
+        guard key != [] else { throw .badRequest("'key' is empty; leave it out to watch all keys") }
+        var databases = DatabaseSet(.first)
+        if let text = target.text("database") {
+            guard let chosen = text == "all" ? .all : Int(text).flatMap({ Database($0) }).map({ DatabaseSet($0) })
+            else { throw .badRequest("'database' is '\(text)'; expected 0 to \(Database.count - 1), or all") }
+            databases = chosen
+        }
+        let filter = ChangeFilter(
+            keys: key.map { [$0] } ?? [],
+            prefixes: target.bytes("prefix").map { [$0] } ?? [],
+            databases: databases
+        )
+        self.init(filter, wantsValues: !(try target.flag("keys_only")))
+        // A browser reconnects with the same URL, whose position is outdated by then.
+        guard let text = lastEventID?.isEmpty == false ? lastEventID : target.text("from") else { return }
+        do throws(ServiceError) { start = try Start(parsing: text) } catch { throw HTTPFailure(error) }
+    }
+}
+
+extension Target {
+    /// A parameter that is a duration, such as `30s`.
+    fileprivate func milliseconds(_ name: String) throws(HTTPFailure) -> UInt64? {
+        guard let text = text(name), case .after(let count) = try duration(text, named: "'\(name)'") else { return nil }
+        return count
+    }
+}
+
+extension HTTPField.Name {
+    static let lastEventID = field("last-event-id")
+}

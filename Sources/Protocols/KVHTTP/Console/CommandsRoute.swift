@@ -1,0 +1,111 @@
+import HTTPTypes
+import Hummingbird
+import KVAccess
+import KVBase
+import KVService
+import NIOCore
+
+extension HTTPEdge {
+    /// `POST /v1/commands`: runs Redis commands with the client's permissions. docs/use/console.md
+    func runCommands(
+        _ request: Request,
+        _ context: HTTPContext,
+        _ target: Target
+    ) async throws(HTTPFailure) -> Response {
+        try target.check([])
+        guard let commands, settings.servesConsole else {
+            throw HTTPFailure(
+                .notFound,
+                "not_found",
+                "this node runs no commands over HTTP; see the setting http.console"
+            )
+        }
+        let bytesMax = service.requestLimits.valueBytesMax
+        let body = try await readBody(request, context, bodies, bytesMax: bytesMax, timeout: settings.bodyTimeout)
+        var series = try CommandSeries(try JSONValue(body))
+        series.user = (service as? ClientSession)?.principal
+        if let address = context.channel?.remoteAddress, let host = address.ipAddress {
+            series.address = "\(host):\(address.port ?? 0)"
+        }
+        let results = try await value { [series] in commands.run(series, completion: $0) }
+        defer { withExtendedLifetime(results.charges) {} }
+        var text = JSONText()
+        text.object { json in
+            json.key("replies")
+            json.array(results.replies) { $0.write($1) }
+            json.field("watch", objects: results.watched) { json, watched in
+                json.key("key")
+                json.write(.bytes(watched.name))
+                json.field("version", String(watched.version))
+            }
+        }
+        return json(.ok, text)
+    }
+}
+
+extension CommandSeries {
+    static let commandsMax = 1_000
+
+    /// The series in a request's body.
+    init(_ body: JSONValue) throws(HTTPFailure) {
+        let fields = try RequestFields(body, "the body", RequestLimits())
+        try fields.check(["commands", "database", "watch"])
+        guard case .object(let members) = body, case .array(let commands) = members["commands"],
+            (1...Self.commandsMax).contains(commands.count)
+        else { throw .badRequest("'commands' must be an array of 1 to \(Self.commandsMax) commands") }
+        self.init(
+            try commands.map { command throws(HTTPFailure) in
+                guard case .array(let words) = command, !words.isEmpty else {
+                    throw .badRequest(#"a command must be an array of words, such as ["GET", "greeting"]"#)
+                }
+                return try words.map(Self.bytes)
+            }
+        )
+        database = try fields.integer("database", in: 0...Int64(Database.count - 1)).flatMap { Database($0) } ?? .first
+        guard let watch = members["watch"] else { return }
+        guard case .array(let keys) = watch else { throw .badRequest("'watch' must be an array") }
+        watched = try keys.map { entry throws(HTTPFailure) in
+            guard case .object(let parts) = entry, parts.count == 2, let key = parts["key"],
+                case .string(let text) = parts["version"], let version = UInt64(text)
+            else { throw .badRequest("an entry of 'watch' must have a 'key', and a 'version' as a string of digits") }
+            return Watched(name: try Self.bytes(key), version: version)
+        }
+        // A command outside the transaction would run whatever the versions are.
+        let names = self.commands.map { String(decoding: $0[0].prefix(8), as: UTF8.self).uppercased() }
+        let isOneTransaction =
+            names.first == "MULTI" && names.firstIndex { $0 == "EXEC" || $0 == "DISCARD" } == names.count - 1
+        guard watched.isEmpty || isOneTransaction else {
+            throw .badRequest("with 'watch', the commands must be one transaction: begin with MULTI and end with EXEC")
+        }
+    }
+
+    private static func bytes(_ word: JSONValue) throws(HTTPFailure) -> [UInt8] {
+        if case .string(let text) = word { return Array(text.utf8) }
+        guard case .object(let members) = word, members.count == 1, case .string(let text) = members["base64"],
+            let bytes = Base64.decode(text)
+        else { throw .badRequest(#"a word must be a string, or {"base64": "…"} with valid base64"#) }
+        return bytes
+    }
+}
+
+extension JSONText {
+    /// Writes text as a string and an array as an array; every other type is an object that names it.
+    fileprivate mutating func write(_ reply: CommandReply) {
+        switch reply {
+        case .null: raw("null")
+        case .boolean(let value): raw(value ? "true" : "false")
+        case .status(let text): object { $0.field("status", text) }
+        case .error(let text): object { $0.field("error", text) }
+        case .number(let text): object { $0.field("number", text) }
+        case .array(let elements): array(elements) { $0.write($1) }
+        case .map(let elements):
+            object { json in
+                json.key("map")
+                json.write(.array(elements))
+            }
+        case .bytes(let bytes):
+            if let text = String(validating: bytes, as: UTF8.self) { return string(text) }
+            object { $0.field("base64", Base64.encode(bytes)) }
+        }
+    }
+}

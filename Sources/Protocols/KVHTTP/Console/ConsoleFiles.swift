@@ -1,0 +1,56 @@
+import CConsole
+import HTTPTypes
+import Hummingbird
+import NIOCore
+
+/// The console's page at `/`, and its other files under `/console/`. docs/use/console.md
+///
+/// They hold no data, so they are served before a login.
+enum ConsoleFiles {
+    static let folder = "/console/"
+    private static let page = "index.html"
+
+    /// The page may load only its own files and call only its own node, and no string can become markup or code.
+    static let policy =
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none';"
+        + " form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
+
+    private static let contentTypes = [
+        "html": "text/html; charset=utf-8", "css": "text/css; charset=utf-8", "js": "text/javascript; charset=utf-8",
+        "svg": "image/svg+xml",
+    ]
+
+    /// The contents by file name.
+    static let all: [String: ByteBuffer] = {
+        var files: [String: ByteBuffer] = [:]
+        while let file = kv_console_file_at(files.count)?.pointee {
+            // SAFETY: the table is constant, and `count` is the size of the array.
+            let bytes = UnsafeRawBufferPointer(start: file.bytes, count: file.count)
+            files[String(cString: file.name)] = ByteBuffer(bytes: bytes)
+        }
+        return files
+    }()
+
+    /// The file that a request asks for; nil if there is none.
+    ///
+    /// Only a browser gets the page, because programs may rely on the error that `/` gives them.
+    static func response(to request: Request, path: String) -> Response? {
+        guard request.method == .get || request.method == .head else { return nil }
+        let name: String
+        if path == "/" {
+            guard request.isFromBrowser, request.headers[.accept]?.contains("text/html") == true else { return nil }
+            name = page
+        } else {
+            guard path.hasPrefix(folder), path != folder + page else { return nil }
+            name = String(path.dropFirst(folder.count))
+        }
+        guard let bytes = all[name], let type = name.split(separator: ".").last.flatMap({ contentTypes[String($0)] })
+        else { return nil }
+        let headers: HTTPFields = [
+            .contentType: type, .contentSecurityPolicy: policy, .field("referrer-policy"): "same-origin",
+            .field("cross-origin-opener-policy"): "same-origin",
+        ]
+        let response = Response(status: .ok, headers: headers, body: ResponseBody(byteBuffer: bytes))
+        return request.method == .head ? Response(status: .ok, headers: response.headers) : response
+    }
+}

@@ -1,0 +1,140 @@
+import KVBase
+import KVService
+import NIOCore
+
+// KV.CHANGES: one page of the change stream. docs/use/changes.md
+//
+//   KV.CHANGES position [PREFIX prefix]… [KEY key]… [COUNT n] [BLOCK milliseconds] [NOVALUES] [ALLDBS]
+//
+//   reply = [position, [event…], more]
+//   event = [kind, key, value, type, revision, shard, time, expiresAt, superseded, database, slots]
+
+extension CommandGroup {
+    /// KV.CHANGES, which COMMAND DOCS lists as a server command.
+    static let changes = CommandGroup(
+        "server",
+        reasonAgainstScripts: "it reads all shards, but a script is limited to one group",
+        commands: entries
+    )
+}
+
+private let entries: [Command] = [
+    Command("kv.changes", -2, [.readOnly, .blocking, .alone], "Reads the changes after a position, or waits for one.") {
+        (client, arguments) throws(RESPError) in
+        client.readChanges(try ChangesRequest(arguments, in: client.database))
+    }
+]
+
+/// The arguments of KV.CHANGES.
+private struct ChangesRequest {
+    private static let usage =
+        "ERR syntax error: KV.CHANGES takes position [PREFIX prefix] [KEY key] [COUNT n] [BLOCK ms] [NOVALUES] [ALLDBS]"
+
+    var query = ChangeQuery()
+    /// Nil waits without a limit.
+    var waitMilliseconds: UInt64? = 0
+
+    init(_ arguments: Arguments, in database: Database) throws(RESPError) {
+        do { query.start = try .init(parsing: arguments.text(1)) } catch { throw .line(error.respLine) }
+        var (keys, prefixes, databases) = ([[UInt8]](), [[UInt8]](), DatabaseSet(database))
+        var index = 2
+        /// Moves on to the option's value.
+        func value() throws(RESPError) -> Int {
+            index += 1
+            guard index < arguments.count else { throw .line(Self.usage) }
+            return index
+        }
+        while index < arguments.count {
+            if arguments.matches(index, "PREFIX") {
+                prefixes.append(Array(arguments[try value()]))
+            } else if arguments.matches(index, "KEY") {
+                keys.append(Array(arguments[try value()]))
+            } else if arguments.matches(index, "COUNT") {
+                let count = try arguments.integer(try value())
+                guard count > 0 else { throw .line("ERR count should be greater than 0") }
+                query.limit = min(Int(count), ChangeLimits.pageEventsMax)
+            } else if arguments.matches(index, "BLOCK") {
+                let timeout = try arguments.timeout(try value())
+                waitMilliseconds = timeout == 0 ? nil : UInt64(timeout)
+            } else if arguments.matches(index, "NOVALUES") {
+                query.wantsValues = false
+            } else if arguments.matches(index, "ALLDBS") {
+                databases = .all
+            } else {
+                throw .line(Self.usage)
+            }
+            index += 1
+        }
+        query.filter = ChangeFilter(keys: keys, prefixes: prefixes, databases: databases)
+    }
+}
+
+// MARK: Handlers
+
+extension RESPConnection {
+    fileprivate func readChanges(_ request: ChangesRequest) {
+        let eventLoop = loop.eventLoop
+        let timer = ChangeFollower.Timer(
+            now: { eventLoop.now.uptimeNanoseconds / 1_000_000 },
+            after: { delay, body in eventLoop.scheduleTask(in: .milliseconds(Int64(delay)), body) }
+        )
+        let follower = ChangeFollower(service, request.query, timer: timer)
+        let waits = request.waitMilliseconds != 0
+        beginBlocking { [unowned self] sequence in
+            if inputHasEnded { interruptBlocking(Self.inputEndedLine) }
+            if blocking.isInterrupted { follower.stop() }
+            blocking.follower = follower
+            if waits { noteBlocked(true) }
+            follower.poll(waitMilliseconds: request.waitMilliseconds) { [self] result in
+                eventLoop.execute { [self] in
+                    if waits { noteBlocked(false) }
+                    answer(sequence, with: result, hasWaited: waits)
+                }
+            }
+        }
+    }
+
+    private func answer(_ sequence: UInt64, with result: Result<ChangePage, ChangeFailure>, hasWaited: Bool) {
+        blocking.follower = nil
+        leaveBlocking(sequence)
+        switch result {
+        case .failure(let failure):
+            guard let oldest = failure.oldest else { return failWait(sequence, failure.error) }
+            failWait(sequence, ServiceError(failure.error.code, "\(oldest.text) \(failure.error.message)"))
+        case .success(let page):
+            if hasWaited, page.events.isEmpty, let line = blocking.errorLine {
+                finish(sequence, .failed) { output, _ in output.writeError(line) }
+            } else {
+                finish(sequence) { $0.write(page, isRESP3: $1) }
+            }
+        }
+    }
+}
+
+extension ByteBuffer {
+    fileprivate mutating func write(_ page: ChangePage, isRESP3: Bool) {
+        writeArrayHead(3)
+        writeBulk(page.position.text)
+        writeArrayHead(page.events.count)
+        for event in page.events { write(event, isRESP3: isRESP3) }
+        writeNumber(page.hasMore ? 1 : 0)
+    }
+
+    private mutating func write(_ event: ChangeEvent, isRESP3: Bool) {
+        writeArrayHead(11)
+        writeBulk(event.kind.name)
+        event.key.withUnsafeBytes { writeBulk($0) }
+        if let value = event.value { value.withUnsafeBytes { writeBulk($0) } } else { writeNull(isRESP3: isRESP3) }
+        if let type = event.type { writeBulk(type.name) } else { writeNull(isRESP3: isRESP3) }
+        writeNumber(Int64(clamping: event.revision))
+        writeNumber(Int64(event.shard.rawValue))
+        writeNumber(Int64(clamping: event.time))
+        writeNumber(Int64(clamping: event.expiresAt))
+        writeNumber(event.isSuperseded ? 1 : 0)
+        writeNumber(Int64(event.database.number))
+        guard let slots = event.slots else { return writeNull(isRESP3: isRESP3) }
+        writeArrayHead(2)
+        writeNumber(Int64(slots.lowerBound))
+        writeNumber(Int64(slots.upperBound))
+    }
+}

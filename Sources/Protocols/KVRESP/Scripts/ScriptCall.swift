@@ -1,0 +1,306 @@
+import KVAccess
+import KVBase
+import KVListening
+import KVScript
+import KVService
+import KVTelemetry
+import NIOCore
+import Synchronization
+
+/// One EVAL or FCALL that is under way.
+///
+/// 1. The keys that it names are read from one snapshot. Others of their slot that it turns out to use are taken for absent.
+/// 2. The script runs to its end on what was read: `redis.call` changes a `KeyView`, and nothing is sent.
+/// 3. Its changes become one transaction, which takes effect only if every key is still as it was read. Otherwise it begins
+///    again at 1, and nobody has seen anything of the earlier try.
+///
+/// That works for short scripts on the strings of one slot. Any other script is sent to the leader instead (`ScriptRunner`).
+/// With a `busy-reply-threshold`, a long script first gets one run on a thread of this node, where it can be killed.
+///
+/// A script is therefore atomic, even if it fails. See docs/design/core.md, "Scripts".
+///
+/// SENDABLE: touched on its connection's event loop only, after `begin`.
+final class ScriptCall: @unchecked Sendable {
+    /// How often it begins again before it gives up.
+    private static let triesMax = 1_000
+    /// How many keys it may use outside the leader.
+    private static let keysMax = 1_024
+
+    private let order: ScriptOrder
+    private let connection: RESPConnection
+    /// A script that begins again draws the same random numbers, and so uses the same keys.
+    private lazy var seed = UInt64.random(in: .min ... .max)
+    private let sequence: UInt64
+    /// The stored keys of KEYS.
+    private let keys: [[UInt8]]
+    private let slot: Slot?
+    private var tries = 0
+    private var room: AnswerRoom
+    private var isInGate = false
+    private var hasHadThread = false
+    /// The commands of the latest run at this node; runs that are repeated must not count.
+    private var tally = CallTally()
+    /// The run that makes the node busy when the timer fires.
+    private var watch: (script: WatchedScript, timer: Scheduled<Void>)?
+
+    init(_ order: ScriptOrder, _ connection: RESPConnection, _ sequence: UInt64) {
+        (self.order, self.connection, self.sequence) = (order, connection, sequence)
+        keys = order.storedKeys
+        slot = keys.first.map { Slot(key: $0) }
+        room = AnswerRoom(for: order.script, connection.shared.settings.replies, connection.shared.scriptSenders)
+    }
+
+    /// Whether the leader is known to accept scripts; until then, every run must get its chance at this node.
+    private var isUpgraded: Bool { connection.shared.service.featureLevel >= FeatureLevel.applications }
+
+    private var busy: BusyScripts { connection.shared.oversight.busy }
+
+    private var engine: ScriptEngine {
+        order.function == nil ? connection.shared.scripts.engine : connection.shared.scripts.functionEngine
+    }
+
+    /// Starts; the connection's next commands wait until it has ended.
+    func begin() {
+        guard let slot else { return run(emptyView()) }
+        let isTooLong = order.script.isLong.load(ordering: .relaxed) && busy.threshold == nil
+        if isUpgraded, isTooLong || order.script.needsLeader.load(ordering: .relaxed) {
+            return sendToLeader(of: keys[0])
+        }
+        guard keys.count <= Self.keysMax, keys.allSatisfy({ Slot(key: $0) == slot }) else {
+            return sendToLeader(of: keys[0])
+        }
+        isInGate = true
+        // Never inside `enter`, which the script before calls at its end: many that fail at once would nest.
+        connection.shared.scriptGate.enter(slot) { [self] in
+            connection.loop.eventLoop.executeFairly { [self] in read(Array(Set(keys))) }
+        }
+    }
+
+    private func end(_ whole: [UInt8]) {
+        let answer = connection.reply(in: whole, to: order)
+        endWatch()
+        connection.shared.count(tally)
+        if let charge = room.end(answerBytes: whole.count) { connection.keep(charge, for: sequence << 20) }
+        connection.endScript(sequence, answer.first == UInt8(ascii: "-") ? .failed : .ok) { $0.writeBytes(answer) }
+        leaveGate()
+    }
+
+    private func fail(_ line: String) {
+        connection.distrustOwnWrites()
+        endWatch()
+        connection.shared.count(tally)
+        _ = room.end(answerBytes: 0)
+        connection.endScript(sequence, .failed) { $0.writeError(line) }
+        leaveGate()
+    }
+
+    private func leaveGate() {
+        if let slot, exchange(&isInGate, with: false) { connection.shared.scriptGate.leave(slot) }
+    }
+
+    /// Sends a batch and goes on with the replies; the first failure ends the script.
+    private func submit(
+        _ batch: consuming RequestBatch,
+        isRouted: Bool = true,
+        bytesMax: Int = .max,
+        _ next: @escaping @Sendable ([OwnedReply]) -> Void
+    ) {
+        batch.redirects = isRouted && connection.shared.settings.isRedirecting
+        let changesNothing = order.isReadOnly || !batch.items.contains(where: \.isWrite)
+        connection.gather(batch, from: connection.service, bytesMax: bytesMax) { [self] result in
+            switch result {
+            case .success(let replies): next(replies)
+            case .failure(let error) where error == GatheringSink.overflow: moveToLeader(of: keys[0], isLong: true)
+            case .failure(let error) where error.code == .wrongType && isInGate: moveToLeader(of: keys[0])
+            case .failure(let error):
+                fail((connection.moved(error) ?? (changesNothing ? error.withoutEffect : error)).respLine)
+            }
+        }
+    }
+
+    // MARK: At this node
+
+    private func emptyView() -> KeyView {
+        KeyView(time: connection.shared.settings.now(), slot: slot, countMax: Self.keysMax)
+    }
+
+    /// Runs the script on the present values of these keys.
+    private func read(_ keys: [[UInt8]]) {
+        var batch = RequestBatch()
+        for (index, key) in keys.enumerated() { key.withUnsafeBytes { batch.get($0, tag: UInt64(index)) } }
+        // A run that fails is not validated, so it must have seen a state that existed.
+        batch.joinLast(keys.count)
+        // The leader reads only the keys that the script uses, and for one script at a time.
+        let budget = connection.shared.settings.replies
+        let bytesMax = isUpgraded ? budget.map { $0.bytesMax / 4 } : nil
+        submit(batch, bytesMax: bytesMax ?? .max) { [self, empty = emptyView()] replies in
+            var view = empty
+            for (key, reply) in zip(keys, replies) { view.learn(key, reply) }
+            run(view, charge: budget?.charge(for: replies))
+        }
+    }
+
+    /// Runs the script in its turn; `charge` is for the values of the view.
+    private func run(_ view: KeyView, charge: ReplyCharge? = nil) {
+        connection.loop.scripts.run { [self] in
+            charge?.end()
+            let host = ScriptHost(order, connection, view, connection.shared.settings.scripts.brief)
+            conclude(host.run(engine, seed: seed), of: host, on: view)
+        }
+    }
+
+    /// Acts on the end of a run that began with `view`.
+    private func conclude(
+        _ outcome: ScriptOutcome,
+        of host: ScriptHost<KeyView>,
+        on view: KeyView,
+        isLast: Bool = false
+    ) {
+        tally = host.tally
+        switch outcome {
+        case .answer(let answer, let actions):
+            // A run that had a thread may be too long for the leader.
+            let mayRepeat = !hasHadThread && (keys.isEmpty || isUpgraded)
+            if room.admits(bytes: answer.count) || !mayRepeat { return commit(host.keys, answer, actions) }
+            tally = CallTally()
+            leaveGate()
+            // Reading the keys here again could wait for the very memory that this script has reserved.
+            reserve(answer.count) { [self] in keys.isEmpty ? run(emptyView()) : sendToLeader(of: keys[0]) }
+        case .interrupted(.needsLeader(let key)): moveToLeader(of: keys.first ?? key)
+        case .interrupted(.crossSlot): fail(RESPError.crossSlot.text)
+        case .exhausted where !isLast && (keys.first ?? []).withUnsafeBytes(connection.service.mayUse):
+            if host.keys.hasGuessed || !runOnThread(view) { moveToLeader(of: keys.first ?? [], isLong: true) }
+        // The cause may be a key that is there after all.
+        case .failure where host.keys.hasGuessed, .exhausted where host.keys.hasGuessed: read(host.keys.keys)
+        case .failure(let line): fail(line)
+        case .exhausted(let line):
+            connection.shared.scriptOverruns.add()
+            fail(line)
+        }
+    }
+
+    private func commit(_ view: KeyView, _ answer: [UInt8], _ actions: [@Sendable () -> Void]) {
+        let succeed: @Sendable () -> Void = { [self] in
+            for action in actions { action() }
+            end(answer)
+        }
+        var batch = RequestBatch()
+        guard let count = view.commit(to: &batch) else { return succeed() }
+        guard count <= Limits.valueBytesMax else { return moveToLeader(of: keys[0], isLong: true) }
+        // All slots are equal, so they can be joined.
+        _ = batch.joinAsTransaction(from: 0, flags: .allOrNothing, tag: 0)
+        if connection.listening != nil { connection.trackWrites(to: view.keysSet) }
+        submit(batch) { [self] replies in
+            guard replies.first?.outcome == .conditionFailed else { return succeed() }
+            connection.distrustOwnWrites()
+            tries += 1
+            guard tries < Self.triesMax else {
+                return fail("TRYAGAIN the script's keys changed \(tries) times while it ran; nothing was done")
+            }
+            read(view.keys)
+        }
+    }
+
+    /// Continues once there is room for an answer of about this size.
+    private func reserve(_ bytes: Int, then next: @escaping @Sendable () -> Void) {
+        endWatch()
+        room.note(bytes: bytes)
+        room.release()
+        connection.shared.service.reserve(bytes + bytes / 4, for: connection, tag: sequence << 20) { [self] charge in
+            connection.loop.eventLoop.executeFairly { [self] in
+                room.keep(charge)
+                next()
+            }
+        }
+    }
+
+    // MARK: Long runs
+
+    /// Starts the script again on the node's thread for long scripts, and returns false if it cannot have that thread.
+    private func runOnThread(_ start: KeyView) -> Bool {
+        guard !hasHadThread, let script = beginWatch() else { return false }
+        hasHadThread = true
+        var view = start
+        // A wrong guess could keep the script from ending.
+        view.stopGuessing()
+        let (shared, eventLoop) = (connection.shared, connection.loop.eventLoop)
+        let translator = RESPConnection.translator(
+            shared,
+            LoopContext(eventLoop, shared),
+            user: connection.service.principal
+        )
+        // SENDABLE: only the thread touches the host, until it hands the host back to the event loop.
+        nonisolated(unsafe) let host = ScriptHost(
+            order,
+            translator,
+            view,
+            shared.settings.scripts.cancellable,
+            watched: script
+        )
+        let isStarted = busy.runOnThread(script) { [self, engine, seed, view] in
+            let outcome = host.run(engine, seed: seed)
+            eventLoop.execute { [self] in
+                endWatch()
+                // Checked after the watch has ended, so that a script never takes effect after KILL has answered OK.
+                if let line = script.cancellationLine { return fail(line) }
+                // The leader counts bytes differently, but would not give the script more time.
+                conclude(outcome, of: host, on: view, isLast: host.isOutOfTime)
+            }
+        }
+        if !isStarted { endWatch() }
+        return isStarted
+    }
+
+    /// Starts the timer that makes the node busy; returns nil if there is no threshold.
+    private func beginWatch() -> WatchedScript? {
+        guard let threshold = busy.threshold else { return nil }
+        let eventLoop = connection.loop.eventLoop
+        let script = WatchedScript(order, user: connection.service.name, startedAt: eventLoop.now)
+        watch = (script, eventLoop.scheduleTask(in: threshold) { [busy] in busy.markOverdue(script) })
+        return script
+    }
+
+    private func endWatch() {
+        guard let (script, timer) = watch.take() else { return }
+        timer.cancel()
+        busy.end(script)
+    }
+
+    // MARK: At the leader
+
+    private func moveToLeader(of key: [UInt8], isLong: Bool = false) {
+        connection.distrustOwnWrites()
+        tally = CallTally()
+        if isLong {
+            order.script.isLong.store(true, ordering: .relaxed)
+        } else {
+            order.script.needsLeader.store(true, ordering: .relaxed)
+        }
+        leaveGate()
+        sendToLeader(of: key)
+    }
+
+    /// Sends the script to the leader of a key's group, at first without its source.
+    private func sendToLeader(of key: [UInt8], withSource hasSource: Bool = false) {
+        let offer = room.offer()
+        if let bytes = room.shortfall(of: offer) {
+            return reserve(bytes) { [self] in sendToLeader(of: key, withSource: hasSource) }
+        }
+        var batch = RequestBatch()
+        do throws(RESPError) {
+            let named = keys.isEmpty ? [key] : keys
+            let program = try connection.program(order, using: named, withSource: hasSource, answerBytesMax: offer)
+            key.withUnsafeBytes { batch.program(program, key: $0, tag: 0) }
+        } catch {
+            return fail(error.text)
+        }
+        if watch == nil { _ = beginWatch() }
+        submit(batch, isRouted: !keys.isEmpty || !key.isEmpty) { [self] replies in
+            let answer = replies[0].value ?? []
+            if let bytes = AnswerRoom.refusedBytes(in: answer) {
+                return reserve(bytes) { [self] in sendToLeader(of: key) }
+            }
+            if answer.isEmpty, !hasSource { sendToLeader(of: key, withSource: true) } else { end(answer) }
+        }
+    }
+}

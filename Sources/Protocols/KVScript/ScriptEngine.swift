@@ -1,0 +1,38 @@
+import Synchronization
+
+/// Runs scripts on any thread, in Lua states that it keeps for reuse together with their compiled chunks.
+///
+/// A run leaves nothing in a state that a later script could see. See docs/design/core.md, "Scripts".
+package final class ScriptEngine: Sendable {
+    /// More threads than this may run scripts together, but their states are then closed.
+    static let idleStatesMax = 8
+    /// A state that holds more than this after a run is closed, which also bounds its compiled chunks.
+    static let idleBytesMax = 8 << 20
+
+    private let version: String
+    private let idle = Mutex<[LuaHandle]>([])
+
+    /// An engine whose scripts see this version of Redis, such as `7.4.0`.
+    package init(redisVersion: String) { version = redisVersion }
+
+    /// Runs a job on the caller's thread; without a delegate, any request interrupts the script.
+    package func run(_ job: ScriptJob, _ delegate: (any ScriptDelegate)? = nil) -> ScriptResult {
+        guard let state = idle.withLock({ $0.popLast() }) ?? LuaHandle(redisVersion: version) else {
+            return .exceeded(.memory, line: 0)
+        }
+        let result = state.run(job, delegate)
+        if case .exceeded = result { return result }
+        guard state.byteCount <= Self.idleBytesMax else { return result }
+        idle.withLock { if $0.count < Self.idleStatesMax { $0.append(state) } }
+        return result
+    }
+
+    /// The memory of the states that are not in use.
+    package var idleByteCount: Int { idle.withLock { $0.reduce(0) { $0 + $1.byteCount } } }
+
+    /// Closes the states that are not in use.
+    package func removeAll() { _ = takeIdleStates() }
+
+    /// Gives up the states that are not in use; each is closed on the thread that releases it.
+    package func takeIdleStates() -> [any Sendable] { idle.withLock { exchange(&$0, with: []) } }
+}

@@ -1,0 +1,28 @@
+import Foundation
+import KVTestSupport
+import Testing
+
+extension EndToEnd {
+    @Suite struct `frameworks written for Redis` {
+        @Test(
+            .thorough,
+            .enabled(
+                if: ForeignClients.hasJobQueues,
+                "no .build/python with Celery and RQ; scripts/python-environment makes it"
+            )
+        )
+        func `Celery and RQ keep their promises when the leader is killed`() throws {
+            let python = try #require(ForeignClients.python)
+            // The script has shorter deadlines of its own, after which it stops its processes.
+            let run = try Command.run(
+                python,
+                ["scripts/apps", "celery", "rq", "--seconds", "3", "--kill-every", "3"],
+                environment: ["KVNODE": Programs.kvnode],
+                within: 400
+            )
+            let rows = try run.successfulText().split(separator: "\n")
+            #expect(rows.filter { $0.hasSuffix("passed") }.count == 2, "\(run.everything)")
+            #expect(run.errors.contains("the leader"), "\(run.everything)")
+        }
+    }
+}

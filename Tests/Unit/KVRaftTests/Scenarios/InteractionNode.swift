@@ -1,0 +1,307 @@
+import KVBase
+
+@testable import KVRaft
+
+/// A replica in a scenario: the core, and a host that keeps everything in memory.
+///
+/// Where the files show a choice of etcd's that is not this core's, the host makes it (docs/develop/testing.md lists them).
+final class InteractionNode {
+    struct Snapshot {
+        let index: LogIndex
+        let term: Term
+        let configuration: Configuration
+    }
+
+    /// What is to be written at once, and what may be told when it is.
+    struct WriteTask {
+        let replica: ReplicaID
+        let entries: [Entry]
+        let hardState: HardState?
+        /// The same as it is shown: also where only the commit changed, which is not worth a write.
+        let shown: HardState?
+        let offer: SnapshotOffer?
+        let ticket: UInt64
+        var answers: [Message]
+        /// What the replica owes to itself: its vote, or its own entries.
+        let own: Message?
+        /// Tells how far the log is written.
+        let stored: (term: Term, logTerm: Term, index: LogIndex)?
+    }
+
+    let replica: ReplicaID
+    let isAsynchronous: Bool
+    private let settings: RaftSettings
+    var core: RaftCore
+    private var effects = Effects()
+    var isDown = false
+    /// What the disk holds above `cut`.
+    var entries: [Entry] = []
+    /// Term, vote and commit as the disk holds them.
+    var hardState: HardState
+    var cut: LogIndex
+    /// After each applied entry one.
+    var history: [Snapshot]
+    var writes: [WriteTask] = []
+    var applications: [[Entry]] = []
+    /// Term, vote and commit as they were last handed out.
+    var given: HardState
+    /// Reads that may be served once their index is applied.
+    var reads: [ReadyRead] = []
+    /// What reads came to, until someone asks.
+    var readResults: [String] = []
+
+    init(
+        _ replica: ReplicaID,
+        settings: RaftSettings,
+        configuration: Configuration,
+        index: LogIndex,
+        isAsynchronous: Bool
+    ) throws {
+        self.replica = replica
+        self.settings = settings
+        self.isAsynchronous = isAsynchronous
+        let term: Term = index > 0 ? 1 : 0
+        hardState = HardState(commit: index)
+        given = hardState
+        cut = index
+        history = [Snapshot(index: index, term: term, configuration: configuration)]
+        core = try RaftCore(
+            settings,
+            restored: RestoredState(
+                replica: replica,
+                hardState: hardState,
+                configuration: configuration,
+                cutIndex: index,
+                cutTerm: term,
+                applied: index
+            ),
+            seed: replica.rawValue
+        )
+    }
+
+    // MARK: Time and elections
+
+    /// How long a tick takes by the node's clock, which leases look at.
+    static let tickNanoseconds: UInt64 = 1_000
+
+    func tick() {
+        core.now += Self.tickNanoseconds
+        keepingTimeout { $0.tick() }
+    }
+
+    func campaign() {
+        let elapsed = core.electionElapsed
+        keepingTimeout { $0.campaign() }
+        if core.role == .preCandidate { core.electionElapsed = elapsed }
+    }
+
+    /// A new timeout is drawn with a new term or role, and here asking for pre-votes is none.
+    private func keepingTimeout(_ body: (inout RaftCore) -> Void) {
+        let timeout = core.electionTimeout
+        body(&core)
+        if core.role == .preCandidate { core.electionTimeout = timeout }
+    }
+
+    // MARK: Messages
+
+    func step(_ message: Message) throws {
+        let commit = core.commit
+        // Here every answer to a heartbeat may start a probe, not one for each tick.
+        if message.kind == .heartbeatResponse, let position = core.tracker.position(of: message.from) {
+            core.tracker[position].mayProbe = true
+        }
+        defer { resumeProbes(after: commit) }
+        try core.step(message)
+    }
+
+    func persisted(_ ticket: UInt64) {
+        let commit = core.commit
+        core.persisted(ticket: ticket)
+        resumeProbes(after: commit)
+    }
+
+    /// With a commit, a follower that is probed is sent what it lacks; the core waits for the next proposal or heartbeat.
+    private func resumeProbes(after commit: LogIndex) {
+        guard core.role == .leader, core.commit > commit else { return }
+        for position in core.tracker.replicas.indices
+        where core.tracker[position].state == .probe && core.tracker[position].replica != replica {
+            core.sendAppend(position, evenEmpty: false)
+        }
+    }
+
+    /// Takes what the core hands out, in the manner of the files.
+    ///
+    /// Answers wait for the disk though they promise nothing; a snapshot leaves with the messages of the turn, and once only; who asks for
+    /// votes or gives them does not tell how far is committed.
+    func takeTurn() -> Effects {
+        core.takeEffects(into: &effects)
+        var turn = effects
+        turn.messagesNow = []
+        turn.messagesAfterPersist = []
+        sort(effects, into: &turn)
+        for request in effects.snapshotsToSend {
+            guard let snapshot = history.last(where: { $0.index == request.atLeast }) ?? history.last else { continue }
+            turn.messagesNow.append(message(with: snapshot, to: request.replica))
+        }
+        guard !isAsynchronous else { return turn }
+        store(entries: turn.entries, turn.hardState)
+        if let offer = turn.snapshotToInstall { turn.messagesAfterPersist += install(offer) }
+        // What a follower writes and knows to be committed it applies in the same turn.
+        guard core.role == .follower else { return turn }
+        core.persisted(ticket: turn.ticket)
+        if turn.entriesToApply.isEmpty || settings.applyPageBytesMax == RaftSettings().applyPageBytesMax,
+            core.log.applying < core.log.applicable
+        {
+            core.takeEffects(into: &effects)
+            turn.entriesToApply += effects.entriesToApply
+            sort(effects, into: &turn)
+        }
+        return turn
+    }
+
+    private func sort(_ effects: Effects, into turn: inout Effects) {
+        func isAnswer(_ message: Message) -> Bool {
+            [.appendResponse, .voteResponse, .preVoteResponse].contains(message.kind)
+        }
+        func plain(_ message: Message) -> Message {
+            guard [.vote, .preVote, .voteResponse, .preVoteResponse].contains(message.kind) else { return message }
+            var fields = message.payload.fields
+            fields.commit = 0
+            fields.context = 0
+            return Message(.init(message.kind, fields), from: message.from, to: message.to, term: message.term)
+        }
+        turn.messagesNow += effects.messagesNow.filter { !isAnswer($0) }.map(plain)
+        turn.messagesAfterPersist += (effects.messagesNow.filter(isAnswer) + effects.messagesAfterPersist).map(plain)
+    }
+
+    func message(with snapshot: Snapshot, to target: ReplicaID) -> Message {
+        Message(
+            .snapshot,
+            from: replica,
+            to: target,
+            term: core.term,
+            logTerm: snapshot.term,
+            index: snapshot.index,
+            configuration: snapshot.configuration.encoded
+        )
+    }
+
+    // MARK: The disk
+
+    var lastStored: LogIndex { cut + LogIndex(entries.count) }
+
+    func store(entries new: [Entry], _ state: HardState?) {
+        if let state { hardState = state }
+        guard let first = new.first?.index, first > cut, first <= lastStored + 1 else { return }
+        entries.removeLast(Int(lastStored + 1 - first))
+        entries += new
+    }
+
+    /// The snapshot is installed; returns what the core answers to that.
+    func install(_ offer: SnapshotOffer) -> [Message] {
+        cut = offer.index
+        history.append(Snapshot(index: offer.index, term: offer.term, configuration: offer.configuration))
+        core.snapshotInstalled()
+        hardState = core.hardState
+        entries = Array(core.log.entries)
+        serveReads()
+        let answers = core.output.messagesAfterPersist
+        core.output.messagesAfterPersist = []
+        return answers
+    }
+
+    /// Forgets the log through `index`; returns whether there was any of it.
+    func compact(through index: LogIndex) -> Bool {
+        guard index > cut else { return false }
+        core.cutLog(through: index)
+        let count = min(entries.count, Int(clamping: index - cut))
+        entries.removeFirst(count)
+        cut += LogIndex(count)
+        return true
+    }
+
+    // MARK: Applying
+
+    /// Takes a page into effect; the core hears of it with `applied`.
+    func apply(_ page: [Entry]) {
+        // A snapshot that was installed meanwhile may hold them.
+        for entry in page where entry.index > core.applied {
+            if entry.kind == .configuration {
+                let commit = core.commit
+                _ = try? core.applyConfiguration(entry)
+                resumeProbes(after: commit)
+            }
+            history.append(Snapshot(index: entry.index, term: entry.term, configuration: core.configuration))
+        }
+    }
+
+    func applied(_ page: [Entry]) {
+        guard let last = page.last else { return }
+        core.applied(through: last.index)
+        if core.wantsToLeaveJoint {
+            let payload = ConfigurationChange.leaveJoint.encoded
+            _ = try? core.propose([ProposedEntry(kind: .configuration, time: 0, payload: payload, group: GroupID(0))])
+        }
+        serveReads()
+    }
+
+    func serveReads() {
+        readResults += reads.filter { $0.index <= core.applied }.map { "\($0.context) served at \($0.index)" }
+        reads.removeAll { $0.index <= core.applied }
+    }
+
+    // MARK: Crashes
+
+    /// The process ends; of the writes under way the first `kept` still reached the disk, told to nobody.
+    func crash(keeping kept: Int) {
+        for task in writes.prefix(max(0, kept)) where task.offer == nil { store(entries: task.entries, task.hardState) }
+        writes = []
+        applications = []
+        reads = []
+        readResults = []
+        effects.removeAll()
+        isDown = true
+    }
+
+    /// Starts again on what the disk holds.
+    ///
+    /// What was applied above the log's cut was in memory only: it is applied anew.
+    func restart() throws {
+        guard isDown, let base = history.last(where: { $0.index == cut }) else { return }
+        history = [base]
+        core = try RaftCore(
+            settings,
+            restored: RestoredState(
+                replica: replica,
+                hardState: hardState,
+                configuration: base.configuration,
+                cutIndex: cut,
+                cutTerm: base.term,
+                entries: entries,
+                applied: cut
+            ),
+            seed: replica.rawValue
+        )
+        given = hardState
+        isDown = false
+    }
+
+    // MARK: What is shown
+
+    var log: [String] {
+        guard !entries.isEmpty else { return ["log is empty: first index=\(cut + 1), last index=\(cut)"] }
+        return entries.map(ScenarioText.entry)
+    }
+
+    var state: String {
+        guard !isDown else { return "\(replica): down" }
+        // That of a snapshot counts from when it arrives.
+        let configuration = core.installing?.configuration ?? core.configuration
+        let membership = configuration.isVoter(replica) ? "Voter" : "Non-Voter"
+        return
+            "\(replica): \(ScenarioText.role(core.role)) (\(membership)) Term:\(core.term) Lead:\(core.leader?.rawValue ?? 0)"
+    }
+
+    /// What it knows of the others, as leader; else nothing.
+    var status: [String] { core.role == .leader ? core.progress.map(ScenarioText.progress) : [] }
+}

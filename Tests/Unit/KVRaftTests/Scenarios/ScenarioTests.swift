@@ -1,0 +1,57 @@
+import Foundation
+import KVTestSupport
+import Testing
+
+/// The scenarios in Tests/Fixtures/raft and ../shared/fixtures/raft, or instead of the latter in the folders that KV_RAFT_SCENARIOS names, a
+/// line each.
+@Suite struct ScenarioTests {
+    @Test(arguments: ScenarioFolders.own)
+    func `the outcome of an own scenario is the expected one`(_ file: URL) throws {
+        for difference in try ScenarioRunner.run(file).differences { Issue.record("\(difference)") }
+    }
+
+    @Test(
+        .enabled(if: !ScenarioFolders.others.isEmpty, "no folder ../shared/fixtures/raft"),
+        arguments: ScenarioFolders.others
+    )
+    func `the outcome of a scenario is the expected one`(_ file: URL) throws {
+        for difference in try ScenarioRunner.run(file).differences { Issue.record("\(difference)") }
+    }
+
+    /// What `scripts/raft-scenarios` runs; the first line of the report is the exit status.
+    @Test(.enabled(if: ScenarioFolders.reportFile != nil, "scripts/raft-scenarios runs this"))
+    func `a verdict for each file`() throws {
+        let file = try #require(ScenarioFolders.reportFile)
+        let trapped = ScenarioFolders.variable("KV_RAFT_SCENARIOS_TRAPPED") ?? ""
+        let report = ScenarioReport(
+            ScenarioFolders.named,
+            trapped: Set(trapped.split(separator: "\n").map(String.init)),
+            // Where a file ends the process, the script knows which.
+            begins: { try? $0.path.write(toFile: file + ".running", atomically: false, encoding: .utf8) }
+        )
+        try ("\(report.status)\n" + report.lines.joined(separator: "\n") + "\n")
+            .write(toFile: file, atomically: true, encoding: .utf8)
+    }
+
+    @Test(.enabled(if: ScenarioFolders.variable("KV_WRITE_FIXTURES") != nil, "KV_WRITE_FIXTURES=1 writes them anew"))
+    func `what our own scenarios print is written anew`() throws {
+        for url in ScenarioFolders.own {
+            let file = try ScenarioFile(url)
+            let outputs = try ScenarioRunner.run(url).outputs
+            try file.text(with: outputs).write(to: url, atomically: true, encoding: .utf8)
+        }
+    }
+}
+
+enum ScenarioFolders {
+    private static let root = Project.root
+    private static let shared = root.appendingPathComponent("../shared/fixtures/raft").standardizedFileURL
+    static let named = (variable("KV_RAFT_SCENARIOS") ?? "").split(separator: "\n")
+        .map { URL(fileURLWithPath: String($0)) }
+    static let own = ScenarioRunner.files(in: root.appendingPathComponent("Tests/Fixtures/raft"))
+    static let others = (named.isEmpty ? [shared] : named).flatMap(ScenarioRunner.files)
+        .filter(ScenarioRunner.isScenario)
+    static let reportFile = variable("KV_RAFT_SCENARIOS_REPORT")
+
+    static func variable(_ name: String) -> String? { ProcessInfo.processInfo.environment[name] }
+}

@@ -1,0 +1,78 @@
+import Testing
+
+@Suite struct `imports` {
+    /// Modules of the toolchain through which code reaches files, threads and clocks.
+    ///
+    /// All of `Foundation` is not among them: its language tables would add 34 MB to the programs.
+    private static let system: Set<String> = ["Glibc", "Dispatch", "FoundationEssentials"]
+
+    @Test func `every module imports only what the manifest declares`() throws {
+        var problems: [String] = []
+        for module in try Manifest.shared.get().modules {
+            let allowed = module.ours.union(module.foreign).union(Self.system).union(["Synchronization"])
+            problems += try imported(by: module).subtracting(allowed).map { "\(module.name) imports \($0)" }
+        }
+        #expect(problems == [])
+    }
+
+    @Test func `every module imports all of our modules that the manifest declares`() throws {
+        let unused = try Manifest.shared.get().modules.flatMap { module in
+            try module.ours.subtracting(imported(by: module)).map { "\(module.name) does not import \($0)" }
+        }
+        #expect(unused == [])
+    }
+
+    @Test func `no folder imports from a later one`() throws {
+        let layers = ["C", "Base", "Storage", "Data", "Cluster", "Protocols", "Client", "Tools"]
+        let programs = ["kvnode", "kvctl", "sstdump", "walreplay", "kvbench"]
+        let modules = try Manifest.shared.get().modules
+        var ranks: [String: Int] = [:]
+        for module in modules {
+            let folder = String(module.path.split(separator: "/")[1])
+            ranks[module.name] = try #require((layers + programs).firstIndex(of: folder), "\(module.path)")
+        }
+        let upward = modules.flatMap { module in
+            module.ours.filter { ranks[$0, default: .max] > ranks[module.name, default: 0] }
+                .map { "\(module.name) imports \($0)" }
+        }
+        #expect(upward == [])
+    }
+
+    /// The simulator can replace the world only if everything goes through `KVEnvironment`.
+    @Test func `a node and the modules below it do not reach the system`() throws {
+        let modules = try Manifest.shared.get().modules
+        var (core, open): (Set<String>, [String]) = ([], ["KVNode"])
+        while let name = open.popLast() {
+            guard core.insert(name).inserted else { continue }
+            let module = try #require(modules.first { $0.name == name })
+            let outside = try imported(by: module).filter { Self.system.contains($0) || $0.hasPrefix("NIO") }
+            // `BlockingGate` needs a condition variable, which Swift lacks.
+            #expect(outside == (name == "KVStorage" ? ["Glibc"] : []), "\(name)")
+            open += module.ours
+        }
+        #expect(core.isSuperset(of: ["KVRaft", "KVStorage"]))
+    }
+
+    private func imported(by module: Manifest.Target) throws -> Set<String> {
+        let files = try SourceTree.swiftFiles(in: module.path).filter { !$0.isGenerated }
+        return Set(files.flatMap { $0.lines.compactMap(ImportScanner.module) })
+    }
+
+    @Test func `no module passes another one on`() throws {
+        let files = try SourceTree.swiftFiles(in: "Sources")
+        #expect(files.filter { $0.lines.contains { $0.contains("@_exported") } }.map(\.path) == [])
+    }
+
+    @Test(arguments: [
+        ("import Foundation", "Foundation"), ("package import KVBase", "KVBase"), ("@testable import KVLog", "KVLog"),
+        ("internal import struct Logging.Logger", "Logging"), ("import CLibZstd // why", "CLibZstd"),
+        ("@preconcurrency public import NIOCore", "NIOCore"),
+    ]) func `an import line is understood`(_ line: String, _ module: String) {
+        #expect(ImportScanner.module(in: line[...]) == module)
+    }
+
+    @Test(arguments: ["// import Foundation", "let important = 1", "", "importFile()"])
+    func `other lines are no imports`(_ line: String) {
+        #expect(ImportScanner.module(in: line[...]) == nil)
+    }
+}

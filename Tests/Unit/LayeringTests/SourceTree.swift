@@ -1,0 +1,38 @@
+import Foundation
+import KVTestSupport
+
+/// The project's files, as the tests of their form see them.
+enum SourceTree {
+    /// A file and its lines.
+    struct File {
+        /// The path from the root of the project.
+        let path: String
+        /// Its lines, the first at 0.
+        let lines: [Substring]
+
+        /// Whether a tool wrote it.
+        var isGenerated: Bool { path.contains("/Generated/") }
+    }
+
+    static let root = Project.root
+
+    /// Whether the project has a file or folder at this path.
+    static func exists(_ path: String) -> Bool {
+        FileManager.default.fileExists(atPath: root.appending(path: path).path)
+    }
+
+    /// The paths of all files under `folder`.
+    static func paths(in folder: String) throws -> [String] {
+        try FileManager.default.subpathsOfDirectory(atPath: root.appending(path: folder).path)
+            .map { folder + "/" + $0 }
+            .sorted()
+    }
+
+    /// The Swift files under `folder`.
+    static func swiftFiles(in folder: String) throws -> [File] {
+        try paths(in: folder).filter { $0.hasSuffix(".swift") }.map { path in
+            let text = try String(contentsOf: root.appending(path: path), encoding: .utf8)
+            return File(path: path, lines: text.split(separator: "\n", omittingEmptySubsequences: false))
+        }
+    }
+}
