@@ -9,7 +9,7 @@ struct ClusterCommand: ParsableCommand {
         discussion: """
             Without --rate, each connection sends whenever its pipeline has room (closed loop). With --rate, \
             requests are scheduled at fixed intervals (open loop). Latency then counts from the scheduled time, so \
-            it includes stalls. docs/operations/benchmarks.md explains the results.
+            it includes stalls. docs/operations/kvbench.md explains the results.
             """
     )
 

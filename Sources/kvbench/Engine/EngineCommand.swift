@@ -6,7 +6,7 @@ struct EngineCommand: ParsableCommand {
         commandName: "engine",
         abstract: "Benchmark the storage engine alone, with the workloads of RocksDB's db_bench.",
         discussion: """
-            The defaults match the db_bench flags in docs/operations/benchmarks.md, which explains how to compare \
+            The defaults match the db_bench flags in docs/operations/performance.md, which explains how to compare \
             the two. Flags in db_bench's form also work, such as --benchmarks=fillseq --key_size=16.
 
             The crash workload kills the process without closing the tablet. Run the reopen workload next to measure \

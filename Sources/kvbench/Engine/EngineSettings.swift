@@ -2,7 +2,7 @@ import KVPosix
 import KVStandalone
 import KVStorage
 
-/// How the engine is set up for a run; the defaults are the parity flags of db_bench (docs/operations/benchmarks.md).
+/// How the engine is set up for a run; the defaults are the parity flags of db_bench (docs/operations/performance.md).
 struct EngineSettings {
     var directory: String
     var count: UInt64
