@@ -2,7 +2,7 @@ import Synchronization
 
 /// Runs scripts on any thread, in Lua states that it keeps for reuse together with their compiled chunks.
 ///
-/// A run leaves nothing in a state that a later script could see. See docs/design/core.md, "Scripts".
+/// A run leaves nothing in a state that a later script could see. See docs/design/scripts.md.
 package final class ScriptEngine: Sendable {
     /// More threads than this may run scripts together, but their states are then closed.
     static let idleStatesMax = 8

@@ -2,7 +2,7 @@ import KVBase
 import KVService
 import Synchronization
 
-/// The memory that the answer of one script may take. docs/design/memory.md
+/// The memory that the answer of one script may take. docs/design/scripts.md
 ///
 /// A script's answer is known before its writes take effect. A run whose answer has no room is therefore dropped, and
 /// repeated once that room is reserved.

@@ -17,7 +17,7 @@ import Synchronization
 /// That works for short scripts on the strings of one slot. Any other script is sent to the leader instead (`ScriptRunner`).
 /// With a `busy-reply-threshold`, a long script first gets one run on a thread of this node, where it can be killed.
 ///
-/// A script is therefore atomic, even if it fails. See docs/design/core.md, "Scripts".
+/// A script is therefore atomic, even if it fails. See docs/design/scripts.md.
 ///
 /// SENDABLE: touched on its connection's event loop only, after `begin`.
 final class ScriptCall: @unchecked Sendable {
