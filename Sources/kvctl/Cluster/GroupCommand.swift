@@ -145,8 +145,8 @@ private struct GroupAdd: AsyncParsableCommand {
             replica on every node and cannot be removed.
 
             After the first 'group add', all keys in MULTI/EXEC must be in one group, or share a {tag}. Some \
-            clients wrap every pipeline in MULTI, so read docs/operations/placement.md first. On a terminal, the command \
-            asks for confirmation.
+            clients wrap every pipeline in MULTI, so read docs/operations/placement.md first. On a terminal, the \
+            command asks for confirmation.
 
             All nodes must run a version that supports multiple groups. Older versions can no longer open the nodes' \
             data.
