@@ -129,41 +129,55 @@ let tree: [[Module]] = [
     ),
     folder(
         "Sources/Data",
-        Module("KVService", .library, ["KVBase"]),
-        Module("KVCollections", .library, ["KVBase", "KVService"])
+        Module("KVRequests", .library, ["KVBase"]),
+        Module("KVCollections", .library, ["KVBase", "KVRequests"]),
+        Module("KVService", .library, ["KVBase", "KVRequests"]),
+        Module(
+            "KVShard",
+            .library,
+            ["KVBase", "KVCollections", "KVEnvironment", "KVRequests", "KVStorage", "DequeModule"]
+        )
     ),
     folder(
         "Sources/Cluster",
         Module("KVController", .library, ["KVBase"]),
-        Module("KVPlacement", .library, ["KVBase", "KVController", "KVService"]),
+        Module("KVPlacement", .library, ["KVBase", "KVController", "KVRequests", "KVService"]),
         Module("KVRaft", .library, ["KVBase", "DequeModule"]),
+        Module("KVTransport", .library, ["KVBase", "KVRaft"]),
         Module(
             "KVReplication",
             .library,
-            ["KVBase", "KVCollections", "KVEnvironment", "KVLog", "KVRaft", "KVService", "KVStorage", "DequeModule"]
+            [
+                "KVBase", "KVCollections", "KVEnvironment", "KVLog", "KVRaft", "KVRequests", "KVShard", "KVStorage",
+                "KVTransport", "DequeModule",
+            ]
         ),
         Module(
             "KVNode",
             .library,
             [
                 "KVBase", "KVController", "KVEnvironment", "KVLog", "KVPlacement", "KVRaft", "KVReplication",
-                "KVService", "KVStorage", "KVTelemetry", "DequeModule", "Logging",
+                "KVRequests", "KVService", "KVShard", "KVStorage", "KVTelemetry", "KVTransport", "DequeModule",
+                "Logging",
             ]
         ),
         Module(
             "KVPeer",
             .library,
-            ["KVBase", "KVListening", "KVRaft", "KVReplication", "Logging", "NIOCore", "NIOPosix", "SwiftProtobuf"]
+            [
+                "KVBase", "KVListening", "KVRaft", "KVReplication", "KVTransport", "Logging", "NIOCore", "NIOPosix",
+                "SwiftProtobuf",
+            ]
         )
     ),
     folder(
         "Sources/Protocols",
-        Module("KVAccess", .library, ["CLibCrypt", "KVBase", "KVDigest", "KVService"]),
+        Module("KVAccess", .library, ["CLibCrypt", "KVBase", "KVDigest", "KVRequests", "KVService"]),
         Module(
             "KVGRPC",
             .library,
             [
-                "KVAccess", "KVBase", "KVListening", "KVService", "KVTelemetry", "GRPCCore",
+                "KVAccess", "KVBase", "KVListening", "KVRequests", "KVService", "KVTelemetry", "GRPCCore",
                 "GRPCNIOTransportHTTP2TransportServices", "GRPCProtobuf", "Logging", "NIOCore", "NIOHPACK", "NIOHTTP2",
                 "NIOPosix", "SwiftProtobuf",
             ]
@@ -172,8 +186,8 @@ let tree: [[Module]] = [
             "KVHTTP",
             .library,
             [
-                "CConsole", "KVAccess", "KVBase", "KVListening", "KVService", "KVTelemetry", "HTTPTypes", "Hummingbird",
-                "HummingbirdCore", "Logging", "NIOCore", "NIOHTTP1", "NIOHTTPTypes", "NIOHTTPTypesHTTP1",
+                "CConsole", "KVAccess", "KVBase", "KVListening", "KVRequests", "KVService", "KVTelemetry", "HTTPTypes",
+                "Hummingbird", "HummingbirdCore", "Logging", "NIOCore", "NIOHTTP1", "NIOHTTPTypes", "NIOHTTPTypesHTTP1",
                 "ServiceLifecycle",
             ]
         ),
@@ -183,7 +197,7 @@ let tree: [[Module]] = [
             "KVRESP",
             .library,
             [
-                "KVAccess", "KVBase", "KVDigest", "KVListening", "KVRedisFormat", "KVScript", "KVService",
+                "KVAccess", "KVBase", "KVDigest", "KVListening", "KVRedisFormat", "KVRequests", "KVScript", "KVService",
                 "KVTelemetry", "Logging", "NIOCore", "NIOPosix",
             ]
         ),
@@ -200,7 +214,7 @@ let tree: [[Module]] = [
             "KVInspection",
             .library,
             [
-                "KVBase", "KVCollections", "KVEnvironment", "KVLog", "KVRaft", "KVReplication", "KVService",
+                "KVBase", "KVCollections", "KVEnvironment", "KVLog", "KVRaft", "KVReplication", "KVRequests", "KVShard",
                 "KVStandalone", "KVStorage",
             ]
         ),
@@ -209,7 +223,7 @@ let tree: [[Module]] = [
             .library,
             [
                 "KVBase", "KVController", "KVEnvironment", "KVInspection", "KVLog", "KVRaft", "KVReplication",
-                "KVStorage",
+                "KVShard", "KVStorage",
             ]
         ),
         Module("KVOfflineTool", .library, ["KVInspection", "KVPosix", "ArgumentParser"])
@@ -234,8 +248,9 @@ let tree: [[Module]] = [
             .executable,
             [
                 "CMalloc", "KVAccess", "KVBase", "KVConfiguration", "KVEnvironment", "KVGRPC", "KVHTTP", "KVListening",
-                "KVNode", "KVPeer", "KVPosix", "KVRESP", "KVReplication", "KVService", "KVTLS", "KVTelemetry",
-                "ArgumentParser", "Logging", "NIOCore", "NIOPosix", "ServiceLifecycle", "UnixSignals",
+                "KVNode", "KVPeer", "KVPosix", "KVRESP", "KVReplication", "KVRequests", "KVService", "KVTLS",
+                "KVTelemetry", "KVTransport", "ArgumentParser", "Logging", "NIOCore", "NIOPosix", "ServiceLifecycle",
+                "UnixSignals",
             ]
         ),
         Module("sstdump", .executable, ["KVBase", "KVInspection", "KVOfflineTool", "KVPosix", "ArgumentParser"]),
@@ -245,7 +260,7 @@ let tree: [[Module]] = [
         "Tests/Support",
         Module("CCallgrind", .c),
         // A dictionary behind the service's interface, for the tests of the protocols.
-        Module("KVFakeService", .library, ["KVBase", "KVCollections", "KVService"]),
+        Module("KVFakeService", .library, ["KVBase", "KVCollections", "KVRequests", "KVService"]),
         Module("KVLinearizability", .library),
         // A tablet on the simulated disk, with a model of what it should hold.
         Module("KVTabletHarness", .library, ["KVBase", "KVEnvironment", "KVSimulation", "KVStorage"]),
@@ -256,26 +271,26 @@ let tree: [[Module]] = [
             "kvguard",
             .executable,
             [
-                "CCallgrind", "KVBase", "KVEnvironment", "KVNode", "KVRESP", "KVReplication", "KVService",
-                "KVSimulation", "KVTelemetry", "Logging", "NIOCore",
+                "CCallgrind", "KVBase", "KVEnvironment", "KVNode", "KVRESP", "KVReplication", "KVRequests",
+                "KVSimulation", "KVTelemetry", "KVTransport", "Logging", "NIOCore",
             ]
         )
     ),
     folder(
         "Tests/Unit",
-        Module("KVAccessTests", .test, ["KVAccess", "KVBase", "KVFakeService", "KVService"]),
+        Module("KVAccessTests", .test, ["KVAccess", "KVBase", "KVFakeService", "KVRequests", "KVService"]),
         Module(
             "KVBackupTests",
             .test,
             [
-                "KVBackup", "KVBase", "KVEnvironment", "KVInspection", "KVRaft", "KVReplication", "KVService",
-                "KVSimulation", "KVStorage",
+                "KVBackup", "KVBase", "KVEnvironment", "KVInspection", "KVRaft", "KVReplication", "KVRequests",
+                "KVShard", "KVSimulation", "KVStorage",
             ]
         ),
         Module("KVBaseTests", .test, ["CCRC32C", "KVBase"]),
         Module("KVBenchTests", .test, ["kvbench"]),
         Module("KVClientTests", .test, ["KVBase", "KVClient", "NIOCore", "NIOPosix"]),
-        Module("KVCollectionsTests", .test, ["KVBase", "KVCollections", "KVFakeService", "KVService"]),
+        Module("KVCollectionsTests", .test, ["KVBase", "KVCollections", "KVFakeService", "KVRequests"]),
         Module("KVConfigurationTests", .test, ["KVBase", "KVConfiguration", "KVTestSupport"]),
         Module("KVControllerTests", .test, ["KVBase", "KVController"]),
         Module("KVCtlTests", .test, ["KVBase", "KVClient", "kvctl", "ArgumentParser"]),
@@ -285,7 +300,7 @@ let tree: [[Module]] = [
             "KVGRPCTests",
             .test,
             [
-                "KVAccess", "KVBase", "KVFakeService", "KVGRPC", "KVListening", "KVService", "KVTelemetry",
+                "KVAccess", "KVBase", "KVFakeService", "KVGRPC", "KVListening", "KVRequests", "KVTelemetry",
                 "KVTestSupport", "GRPCCore", "GRPCNIOTransportHTTP2TransportServices", "GRPCProtobuf", "Logging",
                 "NIOCore", "NIOEmbedded", "NIOHPACK", "NIOHTTP2", "NIOPosix", "SwiftProtobuf",
             ]
@@ -294,9 +309,9 @@ let tree: [[Module]] = [
             "KVHTTPTests",
             .test,
             [
-                "KVAccess", "KVBase", "KVFakeService", "KVHTTP", "KVListening", "KVService", "KVTelemetry",
-                "KVTestSupport", "HTTPTypes", "Hummingbird", "HummingbirdTesting", "Logging", "NIOConcurrencyHelpers",
-                "NIOCore", "NIOEmbedded", "NIOHTTP1", "NIOPosix",
+                "KVAccess", "KVBase", "KVFakeService", "KVHTTP", "KVListening", "KVRequests", "KVService",
+                "KVTelemetry", "KVTestSupport", "HTTPTypes", "Hummingbird", "HummingbirdTesting", "Logging",
+                "NIOConcurrencyHelpers", "NIOCore", "NIOEmbedded", "NIOHTTP1", "NIOPosix",
             ]
         ),
         Module("KVLinearizabilityTests", .test, ["KVLinearizability", "KVTestSupport"]),
@@ -307,21 +322,21 @@ let tree: [[Module]] = [
             .test,
             [
                 "KVBase", "KVController", "KVEnvironment", "KVLog", "KVNode", "KVPlacement", "KVRaft", "KVReplication",
-                "KVService", "KVStorage", "KVTestSupport",
+                "KVRequests", "KVService", "KVStorage", "KVTestSupport", "KVTransport",
             ]
         ),
         Module(
             "KVPeerTests",
             .test,
-            ["KVBase", "KVPeer", "KVRaft", "KVReplication", "Logging", "NIOCore", "NIOEmbedded", "NIOPosix"]
+            ["KVBase", "KVPeer", "KVRaft", "KVTransport", "Logging", "NIOCore", "NIOEmbedded", "NIOPosix"]
         ),
-        Module("KVPlacementTests", .test, ["KVBase", "KVController", "KVPlacement", "KVService"]),
+        Module("KVPlacementTests", .test, ["KVBase", "KVController", "KVPlacement", "KVRequests", "KVService"]),
         Module(
             "KVRESPTests",
             .test,
             [
-                "KVAccess", "KVBase", "KVFakeService", "KVRESP", "KVRedisFormat", "KVService", "KVTelemetry",
-                "KVTestSupport", "Logging", "NIOCore", "NIOEmbedded", "NIOPosix",
+                "KVAccess", "KVBase", "KVFakeService", "KVRESP", "KVRedisFormat", "KVRequests", "KVService",
+                "KVTelemetry", "KVTestSupport", "Logging", "NIOCore", "NIOEmbedded", "NIOPosix",
             ]
         ),
         Module("KVRaftTests", .test, ["KVBase", "KVRaft", "KVTestSupport"]),
@@ -330,12 +345,12 @@ let tree: [[Module]] = [
             "KVReplicationTests",
             .test,
             [
-                "KVBase", "KVCollections", "KVEnvironment", "KVLog", "KVRaft", "KVReplication", "KVService",
-                "KVSimulation", "KVStorage",
+                "KVBase", "KVCollections", "KVEnvironment", "KVLog", "KVRaft", "KVReplication", "KVRequests", "KVShard",
+                "KVSimulation", "KVStorage", "KVTransport",
             ]
         ),
         Module("KVScriptTests", .test, ["KVScript"]),
-        Module("KVServiceTests", .test, ["KVBase", "KVService"]),
+        Module("KVServiceTests", .test, ["KVBase", "KVRequests", "KVService"]),
         Module(
             "KVStandaloneTests",
             .test,
@@ -365,7 +380,8 @@ let tree: [[Module]] = [
             .library,
             [
                 "KVBase", "KVCollections", "KVController", "KVEnvironment", "KVLinearizability", "KVNode", "KVRaft",
-                "KVReplication", "KVService", "KVSimulation", "KVStorage", "Logging",
+                "KVReplication", "KVRequests", "KVService", "KVShard", "KVSimulation", "KVStorage", "KVTransport",
+                "Logging",
             ]
         ),
         Module(
@@ -373,7 +389,7 @@ let tree: [[Module]] = [
             .test,
             [
                 "KVBase", "KVClusterSimulation", "KVController", "KVEnvironment", "KVInspection", "KVNode",
-                "KVReplication", "KVService", "KVSimulation", "KVTestSupport",
+                "KVReplication", "KVRequests", "KVService", "KVShard", "KVSimulation", "KVTestSupport", "KVTransport",
             ]
         ),
         Module("kvsim", .executable, ["KVBase", "KVClusterSimulation", "KVNode", "KVRaft", "ArgumentParser"])
@@ -401,8 +417,8 @@ let tree: [[Module]] = [
             [
                 "KVBase", "KVCollections", "KVConfiguration", "KVController", "KVEnvironment", "KVFakeService",
                 "KVHTTP", "KVLog", "KVNode", "KVPeer", "KVPlacement", "KVRESP", "KVRaft", "KVRedisFormat",
-                "KVReplication", "KVScript", "KVService", "KVSimulation", "KVStandalone", "KVStorage", "KVTelemetry",
-                "Logging", "NIOCore", "NIOEmbedded",
+                "KVReplication", "KVRequests", "KVScript", "KVService", "KVShard", "KVSimulation", "KVStandalone",
+                "KVStorage", "KVTelemetry", "KVTransport", "Logging", "NIOCore", "NIOEmbedded",
             ]
         ),
         Module("FuzzTests", .test, ["KVFuzzing", "KVTestSupport"])
@@ -465,7 +481,8 @@ let needed: Set<String> = {
 
 /// Tests compute with these modules for minutes, so debug builds optimize them too, and keep their assertions.
 let computing: Set<String> = [
-    "KVBase", "KVEnvironment", "KVLog", "KVStorage", "KVRaft", "KVController", "KVService", "KVReplication", "KVNode",
+    "KVBase", "KVEnvironment", "KVLog", "KVStorage", "KVRaft", "KVController", "KVRequests", "KVService", "KVShard",
+    "KVTransport", "KVReplication", "KVNode",
     "KVCollections", "KVPlacement", "KVScript", "KVStandalone", "KVSimulation", "KVLinearizability",
     "KVClusterSimulation",
     "KVRedisFormat",
@@ -478,7 +495,10 @@ let small: Set<String> = ["kvctl", "KVBackup"]
 ///
 /// Other modes leave out most `package` declarations. The libraries cannot use this mode: the compiler fails on their
 /// hidden C modules.
-let inlined: Set<String> = ["KVBase", "KVStorage", "KVRaft", "KVService", "KVCollections", "KVTelemetry"]
+let inlined: Set<String> = [
+    "KVBase", "KVStorage", "KVRaft", "KVRequests", "KVService", "KVCollections", "KVShard", "KVTransport",
+    "KVTelemetry",
+]
 
 func swiftSettings(of module: Module) -> [SwiftSetting] {
     var settings: [SwiftSetting] = [

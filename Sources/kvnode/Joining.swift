@@ -3,6 +3,7 @@ import KVConfiguration
 import KVNode
 import KVPeer
 import KVReplication
+import KVTransport
 import KVTLS
 import Logging
 import NIOCore

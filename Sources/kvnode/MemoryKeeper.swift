@@ -2,7 +2,7 @@ import CMalloc
 import KVConfiguration
 import KVEnvironment
 import KVNode
-import KVService
+import KVRequests
 import NIOCore
 import Synchronization
 

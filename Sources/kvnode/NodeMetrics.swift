@@ -4,6 +4,7 @@ import KVNode
 import KVPeer
 import KVReplication
 import KVService
+import KVRequests
 import KVTLS
 import KVTelemetry
 import Synchronization

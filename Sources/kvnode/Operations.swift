@@ -2,6 +2,7 @@ import KVBase
 import KVConfiguration
 import KVNode
 import KVService
+import KVRequests
 import KVTelemetry
 import Logging
 import Synchronization

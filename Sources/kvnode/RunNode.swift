@@ -9,7 +9,7 @@ import KVNode
 import KVPeer
 import KVPosix
 import KVRESP
-import KVService
+import KVRequests
 import KVTelemetry
 import Logging
 import NIOCore

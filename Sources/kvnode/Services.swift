@@ -5,6 +5,7 @@ import KVNode
 import KVPeer
 import KVRESP
 import KVService
+import KVRequests
 import KVTelemetry
 import Logging
 import NIOCore

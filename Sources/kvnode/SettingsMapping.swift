@@ -8,6 +8,7 @@ import KVPosix
 import KVRESP
 import KVReplication
 import KVService
+import KVRequests
 import KVTLS
 import Logging
 
@@ -32,7 +33,7 @@ extension NodeConfiguration {
         settings.placement = placementSettings
         settings.logDirectory = log.directory
         settings.logSegmentBytes = UInt64(log.segmentBytes)
-        settings.limits = KVService.RequestLimits(keyBytesMax: limits.keyBytes, valueBytesMax: limits.valueBytes)
+        settings.limits = KVRequests.RequestLimits(keyBytesMax: limits.keyBytes, valueBytesMax: limits.valueBytes)
         settings.leaderWaitNanoseconds = request.leaderWait.wholeNanoseconds
         settings.addresses = [
             "resp": resp.advertised.description, "http": http.advertised.description,

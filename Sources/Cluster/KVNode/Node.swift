@@ -4,7 +4,9 @@ import KVEnvironment
 import KVLog
 import KVRaft
 package import KVReplication
+package import KVTransport
 package import KVService
+package import KVRequests
 import KVStorage
 import Logging
 import Synchronization

@@ -1,4 +1,4 @@
-import KVReplication
+import KVTransport
 import NIOCore
 
 /// Sends snapshot chunks to one node over a connection of their own: one frame at a time, no faster than the set rate, from a

@@ -1,5 +1,5 @@
 import KVBase
-package import KVReplication
+package import KVTransport
 package import NIOCore
 import NIOPosix
 

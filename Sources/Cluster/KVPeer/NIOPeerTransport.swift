@@ -1,6 +1,6 @@
 package import KVBase
 import KVListening
-package import KVReplication
+package import KVTransport
 package import Logging
 package import NIOCore
 import NIOPosix

@@ -1,6 +1,6 @@
 import KVBase
 import KVListening
-import KVReplication
+import KVTransport
 import NIOCore
 
 /// How a connection ended.

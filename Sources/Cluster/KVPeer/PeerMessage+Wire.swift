@@ -1,6 +1,6 @@
 import KVBase
 import KVRaft
-import KVReplication
+import KVTransport
 import NIOCore
 
 extension PeerMessage {

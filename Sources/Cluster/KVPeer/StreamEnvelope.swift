@@ -1,6 +1,6 @@
 import KVBase
 import KVRaft
-import KVReplication
+import KVTransport
 import NIOCore
 
 /// The envelopes of Raft messages, requests and replies, written and read without the schema's objects: byte for byte what the code that is

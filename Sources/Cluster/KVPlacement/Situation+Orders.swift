@@ -1,6 +1,7 @@
 package import KVBase
 package import KVController
 package import KVService
+package import KVRequests
 
 // Checks operators' orders against the facts that only the reports have: zones, room, and which nodes answer.
 

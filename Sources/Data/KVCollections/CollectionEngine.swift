@@ -1,5 +1,5 @@
 package import KVBase
-package import KVService
+package import KVRequests
 
 /// The outcome of a command.
 package struct CommandOutcome {

@@ -1,4 +1,5 @@
 package import KVBase
+package import KVRequests
 import Synchronization
 
 /// Where unfinished SCANs that began at this node go on.

@@ -1,6 +1,7 @@
 import KVBase
 import KVDigest
 package import KVService
+package import KVRequests
 import Synchronization
 
 /// Hashes passwords slowly, and tells whether one is that of a hash.

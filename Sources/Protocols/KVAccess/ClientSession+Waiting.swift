@@ -1,4 +1,4 @@
-package import KVService
+package import KVRequests
 
 // A request that waits is checked when it arrives, and again after every change of users.
 

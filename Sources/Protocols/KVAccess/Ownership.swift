@@ -1,6 +1,6 @@
 import KVBase
 import KVDigest
-import KVService
+import KVRequests
 
 /// Keeps each user's idempotency keys and session numbers apart from those of other users.
 ///

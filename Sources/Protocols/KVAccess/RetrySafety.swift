@@ -1,4 +1,4 @@
-package import KVService
+package import KVRequests
 
 /// What makes a write take effect once however often it is sent, as fields of HTTP and gRPC say it.
 package enum RetrySafety: Equatable, Sendable {

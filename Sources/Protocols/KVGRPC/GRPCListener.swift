@@ -3,6 +3,7 @@ import GRPCNIOTransportHTTP2TransportServices
 package import KVAccess
 import KVListening
 package import KVService
+import KVRequests
 package import KVTelemetry
 package import Logging
 package import NIOCore

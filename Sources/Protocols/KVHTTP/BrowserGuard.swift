@@ -1,6 +1,6 @@
 import HTTPTypes
 import Hummingbird
-import KVService
+import KVRequests
 import NIOCore
 
 /// Keeps pages of other sites from using a visitor's browser to read or change anything. docs/operations/threat-model.md

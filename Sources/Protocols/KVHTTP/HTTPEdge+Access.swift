@@ -2,6 +2,7 @@ import HTTPTypes
 import Hummingbird
 import KVAccess
 import KVService
+import KVRequests
 import KVTelemetry
 import Logging
 import NIOCore

@@ -4,6 +4,7 @@ package import KVAccess
 package import KVBase
 import KVListening
 package import KVService
+package import KVRequests
 package import KVTelemetry
 package import Logging
 package import NIOCore

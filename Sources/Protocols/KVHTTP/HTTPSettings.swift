@@ -1,4 +1,4 @@
-package import KVService
+package import KVRequests
 package import NIOCore
 
 /// What bounds an HTTP listener.

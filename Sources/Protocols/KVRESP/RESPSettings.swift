@@ -1,6 +1,6 @@
 package import KVBase
 import KVListening
-package import KVService
+package import KVRequests
 package import NIOCore
 
 /// What a process takes of its machine.

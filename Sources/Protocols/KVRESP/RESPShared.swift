@@ -1,6 +1,7 @@
 import KVAccess
 import KVBase
 import KVService
+import KVRequests
 import KVTelemetry
 import Logging
 import NIOCore

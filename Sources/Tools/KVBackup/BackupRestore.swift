@@ -5,6 +5,7 @@ package import KVInspection
 import KVLog
 import KVRaft
 import KVReplication
+import KVShard
 import KVStorage
 
 /// Makes the data directory of a member of a new cluster from a backup.

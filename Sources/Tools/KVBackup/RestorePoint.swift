@@ -2,6 +2,7 @@ import KVBase
 import KVInspection
 import KVRaft
 import KVReplication
+import KVShard
 
 /// Finds how far the log behind a backup is to be applied.
 ///

@@ -1,7 +1,7 @@
 package import KVBase
 import KVEnvironment
 import KVLog
-package import KVRaft
+import KVRaft
 import KVReplication
 
 /// The entries behind a backup that were fetched later: what brings it to another point in time.

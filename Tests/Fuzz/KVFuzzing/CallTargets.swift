@@ -1,6 +1,7 @@
 import KVBase
 import KVPlacement
 import KVService
+import KVRequests
 
 @testable import KVHTTP
 @testable import KVNode

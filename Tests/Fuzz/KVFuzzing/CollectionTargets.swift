@@ -1,7 +1,7 @@
 import KVBase
 import KVCollections
 import KVFakeService
-import KVService
+import KVRequests
 
 /// Commands on collections with any arguments, and on rows with any bytes.
 enum CollectionTargets {

@@ -1,4 +1,5 @@
 import KVService
+import KVRequests
 
 @testable import KVHTTP
 

@@ -1,6 +1,6 @@
 import KVBase
 import KVController
-import KVReplication
+import KVShard
 
 /// The rows of the history of changes, the orders about it, and the row with its retention.
 enum HistoryTargets {

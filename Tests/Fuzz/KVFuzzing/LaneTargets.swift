@@ -1,8 +1,8 @@
 import KVBase
 import KVCollections
-import KVService
+import KVRequests
 
-@testable import KVReplication
+@testable import KVShard
 
 /// Requests that hold other requests for the lane or for a claim, and the rows that the lane logs.
 enum LaneTargets {

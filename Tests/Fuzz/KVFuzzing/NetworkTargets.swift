@@ -1,6 +1,6 @@
 import KVBase
 import KVConfiguration
-import KVReplication
+import KVTransport
 import NIOCore
 
 @testable import KVPeer

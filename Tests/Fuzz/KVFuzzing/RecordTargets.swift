@@ -1,8 +1,10 @@
 import KVBase
 import KVController
 import KVService
+import KVRequests
 
 @testable import KVReplication
+@testable import KVShard
 @testable import KVStorage
 
 /// Payloads inside records, entries, rows and messages: a byte says which decoder, the rest is its.

@@ -3,10 +3,11 @@ import KVController
 import KVEnvironment
 import KVLog
 import KVRaft
-import KVService
+import KVRequests
 import KVSimulation
 
 @testable import KVReplication
+@testable import KVShard
 @testable import KVStorage
 
 /// Logs as they are written.
@@ -68,7 +69,7 @@ enum LogSeeds {
         return bytes
     }
 
-    private typealias EntryKind = KVRaft.EntryKind
+    private typealias EntryKind = KVBase.EntryKind
 }
 
 /// One input for each decoder of `RecordTargets`, the number of the decoder first.

@@ -1,6 +1,7 @@
 import KVBase
 import KVNode
 import KVService
+import KVRequests
 import KVSimulation
 
 /// Brings requests that consist of several parts to the limits at which one part could fail, or be seen, without the others.

@@ -1,6 +1,6 @@
 import KVBase
 import KVNode
-import KVService
+import KVRequests
 import KVSimulation
 
 /// A node alone, whose tables lost a bit each, is joined by another: the newcomer needs a snapshot, and nobody else could lead.

@@ -1,6 +1,6 @@
 import KVBase
 import KVNode
-package import KVService
+package import KVRequests
 import KVSimulation
 
 /// A leader reads a key from the disk that has just expired, which the log does not say yet; it may lead no more when the disk answers.

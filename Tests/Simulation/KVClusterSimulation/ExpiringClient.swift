@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 import KVSimulation
 
 /// A client with a key of its own that expires again and again, under clocks that jump: what it was told is gone must not come back.

@@ -1,6 +1,6 @@
 import KVBase
 import KVNode
-package import KVService
+package import KVRequests
 
 /// A follower freezes with its connections open, and an administrator's request arrives in the same instant.
 package enum FrozenNodeRun {

@@ -1,6 +1,6 @@
 import KVBase
 import KVNode
-package import KVService
+package import KVRequests
 import KVSimulation
 
 /// Disks that a client fills and goes on trying to fill, then room that deletions make, and writes again; over and over.

@@ -1,6 +1,6 @@
 import KVBase
 import KVNode
-import KVService
+import KVRequests
 import KVSimulation
 
 /// Clients keep writing while a follower needs a snapshot that takes much longer than the log behind it may grow.

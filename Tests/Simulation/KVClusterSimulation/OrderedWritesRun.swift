@@ -1,6 +1,6 @@
 import KVBase
 import KVNode
-import KVService
+import KVRequests
 import KVSimulation
 
 /// A client sends writes of one key without waiting for answers, through a node that leads nothing, while leadership is handed over.

@@ -1,4 +1,4 @@
-import KVService
+import KVRequests
 
 /// How a client enters the end of one request into its history; an unknown outcome needs no entry.
 struct PendingCall {

@@ -1,6 +1,6 @@
 import KVBase
 import KVNode
-import KVService
+import KVRequests
 import KVSimulation
 
 /// A majority is lost for good while one node lacked the last writes; it goes on alone.

@@ -1,6 +1,6 @@
 import KVBase
 import KVNode
-import KVReplication
+import KVTransport
 import KVSimulation
 
 /// Nodes of other versions ask to join, and to be let in as peers.

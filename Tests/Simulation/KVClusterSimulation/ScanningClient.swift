@@ -1,6 +1,6 @@
 import KVBase
 import KVNode
-import KVService
+import KVRequests
 import KVSimulation
 
 /// A client that scans keys which never change; every scan must return each of them once.

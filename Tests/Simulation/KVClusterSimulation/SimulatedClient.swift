@@ -1,6 +1,6 @@
 import KVBase
 import KVLinearizability
-import KVService
+import KVRequests
 import KVSimulation
 
 /// A client in a loop: picks a node and a request, waits for the answer or gives up, notes what happened.

@@ -2,7 +2,8 @@ import KVBase
 import KVEnvironment
 import KVNode
 import KVReplication
-import KVService
+import KVTransport
+import KVRequests
 import KVSimulation
 import Logging
 

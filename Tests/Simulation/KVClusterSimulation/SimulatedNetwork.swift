@@ -1,7 +1,7 @@
 import KVBase
 import KVEnvironment
 import KVRaft
-import KVReplication
+import KVTransport
 import KVSimulation
 
 /// The connections between the simulated nodes: each pair has a link that stands or not, with latency, and for Raft's own

@@ -1,6 +1,6 @@
 import KVBase
 import KVReplication
-import KVService
+import KVRequests
 import KVSimulation
 
 /// One run of a whole cluster in one thread, repeatable from its seed.

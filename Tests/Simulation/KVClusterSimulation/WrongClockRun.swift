@@ -1,6 +1,6 @@
 import KVBase
 import KVNode
-import KVService
+import KVRequests
 import KVSimulation
 
 /// Locks of five seconds are taken while a host's clock is wrong, before and after: each must last five seconds of true time.

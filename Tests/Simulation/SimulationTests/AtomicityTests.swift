@@ -2,6 +2,7 @@ import KVBase
 import KVClusterSimulation
 import KVNode
 import KVService
+import KVRequests
 import KVTestSupport
 import Testing
 

@@ -3,6 +3,7 @@ import KVClusterSimulation
 import KVController
 import KVNode
 import KVService
+import KVRequests
 import Testing
 
 /// The placement driver inside real nodes; KVPlacementTests covers its decisions.

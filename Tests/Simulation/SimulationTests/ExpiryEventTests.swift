@@ -2,6 +2,7 @@ import KVBase
 import KVClusterSimulation
 import KVNode
 import KVService
+import KVRequests
 import Testing
 
 /// Each key is reported once, within a second of its expiry or of the moment when its group serves.

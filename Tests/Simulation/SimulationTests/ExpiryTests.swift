@@ -2,7 +2,7 @@ import KVBase
 import KVClusterSimulation
 import KVNode
 import KVReplication
-import KVService
+import KVRequests
 import Testing
 
 @Suite struct `expiry in a cluster` {

@@ -2,7 +2,7 @@ import KVBase
 import KVClusterSimulation
 import KVController
 import KVNode
-import KVService
+import KVRequests
 import Testing
 
 /// Whether a new cluster starts with placement on.

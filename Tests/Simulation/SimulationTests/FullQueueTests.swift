@@ -1,7 +1,7 @@
 import KVBase
 import KVClusterSimulation
 import KVNode
-import KVService
+import KVRequests
 import Synchronization
 import Testing
 

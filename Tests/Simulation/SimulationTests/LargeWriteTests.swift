@@ -4,6 +4,7 @@ import KVController
 import KVNode
 import KVReplication
 import KVService
+import KVRequests
 import KVTestSupport
 import Testing
 

@@ -2,7 +2,7 @@ import KVBase
 import KVClusterSimulation
 import KVController
 import KVNode
-import KVService
+import KVRequests
 import Testing
 
 /// Six nodes with data, of which two are about to be lost together with the majority of a group.

@@ -1,7 +1,7 @@
 import KVBase
 import KVClusterSimulation
 import KVNode
-import KVService
+import KVRequests
 import Testing
 
 @Suite struct `a node without memory for replies` {

@@ -1,7 +1,7 @@
 import KVBase
 import KVClusterSimulation
-import KVReplication
-import KVService
+import KVTransport
+import KVRequests
 import Testing
 
 @testable import KVNode

@@ -3,6 +3,7 @@ import KVClusterSimulation
 import KVController
 import KVNode
 import KVService
+import KVRequests
 import Testing
 
 /// Membership changes in simulated clusters with placement on.

@@ -5,7 +5,7 @@ import KVEnvironment
 import KVInspection
 import KVNode
 import KVReplication
-import KVService
+import KVRequests
 import KVSimulation
 import Testing
 

@@ -2,8 +2,9 @@ import KVBase
 import KVClusterSimulation
 import KVController
 import KVNode
-import KVReplication
+import KVShard
 import KVService
+import KVRequests
 import Testing
 
 extension PlacedCluster {

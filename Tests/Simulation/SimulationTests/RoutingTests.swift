@@ -3,6 +3,7 @@ import KVClusterSimulation
 import KVController
 import KVNode
 import KVService
+import KVRequests
 import Testing
 
 @Suite struct `requests at a node without the group` {

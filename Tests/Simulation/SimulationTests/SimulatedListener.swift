@@ -1,4 +1,5 @@
 import KVService
+import KVRequests
 
 /// Subscribes at a node's hub, as an event loop does.
 final class SimulatedListener {

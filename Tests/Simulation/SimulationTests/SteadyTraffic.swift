@@ -1,7 +1,7 @@
 import KVBase
 import KVClusterSimulation
 import KVNode
-import KVService
+import KVRequests
 
 /// Clients that never retry, and record every error and every wrong answer.
 ///

@@ -3,6 +3,7 @@ import KVClusterSimulation
 import KVController
 import KVNode
 import KVService
+import KVRequests
 import Testing
 
 @testable import KVReplication

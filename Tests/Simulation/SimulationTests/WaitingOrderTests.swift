@@ -2,7 +2,7 @@ import KVBase
 import KVClusterSimulation
 import KVController
 import KVNode
-import KVService
+import KVRequests
 import Synchronization
 import Testing
 

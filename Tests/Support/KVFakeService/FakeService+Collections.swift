@@ -1,6 +1,6 @@
 import KVBase
 import KVCollections
-package import KVService
+package import KVRequests
 
 // Commands on collections run on the real engine, over the dictionaries.
 

@@ -1,6 +1,6 @@
 import KVBase
 import KVCollections
-import KVService
+import KVRequests
 
 // Requests that hold others, done on a copy of the state where they may have to be taken back.
 

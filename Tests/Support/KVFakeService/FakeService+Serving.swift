@@ -1,5 +1,6 @@
 import KVBase
 import KVService
+import KVRequests
 
 /// A reply that owns its bytes.
 struct FakeReply: Sendable {

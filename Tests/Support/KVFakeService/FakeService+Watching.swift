@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 // Short forms for the edges' tests of the change stream.
 extension FakeService {

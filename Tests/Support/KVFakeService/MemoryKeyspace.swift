@@ -1,6 +1,6 @@
 import KVBase
 package import KVCollections
-package import KVService
+package import KVRequests
 
 /// Keys and pages in dictionaries, on which the engine runs one command after the other.
 package final class MemoryKeyspace: CollectionRows {

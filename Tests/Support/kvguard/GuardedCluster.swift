@@ -2,7 +2,7 @@ import KVBase
 import KVNode
 import KVRESP
 import KVReplication
-import KVService
+import KVRequests
 import KVSimulation
 import KVTelemetry
 import Logging

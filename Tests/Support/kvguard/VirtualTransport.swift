@@ -1,5 +1,5 @@
 import KVBase
-import KVReplication
+import KVTransport
 
 /// One node's links to its peers, which lose nothing and always take the same time.
 // SENDABLE: the program has one thread.

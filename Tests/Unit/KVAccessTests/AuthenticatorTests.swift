@@ -2,6 +2,7 @@ import Dispatch
 import KVAccess
 import KVBase
 import KVService
+import KVRequests
 import Synchronization
 import Testing
 

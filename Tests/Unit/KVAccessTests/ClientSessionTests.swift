@@ -1,6 +1,7 @@
 import KVAccess
 import KVBase
 import KVService
+import KVRequests
 import Synchronization
 import Testing
 

@@ -3,7 +3,8 @@ import KVEnvironment
 import KVInspection
 import KVRaft
 import KVReplication
-import KVService
+import KVShard
+import KVRequests
 import KVSimulation
 import KVStorage
 import Testing

@@ -3,7 +3,8 @@ import KVBase
 import KVInspection
 import KVRaft
 import KVReplication
-import KVService
+import KVShard
+import KVRequests
 import KVStorage
 import Testing
 

@@ -1,5 +1,5 @@
 import KVFakeService
-import KVService
+import KVRequests
 import Testing
 
 /// The expected sizes, checksums and counts were recorded from redis-server 7.4.1.

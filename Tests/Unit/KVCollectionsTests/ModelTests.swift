@@ -1,6 +1,6 @@
 import KVCollections
 import KVFakeService
-import KVService
+import KVRequests
 import Testing
 
 /// Random commands must answer like Swift's own collections, whether packed, spread or crossing over.

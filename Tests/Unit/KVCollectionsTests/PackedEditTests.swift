@@ -1,6 +1,6 @@
 import KVCollections
 import KVFakeService
-import KVService
+import KVRequests
 import Testing
 
 @Suite struct PackedEditTests {

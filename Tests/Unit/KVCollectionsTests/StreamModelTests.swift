@@ -1,5 +1,5 @@
 import KVFakeService
-import KVService
+import KVRequests
 import Testing
 
 /// Random commands on a stream with two groups, compared with plain arrays and dictionaries.

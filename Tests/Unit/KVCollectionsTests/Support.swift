@@ -1,5 +1,5 @@
 import KVFakeService
-import KVService
+import KVRequests
 
 /// SplitMix64, so that a seed repeats a run.
 struct SeededGenerator: RandomNumberGenerator {

@@ -3,7 +3,7 @@ import GRPCCore
 import GRPCProtobuf
 import KVBase
 import KVFakeService
-import KVService
+import KVRequests
 import Synchronization
 import Testing
 

@@ -2,7 +2,7 @@ import Foundation
 import GRPCCore
 import KVBase
 import KVFakeService
-import KVService
+import KVRequests
 import SwiftProtobuf
 import Synchronization
 import Testing

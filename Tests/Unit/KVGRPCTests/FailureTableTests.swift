@@ -1,7 +1,7 @@
 import GRPCCore
 import GRPCProtobuf
 import KVBase
-import KVService
+import KVRequests
 import Testing
 
 @testable import KVGRPC

@@ -3,7 +3,7 @@ import GRPCNIOTransportHTTP2TransportServices
 import GRPCProtobuf
 import KVAccess
 import KVFakeService
-import KVService
+import KVRequests
 import KVTelemetry
 import Logging
 import NIOCore

@@ -1,7 +1,7 @@
 import Foundation
 import GRPCCore
 import KVFakeService
-import KVService
+import KVRequests
 import Synchronization
 import Testing
 

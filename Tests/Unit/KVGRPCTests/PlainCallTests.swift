@@ -1,7 +1,7 @@
 import GRPCCore
 import KVBase
 import KVFakeService
-import KVService
+import KVRequests
 import NIOHPACK
 import SwiftProtobuf
 import Testing

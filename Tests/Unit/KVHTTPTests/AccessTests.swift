@@ -2,6 +2,7 @@ import HTTPTypes
 import KVAccess
 import KVHTTP
 import KVService
+import KVRequests
 import Synchronization
 import Testing
 

@@ -1,6 +1,7 @@
 import HTTPTypes
 import KVBase
 import KVService
+import KVRequests
 import Synchronization
 import Testing
 

@@ -1,7 +1,7 @@
 import HTTPTypes
 import KVBase
 import KVFakeService
-import KVService
+import KVRequests
 import Testing
 
 @testable import KVHTTP

@@ -1,7 +1,7 @@
 import Foundation
 import HTTPTypes
 import KVFakeService
-import KVService
+import KVRequests
 import Testing
 
 @testable import KVHTTP

@@ -3,6 +3,7 @@ import HTTPTypes
 import KVAccess
 import KVBase
 import KVService
+import KVRequests
 import KVTestSupport
 import NIOCore
 import Synchronization

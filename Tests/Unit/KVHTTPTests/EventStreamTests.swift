@@ -1,5 +1,5 @@
 import KVFakeService
-import KVService
+import KVRequests
 import KVTelemetry
 import Logging
 import NIOCore

@@ -1,6 +1,6 @@
 import HTTPTypes
 import KVBase
-import KVService
+import KVRequests
 import Testing
 
 @testable import KVHTTP

@@ -1,6 +1,7 @@
 import HTTPTypes
 import KVBase
 import KVService
+import KVRequests
 import Testing
 
 @testable import KVHTTP

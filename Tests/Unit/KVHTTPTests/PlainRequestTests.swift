@@ -1,6 +1,6 @@
 import HTTPTypes
 import KVListening
-import KVService
+import KVRequests
 import NIOHTTP1
 import Testing
 

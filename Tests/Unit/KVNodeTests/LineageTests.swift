@@ -1,6 +1,7 @@
 import KVBase
 import KVController
 import KVReplication
+import KVTransport
 import Testing
 
 @testable import KVNode

@@ -1,6 +1,7 @@
 import KVBase
 import KVEnvironment
 import KVService
+import KVRequests
 import Synchronization
 import Testing
 

@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 import Testing
 
 @testable import KVNode

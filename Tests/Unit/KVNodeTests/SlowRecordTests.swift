@@ -1,6 +1,6 @@
 import KVBase
 import KVReplication
-import KVService
+import KVRequests
 import Testing
 
 @Test func `an edge completes the leader's record of the same key and time, and no other`() {

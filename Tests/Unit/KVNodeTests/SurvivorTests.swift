@@ -1,7 +1,7 @@
 import KVBase
 import KVRaft
 import KVReplication
-import KVService
+import KVRequests
 import Testing
 
 @testable import KVNode

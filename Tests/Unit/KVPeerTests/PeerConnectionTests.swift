@@ -1,5 +1,5 @@
 import KVBase
-import KVReplication
+import KVTransport
 import NIOCore
 import NIOEmbedded
 import Testing

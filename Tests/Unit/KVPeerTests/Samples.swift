@@ -1,6 +1,6 @@
 import KVBase
 import KVRaft
-import KVReplication
+import KVTransport
 
 /// A small generator with a fixed stream for each seed (Steele, Lea, Flood 2014).
 struct SplitMix: RandomNumberGenerator {

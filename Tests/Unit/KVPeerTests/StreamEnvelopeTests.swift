@@ -1,4 +1,4 @@
-import KVReplication
+import KVTransport
 import NIOCore
 import Testing
 

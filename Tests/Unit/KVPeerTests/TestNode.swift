@@ -1,6 +1,6 @@
 import KVBase
 import KVPeer
-import KVReplication
+import KVTransport
 import Logging
 import NIOCore
 import NIOPosix

@@ -2,6 +2,7 @@ import KVBase
 import KVController
 import KVPlacement
 import KVService
+import KVRequests
 import Testing
 
 let second: UInt64 = 1_000_000_000

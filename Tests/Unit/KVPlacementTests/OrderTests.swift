@@ -2,6 +2,7 @@ import KVBase
 import KVController
 import KVPlacement
 import KVService
+import KVRequests
 import Testing
 
 @Suite struct OrderTests {

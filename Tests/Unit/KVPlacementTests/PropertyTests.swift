@@ -1,7 +1,7 @@
 import KVBase
 import KVController
 import KVPlacement
-import KVService
+import KVRequests
 import Testing
 
 @Suite struct PropertyTests {

@@ -1,5 +1,5 @@
 import KVRedisFormat
-import KVService
+import KVRequests
 import NIOCore
 import Testing
 

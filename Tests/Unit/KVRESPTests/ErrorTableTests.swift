@@ -1,4 +1,4 @@
-import KVService
+import KVRequests
 import Testing
 
 @testable import KVRESP

@@ -1,5 +1,6 @@
 import KVRedisFormat
 import KVService
+import KVRequests
 import NIOCore
 import NIOEmbedded
 import Synchronization

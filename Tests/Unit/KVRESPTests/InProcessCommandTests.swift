@@ -2,6 +2,7 @@ import KVAccess
 import KVBase
 import KVFakeService
 import KVService
+import KVRequests
 import KVTelemetry
 import Logging
 import NIOCore

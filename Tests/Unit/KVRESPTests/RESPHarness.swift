@@ -1,7 +1,7 @@
 import KVAccess
 import KVBase
 import KVFakeService
-import KVService
+import KVRequests
 import KVTelemetry
 import Logging
 import NIOCore

@@ -1,5 +1,5 @@
 import KVFakeService
-import KVService
+import KVRequests
 import Testing
 
 @testable import KVRESP

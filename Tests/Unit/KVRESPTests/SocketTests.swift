@@ -1,6 +1,6 @@
 import KVBase
 import KVFakeService
-import KVService
+import KVRequests
 import KVTelemetry
 import Logging
 import NIOCore

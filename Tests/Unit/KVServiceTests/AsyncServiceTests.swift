@@ -1,5 +1,6 @@
 import KVBase
 import KVService
+import KVRequests
 import Testing
 
 /// Answers every request from a script, the last first, so that order is the sink's work.

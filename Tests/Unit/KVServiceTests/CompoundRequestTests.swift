@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 import Testing
 
 private func utf8(_ text: String) -> [UInt8] { Array(text.utf8) }

@@ -1,5 +1,6 @@
 import KVBase
 import KVService
+import KVRequests
 import Testing
 
 @Suite struct GeoAndHyperLogLogRequestTests {

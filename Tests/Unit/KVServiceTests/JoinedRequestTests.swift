@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 import Testing
 
 /// Requests that take effect together have a bound together.

@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 import Testing
 
 /// Moments in requests and replies are moved between real time and that of a log.

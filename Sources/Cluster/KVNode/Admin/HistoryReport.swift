@@ -1,5 +1,5 @@
 import KVBase
-import KVReplication
+import KVShard
 import KVStorage
 
 /// One node's account of the histories that it holds, for the status of the change stream. docs/formats/peer-call.md

@@ -2,6 +2,7 @@ package import KVBase
 import KVEnvironment
 import KVReplication
 package import KVService
+package import KVRequests
 
 // Backups: snapshots that are kept while somebody reads them, and the log behind them. docs/operations/backup.md
 

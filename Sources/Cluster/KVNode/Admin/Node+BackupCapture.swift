@@ -3,6 +3,7 @@ import KVController
 import KVEnvironment
 import KVReplication
 package import KVService
+package import KVRequests
 
 // Captures this node's part of a backup.
 

@@ -1,7 +1,7 @@
 import KVBase
 import KVController
-import KVReplication
-package import KVService
+import KVShard
+package import KVRequests
 import KVStorage
 
 extension Node {

@@ -2,6 +2,7 @@ package import KVBase
 import KVController
 import KVReplication
 package import KVService
+package import KVRequests
 
 // Transfers leadership, on request or before the node stops.
 

@@ -2,6 +2,7 @@ import KVBase
 import KVController
 import KVReplication
 package import KVService
+package import KVRequests
 
 // The leader of group 0 checks a membership change and logs it as the desired state. Node+Reconciling carries it out.
 

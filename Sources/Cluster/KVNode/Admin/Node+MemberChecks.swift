@@ -2,6 +2,7 @@ import KVBase
 import KVController
 import KVReplication
 import KVService
+import KVRequests
 
 // Decides whether a membership change is needed and safe.
 

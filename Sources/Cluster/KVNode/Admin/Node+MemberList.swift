@@ -4,6 +4,7 @@ import KVPlacement
 import KVRaft
 import KVReplication
 package import KVService
+package import KVRequests
 
 // The members and their replicas, as `kvctl member list` shows them.
 

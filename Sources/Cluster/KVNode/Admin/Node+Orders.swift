@@ -1,7 +1,7 @@
 import KVBase
 import KVController
 import KVReplication
-import KVService
+import KVRequests
 
 // Proposes administrators' commands to group 0.
 

@@ -3,7 +3,7 @@ import KVController
 import KVPlacement
 import KVRaft
 import KVReplication
-import KVService
+import KVRequests
 
 // Checks whether every group keeps its majority without a node. Only nodes that answer now and have caught up count.
 

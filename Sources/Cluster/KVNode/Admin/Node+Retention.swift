@@ -1,8 +1,8 @@
 import KVBase
 import KVController
 import KVEnvironment
-import KVReplication
-package import KVService
+import KVShard
+package import KVRequests
 import Logging
 import Synchronization
 

@@ -3,6 +3,7 @@ import KVController
 import KVPlacement
 import KVReplication
 package import KVService
+package import KVRequests
 
 // Checks administrators' orders about groups and shards, and logs them in group 0. Node+Moving carries them out.
 

@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 /// Finds out which peers are running now, for one request of an administrator.
 ///

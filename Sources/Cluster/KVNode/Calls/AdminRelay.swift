@@ -1,5 +1,5 @@
 package import KVBase
-package import KVService
+package import KVRequests
 
 /// Carries administrators' requests between the HTTP servers of two nodes, without looking into them.
 ///

@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 /// The subject of a call between nodes. docs/formats/peer-call.md
 ///

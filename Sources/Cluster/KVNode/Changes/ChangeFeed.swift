@@ -1,6 +1,6 @@
 import KVBase
 import KVEnvironment
-import KVService
+import KVRequests
 
 /// A node's state for serving the change stream. docs/design/changes.md
 struct ChangeFeed {

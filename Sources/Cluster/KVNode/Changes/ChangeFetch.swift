@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 /// Runs a `ChangeRead` on replicas of its shards, wherever they are, until every shard has answered.
 ///

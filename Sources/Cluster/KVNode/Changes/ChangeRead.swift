@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 /// A read of some shards' changes that one node is asked to run on its own replicas.
 struct ChangeRead: Sendable, Equatable {

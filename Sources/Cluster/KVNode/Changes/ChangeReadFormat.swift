@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 // The question and the answer of the topic `changes`. docs/formats/peer-call.md
 

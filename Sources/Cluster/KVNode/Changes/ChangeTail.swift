@@ -1,5 +1,5 @@
 import DequeModule
-import KVService
+import KVRequests
 
 /// The latest changes of one shard, without values, as this node's watches share them.
 ///

@@ -1,6 +1,7 @@
 import KVBase
 package import KVReplication
-import KVService
+import KVShard
+import KVRequests
 import KVStorage
 
 // Runs a `ChangeRead`, from this node or a peer, on the local replicas.

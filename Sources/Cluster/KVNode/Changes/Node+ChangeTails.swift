@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 // While queries wait, the node follows every group with one held read. It reads each changed key once, and wakes only the
 // queries that the key concerns.

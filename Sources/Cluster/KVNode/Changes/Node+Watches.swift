@@ -1,5 +1,6 @@
 import KVBase
 package import KVService
+package import KVRequests
 
 // The node's side of `ChangeService.changes`.
 

@@ -1,6 +1,7 @@
 import KVBase
 import KVEnvironment
 import KVService
+import KVRequests
 
 /// One `ChangeQuery` from its arrival at a node to its answer.
 ///

@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 /// A page that is being filled from the answers of shards, with the position that belongs to it.
 struct PageDraft {

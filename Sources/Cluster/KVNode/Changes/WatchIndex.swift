@@ -1,4 +1,4 @@
-import KVService
+import KVRequests
 
 /// Finds the waiting queries that a change may concern, in a time that does not depend on how many wait for other keys.
 ///

@@ -1,4 +1,4 @@
-import KVService
+import KVRequests
 
 /// Passes the result of a command to group 0 to a callback.
 final class ControlSink: ReplySink {

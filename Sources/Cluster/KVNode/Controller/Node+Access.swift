@@ -1,6 +1,7 @@
 import KVBase
 import KVReplication
 package import KVService
+package import KVRequests
 import KVTelemetry
 import Logging
 

@@ -1,7 +1,7 @@
 import KVBase
 import KVController
 import KVReplication
-import KVService
+import KVRequests
 
 extension Node {
     /// As leader of group 0, proposes the cluster's initial state.

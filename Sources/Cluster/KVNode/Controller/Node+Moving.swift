@@ -1,7 +1,7 @@
 package import KVBase
 import KVController
 package import KVReplication
-package import KVService
+package import KVRequests
 import KVStorage
 
 // Carries out the shard moves that group 0 has planned.

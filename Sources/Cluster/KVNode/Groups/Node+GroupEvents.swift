@@ -1,7 +1,8 @@
 package import KVBase
 package import KVRaft
 package import KVReplication
-package import KVService
+package import KVRequests
+package import KVShard
 
 extension Node: GroupObserver {
     package func groupChanged(_ group: GroupReplica) {

@@ -1,7 +1,7 @@
 import KVBase
 import KVController
 import KVReplication
-import KVService
+import KVRequests
 
 // Starts the replicas that group 0 places on this node.
 

@@ -1,6 +1,7 @@
 import KVBase
 package import KVReplication
-package import KVService
+package import KVShard
+package import KVRequests
 
 // Passes the changes that this node's leaders apply to those who listen.
 

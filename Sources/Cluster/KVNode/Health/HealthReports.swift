@@ -1,5 +1,6 @@
 import KVBase
 import KVService
+import KVRequests
 
 /// The state that a node keeps to report on its health.
 ///

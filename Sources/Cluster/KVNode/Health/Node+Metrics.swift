@@ -1,6 +1,6 @@
 import KVBase
 import KVReplication
-package import KVService
+package import KVRequests
 import KVStorage
 
 // All numbers of the node, for whoever shows them.

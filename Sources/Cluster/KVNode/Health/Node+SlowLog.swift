@@ -1,6 +1,6 @@
 import KVBase
 import KVReplication
-package import KVService
+package import KVRequests
 import Logging
 
 // The slow-request log: groups and edges note what was slow, the node says it now and then, off the request path.

@@ -1,5 +1,6 @@
 package import KVBase
 package import KVReplication
+package import KVShard
 package import KVService
 
 /// All numbers of a node at one moment, gathered when somebody asks: the modules only count.

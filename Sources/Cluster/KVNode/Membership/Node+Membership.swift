@@ -1,8 +1,8 @@
 import KVBase
 import KVController
 import KVRaft
-import KVReplication
-import KVService
+import KVTransport
+import KVRequests
 
 // Follows group 0's list of members, and records in group 0 what the members report about themselves.
 

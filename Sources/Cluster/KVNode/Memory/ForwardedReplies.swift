@@ -1,7 +1,8 @@
 import DequeModule
 import KVBase
 import KVReplication
-import KVService
+import KVTransport
+import KVRequests
 
 /// Keeps large replies to forwarded requests from overflowing the links to other nodes.
 ///

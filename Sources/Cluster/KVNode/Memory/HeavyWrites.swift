@@ -1,7 +1,7 @@
 import DequeModule
 import KVBase
 import KVReplication
-import KVService
+import KVRequests
 
 /// Holds back writes that touch large values until there is memory for them, and their clients' later writes with them.
 ///

@@ -1,7 +1,7 @@
 import KVBase
 import KVEnvironment
 import KVReplication
-import KVService
+import KVRequests
 
 /// Lets the requests of this node's clients wait for memory; their timeouts start afterwards. docs/design/memory.md
 ///

@@ -1,5 +1,5 @@
 import DequeModule
-import KVService
+import KVRequests
 
 /// Decides which requests get memory from the reply budget; clients take turns, and each keeps its own order.
 struct MemoryQueue {

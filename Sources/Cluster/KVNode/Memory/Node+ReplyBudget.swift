@@ -1,6 +1,6 @@
 import KVBase
 package import KVReplication
-package import KVService
+package import KVRequests
 
 extension Node {
     /// A group sends only one large value in a turn; after this long, the others leave its queue and take turns.

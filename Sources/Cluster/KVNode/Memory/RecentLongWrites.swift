@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 /// The longest recent write to each slot, whose value this node's replica may not have yet.
 ///

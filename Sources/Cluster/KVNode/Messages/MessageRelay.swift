@@ -1,6 +1,6 @@
 import KVBase
 import KVReplication
-import KVService
+import KVRequests
 
 /// Carries messages through a third node if two members cannot connect. docs/formats/peer-call.md, topic 51
 ///

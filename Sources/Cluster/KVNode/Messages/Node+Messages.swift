@@ -1,5 +1,5 @@
 import KVBase
-import KVReplication
+import KVTransport
 package import KVService
 
 // Connects the hub of pub/sub and CLIENT TRACKING with the node's peers, turns and leaders.

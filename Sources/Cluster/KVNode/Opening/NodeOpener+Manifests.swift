@@ -2,6 +2,7 @@ import KVBase
 import KVEnvironment
 import KVRaft
 import KVReplication
+import KVTransport
 
 // Finds, opens and creates the groups' directories and manifests.
 

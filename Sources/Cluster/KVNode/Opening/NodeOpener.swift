@@ -4,7 +4,8 @@ import KVEnvironment
 import KVLog
 import KVRaft
 import KVReplication
-import KVService
+import KVShard
+import KVRequests
 import KVStorage
 import Logging
 

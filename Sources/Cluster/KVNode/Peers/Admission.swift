@@ -1,6 +1,7 @@
 import KVBase
 import KVController
 import KVReplication
+import KVTransport
 
 /// Whether a peer's data directory may take part in this node's cluster.
 enum Admission: Equatable {

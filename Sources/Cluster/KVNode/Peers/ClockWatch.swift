@@ -1,5 +1,6 @@
 import KVBase
 import KVReplication
+import KVTransport
 
 /// Compares the hosts' wall clocks, decides what this node takes for real time, and says which clock is wrong.
 ///

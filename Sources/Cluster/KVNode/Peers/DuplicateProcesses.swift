@@ -1,5 +1,5 @@
 import KVBase
-import KVReplication
+import KVTransport
 
 /// Processes that say they are a node of which another process is connected: its host was started anew, or there are two of it.
 ///

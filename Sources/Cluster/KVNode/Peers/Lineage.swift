@@ -1,6 +1,7 @@
 import KVBase
 import KVController
 import KVReplication
+import KVTransport
 
 /// How recoveries relate a peer's cluster to this node's cluster.
 enum Lineage: Equatable {

@@ -1,6 +1,6 @@
 package import KVBase
 package import KVEnvironment
-package import KVReplication
+package import KVTransport
 
 extension Node {
     /// The time that this node uses, even if its host's clock is wrong.

@@ -2,6 +2,7 @@ package import KVBase
 import KVController
 package import KVEnvironment
 package import KVReplication
+package import KVTransport
 import Logging
 
 // How a new host becomes a member: it asks members until one of them says which replicas it hosts.

@@ -1,5 +1,5 @@
 package import KVBase
-package import KVReplication
+package import KVTransport
 
 // The handshake with other nodes, and the messages that follow it.
 

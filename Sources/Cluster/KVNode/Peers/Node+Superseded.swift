@@ -1,6 +1,6 @@
 package import KVBase
 import KVEnvironment
-package import KVReplication
+package import KVTransport
 
 // A node stops serving when it learns that `kvctl recover` has replaced its cluster. A file in its data directory keeps it stopped after a
 // restart. Nothing else on the disk changes, so the operator can choose this side by deleting the file.

@@ -1,5 +1,6 @@
 import KVBase
 import KVReplication
+import KVTransport
 
 /// What handshakes have told this node about other nodes: which are connected, which refuse it, and which it refuses.
 struct Peers {

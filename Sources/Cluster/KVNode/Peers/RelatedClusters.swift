@@ -1,5 +1,5 @@
 import KVBase
-import KVReplication
+import KVTransport
 
 /// The running nodes of clusters that a recovery has split off from this one, or this one from them.
 ///

@@ -3,6 +3,7 @@ import KVController
 import KVPlacement
 import KVReplication
 package import KVService
+package import KVRequests
 
 // Answers administrators' questions and orders about placement. Each one begins with a new round of reports.
 

@@ -3,7 +3,7 @@ import KVController
 import KVPlacement
 import KVRaft
 import KVReplication
-import KVService
+import KVRequests
 import KVStorage
 
 // Makes this node's report, and collects the reports of all members.

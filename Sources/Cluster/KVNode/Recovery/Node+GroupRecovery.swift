@@ -3,6 +3,7 @@ import KVController
 import KVRaft
 import KVReplication
 package import KVService
+package import KVRequests
 
 // `kvctl group recover`: the leader of group 0 asks the group's nodes for their replicas, and logs its choice.
 

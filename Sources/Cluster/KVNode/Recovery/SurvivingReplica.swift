@@ -1,6 +1,6 @@
 package import KVBase
 import KVRaft
-import KVService
+import KVRequests
 
 /// A node's description of its replica, from which a recovery chooses. docs/formats/peer-call.md
 package struct SurvivingReplica: Sendable, Equatable {

@@ -1,6 +1,6 @@
 import KVBase
 import KVController
-package import KVService
+package import KVRequests
 import Synchronization
 
 // An older program cannot apply a log entry with newer requests. So the first such write waits here until every member has

@@ -1,6 +1,7 @@
 import KVBase
 import KVReplication
-import KVService
+import KVTransport
+import KVRequests
 
 /// Waits for the replies to requests that another node sent here, and sends them back, many in one message.
 ///

@@ -1,6 +1,6 @@
 import KVBase
 import KVReplication
-import KVService
+import KVRequests
 
 /// Joined reads of one group, such as those of an MGET, on their way as a single request: a `GroupView`.
 ///

@@ -2,6 +2,7 @@ import KVBase
 import KVEnvironment
 import KVReplication
 import KVService
+import KVRequests
 
 /// Forwards a request or a reply that is too long for one message: the sender keeps it, and the receiver fetches its parts.
 ///

@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 /// Requests and replies that are too long for one message, kept until another node has fetched their parts.
 ///

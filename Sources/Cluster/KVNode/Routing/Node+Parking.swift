@@ -1,6 +1,6 @@
 import KVBase
 import KVReplication
-import KVService
+import KVRequests
 
 // Parks requests that cannot be served yet, and retries them.
 

@@ -1,6 +1,7 @@
 import KVBase
 import KVReplication
-import KVService
+import KVTransport
+import KVRequests
 
 // Requests between nodes: what this node sends on to a leader, and what others send here because this node leads.
 

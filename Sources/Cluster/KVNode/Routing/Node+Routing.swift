@@ -1,6 +1,6 @@
 import KVBase
 import KVReplication
-package import KVService
+package import KVRequests
 
 // Takes each request from a protocol server to the group that owns its shard. `Route` has the rules.
 

@@ -1,6 +1,7 @@
 import KVBase
 import KVReplication
-import KVService
+import KVTransport
+import KVRequests
 
 /// Requests that this node sent on to a leader and has no answer to yet.
 struct OutgoingProxies {

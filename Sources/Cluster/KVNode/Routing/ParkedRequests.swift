@@ -1,7 +1,7 @@
 import DequeModule
 import KVBase
 import KVReplication
-import KVService
+import KVRequests
 
 /// Requests that cannot be served yet, in one bounded queue for each cause.
 struct ParkedRequests {

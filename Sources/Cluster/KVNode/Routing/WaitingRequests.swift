@@ -1,7 +1,7 @@
 import DequeModule
 import KVBase
 import KVReplication
-import KVService
+import KVRequests
 
 /// A queue of requests that wait for a retry, bounded in length, bytes and time.
 struct WaitingRequests {

@@ -1,6 +1,6 @@
 import KVBase
 import KVReplication
-package import KVService
+package import KVRequests
 
 extension Node {
     package func stopNode(force: Bool, completion: @escaping @Sendable (ServiceError?) -> Void) {

@@ -1,6 +1,7 @@
 package import KVBase
 import KVReplication
-package import KVService
+import KVShard
+package import KVRequests
 import KVStorage
 
 // Reads over many keys. A node reads its own tablets once they hold everything that was committed when the request came.

@@ -1,7 +1,7 @@
 import KVBase
 import KVEnvironment
 import KVReplication
-import KVService
+import KVRequests
 
 /// Waits for the barriers of several groups together, and reports those that passed in time.
 ///

@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 /// Runs a scan or a count on the nodes that hold its shards, and combines their findings.
 ///

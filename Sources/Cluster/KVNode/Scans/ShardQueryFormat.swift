@@ -1,6 +1,6 @@
 import KVBase
 import KVReplication
-import KVService
+import KVRequests
 
 // The question and the answer of the topics `shardQuery` and `census`. docs/formats/peer-call.md
 

@@ -1,5 +1,5 @@
 import KVEnvironment
-import KVReplication
+import KVShard
 import KVStorage
 
 /// The bounds of every tablet of a node; what each means stands at `TabletOptions`.

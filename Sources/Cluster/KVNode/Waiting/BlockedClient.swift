@@ -1,7 +1,8 @@
 import KVBase
 import KVEnvironment
 import KVReplication
-package import KVService
+import KVService
+package import KVRequests
 
 /// One blocking command at its client's node: asks leaders until one serves it, and finds out what a lost leader did.
 ///

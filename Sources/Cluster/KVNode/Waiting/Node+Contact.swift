@@ -1,6 +1,6 @@
 import KVBase
 import KVReplication
-import KVService
+import KVRequests
 
 // Ends the waits that this node cannot serve, because it reaches no leader. docs/design/scripts.md
 

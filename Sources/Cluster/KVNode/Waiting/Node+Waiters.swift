@@ -2,6 +2,7 @@ import KVBase
 import KVEnvironment
 import KVReplication
 import KVService
+import KVRequests
 
 // A leader's side of blocking commands: carries out what `WaitQueues` decides. docs/design/scripts.md
 

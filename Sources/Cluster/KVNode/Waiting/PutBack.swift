@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 extension RequestBatch {
     /// The write that undoes a blocking pop whose client did not get the reply; it takes effect once, however often it is sent.

@@ -1,6 +1,6 @@
 import DequeModule
 import KVBase
-import KVReplication
+import KVTransport
 
 /// The messages of blocked clients that did not fit into a peer's queue, in their order.
 ///

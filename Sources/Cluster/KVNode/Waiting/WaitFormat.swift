@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 // The questions and answers of the topics `wait` and `withdraw`. docs/formats/peer-call.md
 

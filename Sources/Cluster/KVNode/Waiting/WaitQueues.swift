@@ -1,6 +1,6 @@
 import DequeModule
 import KVBase
-import KVService
+import KVRequests
 
 /// The blocked clients at this node's leaders, in one queue for each key; decides whose turn it is.
 ///

@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 // Drops surplus replicas. The replicas to keep are chosen for all groups together, so that no data has to move afterwards.
 

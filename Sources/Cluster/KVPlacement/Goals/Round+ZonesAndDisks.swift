@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 // The goals `zones` and `disks`. Both move pinned groups too.
 

@@ -1,4 +1,4 @@
-import KVBase
+package import KVBase
 
 extension RaftCore {
     /// Whether a change may be proposed now: one at a time, and only what leads somewhere.

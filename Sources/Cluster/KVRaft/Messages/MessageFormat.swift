@@ -1,3 +1,5 @@
+package import KVBase
+
 // On the wire, all kinds of message share one set of fields (docs/formats/peer-frame.md). This file maps payloads to
 // those fields and back.
 

@@ -1,7 +1,8 @@
 package import KVBase
 package import KVEnvironment
 package import KVRaft
-package import KVService
+package import KVRequests
+package import KVShard
 
 /// What all groups of a node share.
 ///

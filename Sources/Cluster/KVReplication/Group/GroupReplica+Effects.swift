@@ -1,6 +1,6 @@
 import KVBase
 import KVRaft
-import KVService
+import KVRequests
 
 // Carries out the core's effects.
 

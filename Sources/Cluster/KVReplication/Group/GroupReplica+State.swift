@@ -1,5 +1,6 @@
 package import KVBase
 package import KVRaft
+package import KVShard
 
 // What a replica is now, for its node and for tests.
 

@@ -1,7 +1,7 @@
 package import KVBase
 import KVEnvironment
 package import KVRaft
-import KVService
+import KVRequests
 
 /// One group's replica on this node: drives the consensus core and carries out its decisions.
 ///

@@ -1,4 +1,5 @@
 package import KVBase
+package import KVShard
 
 /// The bounds and times of a group's replica.
 package struct GroupSettings: Sendable {

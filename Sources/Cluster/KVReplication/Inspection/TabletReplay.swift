@@ -1,5 +1,6 @@
 package import KVBase
-package import KVRaft
+import KVRaft
+package import KVShard
 package import KVStorage
 
 /// Applies log entries to one shard's tablet outside a node, by the node's own state machine.

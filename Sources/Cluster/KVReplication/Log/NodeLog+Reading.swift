@@ -1,7 +1,7 @@
 package import KVBase
 package import KVEnvironment
 package import KVLog
-package import KVRaft
+import KVRaft
 
 /// Why old entries could not be read.
 package enum LogReadError: Error, Equatable, Sendable {

@@ -1,6 +1,7 @@
 import KVBase
 import KVRaft
-import KVService
+import KVRequests
+import KVShard
 
 // The jobs that a replica gives to its loop. Work is estimated in bytes of entries.
 

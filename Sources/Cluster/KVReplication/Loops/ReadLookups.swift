@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 /// Confirmed reads that a loop looks up, with their replies for the home scheduler.
 struct ReadLookups {

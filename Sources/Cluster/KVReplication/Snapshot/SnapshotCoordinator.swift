@@ -2,6 +2,7 @@ package import KVBase
 package import KVEnvironment
 package import KVRaft
 import KVStorage
+package import KVTransport
 
 /// Snapshots of groups on their way from and to this node.
 ///

@@ -2,6 +2,7 @@ import DequeModule
 import KVBase
 import KVEnvironment
 import KVStorage
+import KVTransport
 
 /// Takes in one transfer of a group's snapshot, chunk by chunk, into a folder beside the group's tablets.
 ///

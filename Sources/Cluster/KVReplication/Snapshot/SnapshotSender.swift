@@ -1,6 +1,7 @@
 import KVBase
 import KVEnvironment
 import KVStorage
+import KVTransport
 
 /// Sends one snapshot of a group to one node: a window of chunks at a time, each read from its file by a worker when there is room, each table
 /// after a look at its checksums: what is damaged here is not handed on.

@@ -1,4 +1,5 @@
 import KVStorage
+import KVTransport
 
 /// Decides whether a node has room for another snapshot transfer.
 ///

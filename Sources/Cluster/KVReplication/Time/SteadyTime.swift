@@ -1,3 +1,5 @@
+package import KVTransport
+
 /// Decides what a node takes for real time.
 ///
 /// Time passes with the monotonic clock. A node that starts takes over the time of a running peer, so that a change of

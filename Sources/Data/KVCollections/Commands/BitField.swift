@@ -1,4 +1,4 @@
-import KVService
+import KVRequests
 
 /// One step of BITFIELD: an integer at some bit offset of a string, and what to do with it.
 private struct BitField {

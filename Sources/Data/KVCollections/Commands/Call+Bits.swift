@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 // Strings as arrays of bits; bit 0 is the highest bit of the first byte.
 

@@ -1,4 +1,4 @@
-package import KVService
+package import KVRequests
 
 // The keyspace events of a command. Only a leader with listeners records them, so they must not affect the outcome.
 

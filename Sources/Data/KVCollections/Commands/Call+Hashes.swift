@@ -1,4 +1,4 @@
-import KVService
+import KVRequests
 
 extension Call {
     /// The latest moment at which a field can expire, as in Redis.

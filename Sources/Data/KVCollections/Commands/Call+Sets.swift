@@ -1,4 +1,4 @@
-import KVService
+import KVRequests
 
 extension Call {
     func addMembers() throws {

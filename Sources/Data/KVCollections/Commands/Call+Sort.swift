@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 private struct SortOptions {
     var isDescending = false

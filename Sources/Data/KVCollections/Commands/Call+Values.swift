@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 // Commands on whole values of any type. `CollectionLoad` and `CollectionPage` describe their arguments and results.
 

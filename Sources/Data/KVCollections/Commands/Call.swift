@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 /// One command while it runs: its arguments, the collections that it edits, and its reply so far.
 ///

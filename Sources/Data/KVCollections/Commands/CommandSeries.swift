@@ -1,5 +1,5 @@
 package import KVBase
-package import KVService
+package import KVRequests
 
 /// The outcome of consecutive commands on one spread collection, which was opened and saved once for all of them.
 ///

@@ -1,4 +1,4 @@
-import KVService
+import KVRequests
 
 /// The longest common subsequence of two strings.
 private struct CommonSubsequence {

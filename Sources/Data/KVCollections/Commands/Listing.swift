@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 /// Elements that a reply has announced and must still deliver.
 package struct Listing: Sendable {

@@ -1,5 +1,5 @@
 import KVBase
-package import KVService
+package import KVRequests
 
 /// The shortcut for HSET, SADD, LPUSH, RPUSH or ZADD of one element to a collection that stays packed.
 ///

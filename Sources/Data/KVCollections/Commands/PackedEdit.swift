@@ -1,5 +1,5 @@
 import KVBase
-package import KVService
+package import KVRequests
 
 /// A shortcut for one of the commonest writes, which add or remove one element of a packed collection.
 ///

@@ -1,5 +1,5 @@
 import KVBase
-package import KVService
+package import KVRequests
 
 /// A shortcut for HGET, and for LRANGE and ZRANGE by rank, which answers straight from the row of a packed collection.
 ///

@@ -1,5 +1,5 @@
 import KVBase
-package import KVService
+package import KVRequests
 
 /// The shortcut for HDEL, SREM, ZREM, LPOP, RPOP or LREM of one element that a packed collection has.
 ///

@@ -1,4 +1,4 @@
-import KVService
+import KVRequests
 
 /// A range of a sorted set, as a command names it.
 enum SortedRange {

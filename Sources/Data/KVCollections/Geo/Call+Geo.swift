@@ -1,4 +1,4 @@
-import KVService
+import KVRequests
 
 // Places are members of a sorted set, whose scores name cells of the map.
 

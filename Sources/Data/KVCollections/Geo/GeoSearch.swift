@@ -1,4 +1,4 @@
-import KVService
+import KVRequests
 
 /// The arguments of GEOSEARCH, GEORADIUS and their other forms.
 struct GeoSearch {

@@ -1,4 +1,4 @@
-import KVService
+import KVRequests
 
 /// A stored HyperLogLog, which is edited so that its bytes stay equal to those that Redis would have.
 ///

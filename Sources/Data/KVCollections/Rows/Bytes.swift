@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 /// An argument or an element, which shares the memory of its request or its page.
 package typealias Bytes = ArraySlice<UInt8>

@@ -1,5 +1,5 @@
 import KVBase
-package import KVService
+package import KVRequests
 
 /// The rows of one shard, or of a group, as commands read them.
 ///

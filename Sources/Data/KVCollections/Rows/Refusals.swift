@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 // Sessions store the reply to a write, and replicas compare those rows. So the texts of all refusals in this module are part of
 // a stored format: never reword them. Most are Redis's own.

@@ -1,5 +1,5 @@
 import KVBase
-package import KVService
+package import KVRequests
 
 /// The rows that a command has changed; nil removes a row.
 package struct RowChanges {

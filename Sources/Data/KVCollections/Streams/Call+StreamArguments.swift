@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 // The keys, ids and replies that all commands on streams share.
 

@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 // XREAD and XREADGROUP never wait here. A reply that would be too long ends early, and the next call continues.
 

@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 // Whole streams: reading and writing them as items, and verifying them.
 

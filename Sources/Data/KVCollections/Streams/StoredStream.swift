@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 /// A stream, opened for one command: typed access to the records of its collection.
 ///

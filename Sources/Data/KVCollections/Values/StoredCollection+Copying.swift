@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 extension StoredCollection {
     /// Copies a spread collection with this row page by page, which reads and writes each page once.

@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 /// The stored form of a field: `u8 flags [· varint expiry] · value`, or `· varint page` in place of a long value.
 struct Field {

@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 /// One element of a collection.
 struct Element {

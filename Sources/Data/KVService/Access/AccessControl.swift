@@ -1,3 +1,4 @@
+package import KVRequests
 import Synchronization
 
 /// What this node has heard from group 0 of users: read by every edge, written by the node as it applies.

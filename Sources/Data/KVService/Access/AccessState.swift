@@ -1,3 +1,5 @@
+package import KVRequests
+
 /// Who may do what: the users, and whether every client must say who it is.
 ///
 /// A pure state machine beside the controller's, in the same group: the leader of group 0 proposes encoded commands and every

@@ -1,4 +1,5 @@
 import KVBase
+package import KVRequests
 
 /// Who a client proved to be, with what it may do.
 package struct Principal: Sendable, Equatable {

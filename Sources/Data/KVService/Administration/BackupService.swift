@@ -1,4 +1,5 @@
 package import KVBase
+package import KVRequests
 
 /// What a backup asks of a node: its tablets at one applied index, file by file, and its log behind that.
 ///

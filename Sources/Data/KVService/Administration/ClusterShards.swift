@@ -1,4 +1,5 @@
 package import KVBase
+package import KVRequests
 
 /// What an administrator may ask of groups and shards.
 ///

@@ -1,4 +1,5 @@
 package import KVBase
+package import KVRequests
 
 /// Recovers a data group that has permanently lost its majority.
 ///

@@ -257,29 +257,3 @@ package struct NodeStatus: Sendable, Equatable {
     }
 }
 
-/// What one tablet holds, for comparing replicas.
-package struct ShardDigest: Sendable, Equatable {
-    /// The group.
-    package var group: GroupID
-    /// The shard.
-    package var shard: ShardID
-    /// The tablet's applied index at which it was read.
-    package var appliedIndex: LogIndex
-    /// How many keys it holds.
-    package var keys: UInt64
-    /// A hash over keys, versions, expiries and values in key order.
-    package var hash: UInt64
-    /// How many nodes must hold the shard; nil if every node holds every shard.
-    package var replicas: Int?
-    /// How many shards the cluster has; set together with `replicas`.
-    package var shardCount: Int?
-
-    /// A digest with these parts.
-    package init(group: GroupID, shard: ShardID, appliedIndex: LogIndex, keys: UInt64, hash: UInt64) {
-        self.group = group
-        self.shard = shard
-        self.appliedIndex = appliedIndex
-        self.keys = keys
-        self.hash = hash
-    }
-}

@@ -1,4 +1,5 @@
 package import KVBase
+package import KVRequests
 
 /// What an operator may ask of one process: its settings, a change of those that can change, and compaction.
 ///

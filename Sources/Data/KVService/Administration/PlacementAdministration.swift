@@ -1,4 +1,5 @@
 package import KVBase
+package import KVRequests
 
 /// The requests of an administrator about which nodes hold which groups.
 ///

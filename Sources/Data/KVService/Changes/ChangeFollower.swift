@@ -1,3 +1,4 @@
+package import KVRequests
 import Synchronization
 
 /// Reads the change stream for one client, page after page, and retries through a failover.

@@ -1,3 +1,4 @@
+package import KVRequests
 import Synchronization
 
 /// The change stream, as the edges use it; every `KeyValueService` is one. docs/design/changes.md

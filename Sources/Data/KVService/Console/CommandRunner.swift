@@ -1,4 +1,5 @@
 package import KVBase
+package import KVRequests
 
 /// Runs Redis commands for a client of another protocol.
 package protocol CommandRunner: Sendable {

@@ -1,4 +1,5 @@
 import KVBase
+import KVRequests
 
 /// The channels of keyspace notifications.
 package enum KeyspaceChannel {

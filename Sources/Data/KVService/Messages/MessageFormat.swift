@@ -1,4 +1,5 @@
 package import KVBase
+import KVRequests
 
 // docs/formats/peer-call.md, topic 50. The queues to this node's own event loops hold the same records.
 

@@ -1,4 +1,5 @@
 package import KVBase
+package import KVRequests
 import Synchronization
 
 /// The numbers of one node's messaging.

@@ -1,4 +1,5 @@
 import KVBase
+import KVRequests
 
 /// Decides which outlets get which records; `MessageHub` holds it under a lock.
 struct MessageRouter {

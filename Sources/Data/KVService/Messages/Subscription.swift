@@ -1,3 +1,5 @@
+package import KVRequests
+
 /// Something that a client listens to.
 package struct Subscription: Hashable, Sendable {
     /// The numbers are sent between nodes.

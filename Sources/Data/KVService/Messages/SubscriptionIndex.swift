@@ -1,3 +1,5 @@
+import KVRequests
+
 /// Finds the members that a message is for.
 package struct SubscriptionIndex<Member: AnyObject> {
     /// A member, and how many subscribers it stands for.

@@ -1,7 +1,7 @@
 import GRPCCore
 import KVAccess
 import KVBase
-import KVService
+import KVRequests
 import KVTelemetry
 import NIOCore
 import NIOHPACK

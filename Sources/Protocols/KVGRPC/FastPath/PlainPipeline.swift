@@ -2,7 +2,7 @@ import GRPCCore
 import GRPCProtobuf
 import KVAccess
 import KVListening
-import KVService
+import KVRequests
 import KVTelemetry
 import NIOCore
 import NIOHPACK

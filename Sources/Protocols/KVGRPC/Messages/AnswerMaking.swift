@@ -1,6 +1,6 @@
 import FoundationEssentials
 import KVBase
-import KVService
+import KVRequests
 import SwiftProtobuf
 
 // From the service's replies to messages. Values are copied once, out of the reply's view.

@@ -1,5 +1,5 @@
 import FoundationEssentials
-import KVService
+import KVRequests
 import SwiftProtobuf
 
 /// A request on the elements of a collection that was sent: how its reply becomes a response.

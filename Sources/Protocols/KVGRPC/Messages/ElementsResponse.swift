@@ -1,5 +1,5 @@
 import FoundationEssentials
-import KVService
+import KVRequests
 import SwiftProtobuf
 
 /// The response to a call on the elements of a collection.

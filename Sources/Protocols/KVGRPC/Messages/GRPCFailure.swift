@@ -1,7 +1,7 @@
 import GRPCCore
 import GRPCProtobuf
 import KVBase
-import KVService
+import KVRequests
 import SwiftProtobuf
 
 /// Why a call is answered with an error: a status, a reason for programs, a message for people.

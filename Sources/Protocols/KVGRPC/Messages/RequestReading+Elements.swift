@@ -1,6 +1,6 @@
 import FoundationEssentials
 import KVBase
-import KVService
+import KVRequests
 
 // From messages on the elements of collections to the commands that `KVCollections` runs.
 

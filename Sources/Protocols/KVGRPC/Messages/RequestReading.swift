@@ -1,7 +1,7 @@
 import FoundationEssentials
 import KVAccess
 import KVBase
-import KVService
+import KVRequests
 
 /// What was asked, as far as the answer depends on it.
 enum Asked: Sendable {

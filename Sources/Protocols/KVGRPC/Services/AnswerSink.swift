@@ -1,4 +1,4 @@
-import KVService
+import KVRequests
 import Synchronization
 
 /// Waits for the reply to one request and makes the answer of it, while the reply's bytes are there.

@@ -1,5 +1,5 @@
 import GRPCCore
-import KVService
+import KVRequests
 
 // The calls of kv.v1.KV, one by one.
 

@@ -1,5 +1,5 @@
 import GRPCCore
-import KVService
+import KVRequests
 
 // The calls of kv.v1.KV on the elements of collections.
 

@@ -1,7 +1,7 @@
 import GRPCCore
 import KVAccess
 import KVBase
-import KVService
+import KVRequests
 import NIOCore
 
 // Many requests over one stream: one task reads and submits, another writes what is answered. `PlainPipeline` does it without tasks where it can.

@@ -2,6 +2,7 @@ import FoundationEssentials
 import GRPCCore
 import KVBase
 import KVService
+import KVRequests
 
 // The change stream over gRPC. docs/use/changes.md
 

@@ -2,6 +2,7 @@ import GRPCCore
 import KVAccess
 import KVBase
 import KVService
+import KVRequests
 import KVTelemetry
 import Logging
 import NIOCore

@@ -1,6 +1,6 @@
 import GRPCCore
 import KVAccess
-import KVService
+import KVRequests
 import NIOCore
 
 /// Finds out who makes a call before any of its message is read: from a stranger no more is held than a stream's window.

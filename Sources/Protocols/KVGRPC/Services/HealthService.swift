@@ -1,5 +1,5 @@
 import GRPCCore
-import KVService
+import KVRequests
 import NIOCore
 import Synchronization
 

@@ -1,6 +1,6 @@
 import FoundationEssentials
 import GRPCCore
-import KVService
+import KVRequests
 import NIOCore
 
 /// A listing: pages of the service one after the other, in messages of a bounded size.

@@ -1,6 +1,6 @@
 import GRPCCore
 import KVAccess
-import KVService
+import KVRequests
 import KVTelemetry
 import NIOCore
 

@@ -1,5 +1,5 @@
 import KVAccess
-import KVService
+import KVRequests
 import NIOCore
 
 /// Adds the slow requests of one call to the node's list.

@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 // The JSON of the change stream, the same in server-sent events and in pages.
 

@@ -2,6 +2,7 @@ import HTTPTypes
 import Hummingbird
 import KVBase
 import KVService
+import KVRequests
 import NIOCore
 
 // The change stream. docs/use/changes.md

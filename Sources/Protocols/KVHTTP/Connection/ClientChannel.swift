@@ -1,7 +1,7 @@
 import Hummingbird
 import HummingbirdCore
 import KVListening
-import KVService
+import KVRequests
 import Logging
 import NIOCore
 import NIOHTTP1

@@ -1,7 +1,7 @@
 import HTTPTypes
 import KVBase
 import KVListening
-import KVService
+import KVRequests
 import NIOCore
 
 /// The answer to a request for one key, the same that `HTTPEdge` would give, as it goes over the connection.

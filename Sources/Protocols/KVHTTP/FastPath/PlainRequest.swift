@@ -1,5 +1,5 @@
 import HTTPTypes
-import KVService
+import KVRequests
 import KVTelemetry
 import NIOHTTP1
 

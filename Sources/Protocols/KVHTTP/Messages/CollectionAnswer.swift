@@ -1,4 +1,4 @@
-import KVService
+import KVRequests
 
 /// The result of a `CollectionOperation`, ready to be written as JSON.
 struct CollectionAnswer {

@@ -1,4 +1,4 @@
-import KVService
+import KVRequests
 
 /// One operation on a collection, as the command that carries it out.
 ///

@@ -1,5 +1,5 @@
 import HTTPTypes
-import KVService
+import KVRequests
 
 /// Why a request is answered with an error: one shape for all, `{"code":…,"message":…,"retryable":…,"leader":…,"requestId":…}`.
 struct HTTPFailure: Error {

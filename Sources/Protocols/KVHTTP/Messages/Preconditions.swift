@@ -1,5 +1,5 @@
 import HTTPTypes
-import KVService
+import KVRequests
 
 /// The entity tag of a version.
 func entityTag(_ version: UInt64) -> String { "\"\(version)\"" }

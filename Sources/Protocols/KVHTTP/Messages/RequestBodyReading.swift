@@ -1,6 +1,6 @@
 import HTTPTypes
 import Hummingbird
-import KVService
+import KVRequests
 import NIOCore
 import Synchronization
 

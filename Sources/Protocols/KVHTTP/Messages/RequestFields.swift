@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 /// The fields of a JSON object in a request, such as one condition or operation of a batch.
 struct RequestFields {

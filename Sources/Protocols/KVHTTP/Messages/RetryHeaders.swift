@@ -1,6 +1,6 @@
 import HTTPTypes
 import KVAccess
-import KVService
+import KVRequests
 
 extension RetrySafety {
     /// What the headers of a request ask for.

@@ -3,6 +3,7 @@ import HTTPTypes
 import Hummingbird
 import KVBase
 import KVService
+import KVRequests
 import Synchronization
 
 // Administration of members and leadership: what `kvctl member` uses. Ids are strings; numbers are taken, too.

@@ -1,7 +1,7 @@
 import HTTPTypes
 import Hummingbird
 import KVBase
-import KVService
+import KVRequests
 
 // The routes beside those of single keys: batches, sessions, the query routes, the description of the interface.
 

@@ -1,6 +1,7 @@
 import Hummingbird
 import KVBase
 import KVService
+import KVRequests
 import Synchronization
 
 //     POST   /admin/v1/groups/recovery             {"group","acceptDataLoss"}; without the flag nothing is changed

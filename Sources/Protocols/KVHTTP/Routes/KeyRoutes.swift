@@ -1,6 +1,7 @@
 import HTTPTypes
 import Hummingbird
 import KVService
+import KVRequests
 import NIOCore
 
 extension HTTPEdge {

@@ -2,7 +2,7 @@ import HTTPTypes
 import Hummingbird
 import KVAccess
 import KVBase
-import KVService
+import KVRequests
 
 // One request to the service for one of HTTP, with what its headers say about retries and redirects.
 

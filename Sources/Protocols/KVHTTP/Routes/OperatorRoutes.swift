@@ -3,6 +3,7 @@ import Hummingbird
 import KVAccess
 import KVBase
 import KVService
+import KVRequests
 import KVTelemetry
 import Logging
 

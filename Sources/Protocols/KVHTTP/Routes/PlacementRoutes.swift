@@ -2,6 +2,7 @@ import HTTPTypes
 import Hummingbird
 import KVBase
 import KVService
+import KVRequests
 
 // The routes behind `kvctl placement`, `kvctl group move` and `kvctl member drain`.
 //

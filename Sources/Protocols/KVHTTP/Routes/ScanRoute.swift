@@ -1,5 +1,5 @@
 import Hummingbird
-import KVService
+import KVRequests
 
 extension HTTPEdge {
     /// `GET /v1/kv`: a page of keys in order.

@@ -1,6 +1,7 @@
 import Hummingbird
 import KVBase
 import KVService
+import KVRequests
 
 // Groups and the shards that they own: what `kvctl group add` and `kvctl shard` use.
 //

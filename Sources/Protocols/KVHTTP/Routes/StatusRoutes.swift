@@ -1,6 +1,7 @@
 import Hummingbird
 import KVBase
 import KVService
+import KVRequests
 
 extension HTTPEdge {
     func digest() async throws(HTTPFailure) -> Response {

@@ -3,6 +3,7 @@ import Hummingbird
 import KVAccess
 import KVBase
 import KVService
+import KVRequests
 import Synchronization
 
 // What administrators do with users; see docs/operations/security.md.

@@ -1,5 +1,6 @@
 import KVBase
 import KVService
+import KVRequests
 
 /// The cluster as clients of Redis Cluster know one: masters, which have slots, and each master's replicas.
 ///

@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 // Commands on collections have no handlers of their own here. Their arguments go to `KVCollections` as they came.
 

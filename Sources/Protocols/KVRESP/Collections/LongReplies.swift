@@ -1,6 +1,7 @@
 import KVAccess
 import KVListening
 import KVService
+import KVRequests
 import KVTelemetry
 import NIOCore
 

@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 import Synchronization
 
 /// Redis's settings for compact encodings, which decide when a collection leaves its key's row.

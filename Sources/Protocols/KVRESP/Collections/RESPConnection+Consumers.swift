@@ -1,4 +1,4 @@
-import KVService
+import KVRequests
 
 // An XREADGROUP that finds no entry changes no row, and the effect of a logged command must stay the same in all versions.
 // An XCLAIM of an impossible id therefore follows it, which changes only the time at which the consumer was last seen.

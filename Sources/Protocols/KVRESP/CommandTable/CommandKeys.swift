@@ -1,4 +1,4 @@
-import KVService
+import KVRequests
 
 /// Which arguments of a command are keys, and what the command does with them.
 struct CommandKeys: Sendable {

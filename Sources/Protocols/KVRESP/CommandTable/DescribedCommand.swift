@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 import NIOCore
 
 // Clients read these descriptions to find a command's keys and the nodes to send it to. The format is that of Redis 7.

@@ -1,4 +1,4 @@
-import KVService
+import KVRequests
 import NIOCore
 
 // The replies of COMMAND and HELP, which are derived from the command table.

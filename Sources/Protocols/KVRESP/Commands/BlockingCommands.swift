@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 import NIOCore
 
 // Each of these commands is LMPOP, ZMPOP or LMOVE that waits. Inside a transaction or a script it does not wait, as in Redis.

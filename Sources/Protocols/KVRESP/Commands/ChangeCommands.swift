@@ -1,5 +1,6 @@
 import KVBase
 import KVService
+import KVRequests
 import NIOCore
 
 // KV.CHANGES: one page of the change stream. docs/use/changes.md

@@ -1,6 +1,6 @@
 import KVAccess
 import KVBase
-import KVService
+import KVRequests
 import NIOCore
 
 extension CommandGroup {

@@ -1,6 +1,6 @@
 import KVBase
 import KVRedisFormat
-import KVService
+import KVRequests
 import NIOCore
 
 extension CommandGroup {

@@ -1,4 +1,4 @@
-import KVService
+import KVRequests
 
 extension CommandGroup {
     /// Commands that treat the members of a sorted set as places.

@@ -1,4 +1,4 @@
-import KVService
+import KVRequests
 
 extension CommandGroup {
     /// Commands that estimate the number of distinct elements.

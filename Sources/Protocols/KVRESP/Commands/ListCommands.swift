@@ -1,4 +1,4 @@
-import KVService
+import KVRequests
 
 extension CommandGroup {
     /// Commands on lists.

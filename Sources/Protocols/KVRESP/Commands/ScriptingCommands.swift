@@ -1,5 +1,5 @@
 import KVAccess
-import KVService
+import KVRequests
 import NIOCore
 
 extension CommandGroup {

@@ -1,6 +1,6 @@
 import KVAccess
 import KVBase
-import KVService
+import KVRequests
 import NIOCore
 
 // KV.SESSION: writes that take effect once however often they are sent.

@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 extension CommandGroup {
     /// Commands on streams and their consumer groups.

@@ -1,6 +1,6 @@
 import KVAccess
 import KVBase
-import KVService
+import KVRequests
 
 extension CommandGroup {
     /// Commands that read and write string values.

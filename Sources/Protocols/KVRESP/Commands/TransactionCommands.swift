@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 import NIOCore
 
 // Commands between MULTI and EXEC are queued. EXEC runs them into a `Capture` and submits one request, which becomes

@@ -1,4 +1,4 @@
-import KVService
+import KVRequests
 
 /// How many unanswered commands a connection may have; all connections of a listener share one budget for them.
 ///

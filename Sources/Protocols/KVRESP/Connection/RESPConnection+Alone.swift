@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 // Some commands have their connection to themselves: the lane does not keep them in order with other writes, or they block.
 

@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 import NIOCore
 
 // Runs commands into a `Capture`, so that their requests can be submitted as one.

@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 import Synchronization
 
 // From a parsed command to its handler, and the checks of keys that handlers share.

@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 // A command that is too long for one log entry runs in the leader's lane, which logs it in parts.
 

@@ -1,4 +1,4 @@
-import KVService
+import KVRequests
 import NIOCore
 
 // What the clients of a listener may leave in its memory, all of them together.

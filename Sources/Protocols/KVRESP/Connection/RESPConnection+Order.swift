@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 // Each command sees the effects of the connection's earlier commands and of no later one, even within a pipeline.
 // Commands on different keys may be in flight together.

@@ -1,4 +1,4 @@
-import KVService
+import KVRequests
 
 // CLIENT REPLY. A silent command runs like any other, and its reply is taken back as soon as it is written.
 

@@ -1,7 +1,7 @@
 import KVAccess
 import KVBase
 import KVListening
-import KVService
+import KVRequests
 import KVTelemetry
 import NIOCore
 import Synchronization

@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 /// The group of a transaction's first key, to which all its other keys must belong.
 ///

@@ -1,6 +1,7 @@
 import KVAccess
 import KVBase
 import KVService
+import KVRequests
 import NIOCore
 
 /// Runs commands for other protocols through an ordinary `RESPConnection` that has no socket.

@@ -1,7 +1,7 @@
 import KVAccess
 import KVBase
 import KVListening
-import KVService
+import KVRequests
 import NIOCore
 
 /// Reads the pages of one KEYS.

@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 import Synchronization
 
 // Handlers know nothing of databases: outside database 0, their key arguments are replaced by stored keys before they run.

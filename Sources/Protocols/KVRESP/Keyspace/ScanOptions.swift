@@ -1,4 +1,4 @@
-import KVService
+import KVRequests
 
 /// What follows the cursor in SCAN.
 struct ScanOptions: Sendable {

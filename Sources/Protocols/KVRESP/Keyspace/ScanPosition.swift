@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 /// Where a SCAN resumes: the first unread key, and the slots that the scan began with.
 ///

@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 /// What follows key and value in SET, and the key in GETEX: read whole before the time in it is looked at, as Redis does.
 struct WriteOptions {

@@ -1,5 +1,6 @@
 import KVAccess
 import KVService
+import KVRequests
 import KVTelemetry
 import NIOCore
 

@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 // The settings of CONFIG GET and CONFIG SET for keyspace notifications and tracking.
 

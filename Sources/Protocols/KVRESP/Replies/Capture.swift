@@ -1,4 +1,4 @@
-import KVService
+import KVRequests
 import NIOCore
 
 /// Gathers what commands would have sent and answered, so that they become one request: EXEC and KV.SESSION.

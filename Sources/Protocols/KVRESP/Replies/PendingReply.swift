@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 import NIOCore
 
 /// How a reply of the service becomes a reply of the command that asked.

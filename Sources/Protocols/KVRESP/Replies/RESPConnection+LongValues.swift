@@ -1,4 +1,4 @@
-import KVService
+import KVRequests
 import NIOCore
 
 // A long reply to MGET leaves as its values arrive, so that it need not fit into memory.

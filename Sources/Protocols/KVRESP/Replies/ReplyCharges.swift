@@ -1,4 +1,4 @@
-import KVService
+import KVRequests
 import Synchronization
 
 /// The memory that one connection's replies take until they are written, and whether the connection wants more.

@@ -1,4 +1,4 @@
-import KVService
+import KVRequests
 import Synchronization
 
 /// Replies that came on another thread than the connection's: copied under a lock, taken over by the connection's loop in one

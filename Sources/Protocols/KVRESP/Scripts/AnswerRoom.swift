@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 import Synchronization
 
 /// The memory that the answer of one script may take. docs/design/scripts.md

@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 /// Why a script cannot go on with the keys that it has.
 enum ScriptInterruption: Error {

@@ -3,6 +3,7 @@ import KVBase
 import KVListening
 import KVScript
 import KVService
+import KVRequests
 import KVTelemetry
 import NIOCore
 import Synchronization

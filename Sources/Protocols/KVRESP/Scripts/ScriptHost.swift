@@ -1,6 +1,6 @@
 import KVBase
 import KVScript
-import KVService
+import KVRequests
 import KVTelemetry
 import NIOCore
 

@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 extension ScriptKeys {
     /// The alphabetic SORT that replaces a SORT of a set by a constant; nil for any other command.

@@ -1,6 +1,7 @@
 import Dispatch
 import KVBase
 import KVService
+import KVRequests
 import NIOCore
 import Synchronization
 

@@ -1,5 +1,5 @@
 import KVAccess
-import KVService
+import KVRequests
 
 /// A connection's commands from their arrival until their replies are written, for the node's list of slow requests.
 struct CommandTimes {

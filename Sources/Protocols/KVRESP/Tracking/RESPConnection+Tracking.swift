@@ -1,5 +1,5 @@
 import KVAccess
-import KVService
+import KVRequests
 import NIOCore
 
 // CLIENT TRACKING, CACHING, GETREDIR and TRACKINGINFO, and the keys that a tracking client's commands read and write.

@@ -1,4 +1,5 @@
 import KVService
+import KVRequests
 
 /// The keys that the clients of one event loop may have cached.
 ///

@@ -1,4 +1,4 @@
-import KVService
+import KVRequests
 
 /// The options of CLIENT TRACKING ON.
 struct TrackingOptions {

@@ -1,4 +1,4 @@
-import KVService
+import KVRequests
 
 /// Where an argument stands in the bytes of its command.
 struct ArgumentRange: Equatable {

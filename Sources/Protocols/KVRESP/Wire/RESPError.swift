@@ -1,4 +1,4 @@
-import KVService
+import KVRequests
 
 /// Why a command was not accepted; each has the text that Redis gives.
 enum RESPError: Error, Equatable, Sendable {

@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 /// Finds commands in a stream of bytes: arrays of bulk strings, and inline commands.
 ///

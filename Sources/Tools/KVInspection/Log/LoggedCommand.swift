@@ -1,8 +1,8 @@
 import KVBase
 import KVCollections
 import KVRaft
-import KVReplication
-import KVService
+import KVShard
+import KVRequests
 
 /// A command of a log entry as people read it.
 struct LoggedCommand {

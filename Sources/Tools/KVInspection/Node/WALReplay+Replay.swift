@@ -3,6 +3,7 @@ import KVEnvironment
 import KVLog
 import KVRaft
 import KVReplication
+import KVShard
 import KVStandalone
 import KVStorage
 

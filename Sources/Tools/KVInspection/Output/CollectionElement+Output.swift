@@ -1,4 +1,4 @@
-import KVService
+import KVRequests
 
 extension CollectionElement {
     /// The element's JSON fields, named as in `kvctl export`; `bytes` makes the field for a member or a value.

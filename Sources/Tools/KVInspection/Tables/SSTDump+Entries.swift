@@ -2,7 +2,7 @@ import KVBase
 import KVCollections
 import KVEnvironment
 import KVReplication
-import KVService
+import KVRequests
 import KVStandalone
 import KVStorage
 

@@ -2,7 +2,8 @@ import KVBase
 import KVCollections
 import KVEnvironment
 import KVReplication
-import KVService
+import KVShard
+import KVRequests
 import KVStorage
 
 extension SSTDump {

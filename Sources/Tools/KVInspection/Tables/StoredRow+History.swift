@@ -1,6 +1,6 @@
 import KVBase
-import KVReplication
-import KVService
+import KVShard
+import KVRequests
 
 extension StoredRow {
     /// The time and the number of a history row's changes; with `listsChanges`, the changes instead.

@@ -1,6 +1,6 @@
 import KVCollections
 import KVReplication
-import KVService
+import KVRequests
 import KVStorage
 
 /// A stored value, decoded according to its row's key.

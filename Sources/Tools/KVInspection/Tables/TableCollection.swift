@@ -1,6 +1,6 @@
 import KVBase
 import KVCollections
-import KVService
+import KVRequests
 
 /// A collection in a tablet's tables, read by the node's own engine.
 struct TableCollection: CollectionRows {

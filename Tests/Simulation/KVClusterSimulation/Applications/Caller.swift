@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 import KVSimulation
 
 /// Sends single requests to random nodes, and tells each sender how its request ended.

@@ -1,4 +1,4 @@
-package import KVService
+package import KVRequests
 
 // Clients store numbers as elements, in a form that can be picked out of the reply of any command.
 

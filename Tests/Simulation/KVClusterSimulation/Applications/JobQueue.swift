@@ -1,4 +1,4 @@
-package import KVService
+package import KVRequests
 
 /// A list, a sorted set or a stream with a consumer group, from which blocked clients take elements.
 package struct JobQueue: Hashable, Sendable {

@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 import KVSimulation
 
 /// Producers, and consumers that block on one or several queues.

@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 import KVSimulation
 
 /// A client that sends `UnmodelledCommands` with keys of several slots to the databases 1 and 2, and sometimes clears one of them.

@@ -1,6 +1,6 @@
 import KVBase
 import KVLinearizability
-import KVService
+import KVRequests
 import KVSimulation
 
 /// Clients that append to lists, strings and streams of several shards and read them, for the `SerializabilityChecker`.

@@ -1,6 +1,6 @@
 import KVBase
 import KVNode
-import KVService
+import KVRequests
 import KVSimulation
 
 /// Keeps a copy of some keys: it lists them, follows their changes, and lists again after `compacted`.

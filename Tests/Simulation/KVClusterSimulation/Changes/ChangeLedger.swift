@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 /// The writes that were acknowledged, against which the consumers are judged.
 struct ChangeLedger {

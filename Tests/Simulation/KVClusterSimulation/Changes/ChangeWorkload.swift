@@ -1,7 +1,7 @@
 import KVBase
 import KVController
 import KVNode
-import KVService
+import KVRequests
 import KVSimulation
 
 /// The clients of a run with `changes`: writers that keep a ledger, consumers, and an operator who sets the retention.

@@ -1,8 +1,9 @@
 import KVBase
 import KVNode
 import KVRaft
-import KVReplication
+import KVShard
 import KVService
+import KVRequests
 import KVSimulation
 
 /// A cluster whose clients ask for collections while one member, chosen by the seed, does not support them yet.

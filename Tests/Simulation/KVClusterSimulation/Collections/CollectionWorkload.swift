@@ -1,5 +1,5 @@
 import KVLinearizability
-import KVService
+import KVRequests
 import KVSimulation
 
 /// The requests on collections that all clients of a run draw from, and their histories.

@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 /// One request of a workload, before it is encoded; the words that begin with a hash tag are its keys.
 enum KeyCommand {

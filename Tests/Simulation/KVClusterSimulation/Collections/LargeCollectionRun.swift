@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 import KVSimulation
 
 /// One set with thousands of pages, which the random workload never builds.

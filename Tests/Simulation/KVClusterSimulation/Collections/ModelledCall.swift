@@ -1,5 +1,5 @@
 import KVLinearizability
-import KVService
+import KVRequests
 import KVSimulation
 
 /// A random call of a model, and the requests that carry it out.

@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 /// A program that reads an element and writes what it computed from it.
 ///

@@ -1,4 +1,4 @@
-import KVService
+import KVRequests
 import KVSimulation
 
 /// Random commands whose replies no model predicts; `CollectionAudit` and the comparison of replicas judge what they store.

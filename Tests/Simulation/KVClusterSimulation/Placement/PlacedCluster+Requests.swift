@@ -1,6 +1,7 @@
 package import KVBase
 package import KVNode
-package import KVService
+import KVService
+package import KVRequests
 
 // Requests of clients and operators. Each method lets time pass until the answer has come.
 

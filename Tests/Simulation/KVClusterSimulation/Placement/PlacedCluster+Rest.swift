@@ -3,7 +3,7 @@ import KVController
 import KVNode
 import KVRaft
 import KVReplication
-import KVService
+import KVRequests
 import KVSimulation
 
 // The rules for a cluster in which nothing moves any more.

@@ -2,7 +2,7 @@ package import KVBase
 package import KVController
 package import KVNode
 import KVReplication
-import KVService
+import KVRequests
 package import KVSimulation
 
 /// A simulated cluster with placement on, in which only the caller's faults happen.

@@ -1,7 +1,7 @@
 import KVBase
 import KVController
 import KVNode
-import KVService
+import KVRequests
 import KVSimulation
 
 /// The faults of a placed cluster, most of which strike at a critical moment of a move.

@@ -2,6 +2,7 @@ import KVBase
 import KVController
 import KVNode
 import KVService
+import KVRequests
 import KVSimulation
 
 /// One random run of a placed cluster, whose size, settings and faults follow from the seed.

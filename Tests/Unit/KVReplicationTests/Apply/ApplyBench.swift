@@ -1,7 +1,8 @@
 import KVBase
 import KVRaft
 import KVReplication
-import KVService
+import KVShard
+import KVRequests
 import KVStorage
 import Testing
 

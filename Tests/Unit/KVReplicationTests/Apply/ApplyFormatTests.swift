@@ -1,6 +1,7 @@
 import KVBase
 import KVReplication
-import KVService
+import KVShard
+import KVRequests
 import Testing
 
 /// Numbers from a seed (a linear congruential generator, the upper bits).

@@ -1,10 +1,10 @@
 import KVBase
-import KVService
+import KVRequests
 import KVSimulation
 import KVStorage
 import Testing
 
-@testable import KVReplication
+@testable import KVShard
 
 /// Consecutive commands on one large collection run together; a replica that records events runs them one by one.
 struct CommandSeriesTests {

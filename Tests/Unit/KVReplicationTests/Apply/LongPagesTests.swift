@@ -2,7 +2,7 @@ import KVBase
 import KVCollections
 import Testing
 
-@testable import KVReplication
+@testable import KVShard
 
 @Suite struct LongPagesTests {
     private func page(_ number: UInt64, of id: UInt64 = 7) -> PageKey {

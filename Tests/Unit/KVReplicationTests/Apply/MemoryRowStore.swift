@@ -1,5 +1,5 @@
 import KVBase
-import KVReplication
+import KVShard
 import Synchronization
 
 @testable import KVStorage

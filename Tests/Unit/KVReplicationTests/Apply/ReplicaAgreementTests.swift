@@ -1,7 +1,7 @@
 import KVBase
 import KVRaft
-import KVReplication
-import KVService
+import KVShard
+import KVRequests
 import KVStorage
 import Testing
 

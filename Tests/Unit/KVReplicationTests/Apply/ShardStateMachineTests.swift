@@ -1,10 +1,10 @@
 import KVBase
 import KVRaft
-import KVService
+import KVRequests
 import KVStorage
 import Testing
 
-@testable import KVReplication
+@testable import KVShard
 
 @Test func `versions count mutations, and replies carry them`() throws {
     let bench = ApplyBench([MemoryRowStore()])

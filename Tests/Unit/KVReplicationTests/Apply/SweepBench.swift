@@ -1,9 +1,10 @@
 import KVBase
-import KVService
+import KVRequests
 import KVSimulation
 import KVStorage
 
 @testable import KVReplication
+@testable import KVShard
 
 /// Sweeps a real tablet that has the rows of a `MemoryRowStore`.
 struct SweepBench {

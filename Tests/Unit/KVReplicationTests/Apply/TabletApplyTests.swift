@@ -2,7 +2,8 @@ import KVBase
 import KVEnvironment
 import KVRaft
 import KVReplication
-import KVService
+import KVShard
+import KVRequests
 import KVSimulation
 import KVStorage
 import Testing

@@ -1,8 +1,8 @@
 import KVBase
-import KVService
+import KVRequests
 import Testing
 
-@testable import KVReplication
+@testable import KVShard
 
 struct TypeCensusTests {
     private let stores = [MemoryRowStore(), MemoryRowStore()]

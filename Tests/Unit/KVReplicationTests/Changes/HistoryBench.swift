@@ -1,9 +1,9 @@
 import KVBase
-import KVService
+import KVRequests
 import KVStorage
 import Testing
 
-@testable import KVReplication
+@testable import KVShard
 
 extension ApplyBench {
     func order(_ action: HistoryOrder.Action, generation: UInt64 = 1, shard: UInt32 = 0) throws {

@@ -1,10 +1,10 @@
 import KVBase
 import KVRaft
-import KVService
+import KVRequests
 import KVStorage
 import Testing
 
-@testable import KVReplication
+@testable import KVShard
 
 @Suite struct `the history of changes` {
     private let store = MemoryRowStore()

@@ -3,6 +3,7 @@ import KVStorage
 import Testing
 
 @testable import KVReplication
+@testable import KVShard
 
 struct ApplyPipelineTests {
     @Test func `a load from before a snapshot does not end a later wait`() {

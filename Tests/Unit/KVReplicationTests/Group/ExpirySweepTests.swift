@@ -1,9 +1,10 @@
 import KVBase
-import KVService
+import KVRequests
 import KVStorage
 import Testing
 
 @testable import KVReplication
+@testable import KVShard
 
 struct ExpirySweepTests {
     private let shards: [ShardStateMachine<Tablet>.Seed]

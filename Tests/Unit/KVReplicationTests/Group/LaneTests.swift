@@ -1,10 +1,11 @@
 import KVBase
 import KVCollections
 import KVRaft
-import KVService
+import KVRequests
 import Testing
 
 @testable import KVReplication
+@testable import KVShard
 
 private func words(_ line: String) -> [[UInt8]] { line.split(separator: " ").map { Array($0.utf8) } }
 

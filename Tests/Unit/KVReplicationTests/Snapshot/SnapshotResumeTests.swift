@@ -4,6 +4,7 @@ import KVSimulation
 import Testing
 
 @testable import KVReplication
+@testable import KVTransport
 
 /// One transfer between a sender and a receiver over a connection that loses what it is told to lose.
 ///

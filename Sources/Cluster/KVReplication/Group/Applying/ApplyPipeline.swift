@@ -1,7 +1,8 @@
 import DequeModule
 import KVBase
 import KVRaft
-import KVService
+import KVRequests
+import KVShard
 import KVStorage
 
 /// Committed entries that wait to be applied, and the progress of the first of them.

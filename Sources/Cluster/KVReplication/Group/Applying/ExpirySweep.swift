@@ -1,5 +1,6 @@
 import DequeModule
 import KVBase
+import KVShard
 import KVStorage
 
 /// Paces a leader's removal of expired rows, within one term.

@@ -1,6 +1,7 @@
 import KVBase
 import KVRaft
-import KVService
+import KVRequests
+import KVShard
 import KVStorage
 
 // Applies committed entries to the tablets and answers their callers.

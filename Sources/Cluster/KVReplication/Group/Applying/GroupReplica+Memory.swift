@@ -1,7 +1,7 @@
 import KVBase
 import KVEnvironment
 import KVRaft
-import KVService
+import KVRequests
 import KVStorage
 
 // A replica's part in keeping to the memory limit. docs/design/memory.md

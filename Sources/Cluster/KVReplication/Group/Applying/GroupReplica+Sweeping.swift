@@ -1,7 +1,8 @@
 import KVBase
 package import KVEnvironment
 import KVRaft
-import KVService
+import KVRequests
+import KVShard
 import KVStorage
 
 // The leader finds expired rows and orphaned collections, and logs their removal, so that all replicas remove the same rows.

@@ -1,6 +1,7 @@
 package import KVBase
-package import KVRaft
-package import KVService
+import KVRaft
+package import KVRequests
+package import KVShard
 package import KVStorage
 
 /// How far an entry got.

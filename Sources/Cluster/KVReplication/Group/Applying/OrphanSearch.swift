@@ -1,4 +1,5 @@
 import KVBase
+import KVShard
 
 /// Chooses the shard in which a leader looks for orphaned collections next, and remembers its position in each shard.
 struct OrphanSearch {

@@ -1,8 +1,9 @@
 package import KVBase
 import KVCollections
 package import KVEnvironment
-package import KVRaft
-package import KVService
+import KVRaft
+package import KVRequests
+package import KVShard
 package import KVStorage
 
 /// The state machine of a group that owns shards: a tablet for each.

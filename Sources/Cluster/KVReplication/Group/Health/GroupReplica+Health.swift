@@ -1,5 +1,6 @@
 package import KVBase
 import KVRaft
+import KVShard
 
 // Compares this replica's state with the majority's, by digests that travel with heartbeats.
 

@@ -1,6 +1,6 @@
 import KVBase
 import KVRaft
-package import KVService
+package import KVRequests
 
 // A replica whose state is damaged or differs from the majority's goes into quarantine. It keeps its log, votes and
 // acknowledges entries. It does not apply, lead or serve until the leader's snapshot has replaced its tablets.

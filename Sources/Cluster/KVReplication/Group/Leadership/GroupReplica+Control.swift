@@ -1,6 +1,6 @@
 package import KVBase
 package import KVRaft
-import KVService
+import KVRequests
 
 // Entries that a leader proposes besides requests: commands to the controller and changes of the configuration.
 

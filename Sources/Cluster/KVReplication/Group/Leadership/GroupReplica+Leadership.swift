@@ -1,7 +1,7 @@
 package import KVBase
 import KVEnvironment
 import KVRaft
-package import KVService
+package import KVRequests
 
 // Reacts to changes of leadership, and transfers it.
 

@@ -1,6 +1,6 @@
 import DequeModule
 import KVBase
-import KVService
+import KVRequests
 
 /// When each entry that this leader proposed passed each stage on its way to its answer.
 ///

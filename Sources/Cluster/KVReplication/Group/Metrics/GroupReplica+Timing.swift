@@ -1,6 +1,7 @@
 import KVBase
 import KVRaft
-import KVService
+import KVRequests
+import KVShard
 
 // Where the time of requests goes: the clock is read once for an entry and stage, never for a request.
 

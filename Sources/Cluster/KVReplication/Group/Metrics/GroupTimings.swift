@@ -1,5 +1,5 @@
 package import KVBase
-import KVService
+import KVRequests
 
 /// Where the time of requests goes, over all groups of a node: a few distributions, fed once a batch, read when somebody asks.
 ///

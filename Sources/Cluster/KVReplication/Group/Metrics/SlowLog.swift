@@ -1,5 +1,5 @@
 import KVBase
-package import KVService
+package import KVRequests
 
 /// The slow requests of a node: the newest `capacity`, and how many there were in all.
 package struct SlowLog: Sendable {

@@ -1,6 +1,7 @@
 package import KVBase
 import KVRaft
-package import KVService
+package import KVRequests
+import KVShard
 import KVStorage
 
 // Shards that arrive from another group or leave for one.

@@ -1,6 +1,7 @@
 import KVBase
 import KVRaft
-import KVService
+import KVRequests
+import KVShard
 import KVStorage
 
 // Runs programs and requests over several slots at the leader, and logs the writes that they made.

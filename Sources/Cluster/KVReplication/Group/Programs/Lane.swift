@@ -1,5 +1,6 @@
 import KVBase
-import KVService
+import KVRequests
+import KVShard
 import KVStorage
 
 /// Programs that wait for their turn at the leader.

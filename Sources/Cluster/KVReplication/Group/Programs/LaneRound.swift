@@ -1,6 +1,7 @@
 import KVBase
 import KVEnvironment
-import KVService
+import KVRequests
+import KVShard
 
 /// Requests that run one after the other, each seeing the writes of those before it, and that share one log entry.
 ///

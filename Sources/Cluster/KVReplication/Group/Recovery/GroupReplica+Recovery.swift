@@ -1,6 +1,6 @@
 package import KVBase
 import KVRaft
-import KVService
+import KVRequests
 
 // Continues a group from one replica after its majority was lost, and keeps the lost replicas from serving.
 

@@ -1,6 +1,7 @@
 import KVBase
 import KVCollections
-import KVService
+import KVRequests
+import KVShard
 import KVStorage
 
 /// A reply that a worker read from the disk, copied for the home scheduler.

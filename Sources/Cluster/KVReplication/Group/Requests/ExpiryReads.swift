@@ -1,4 +1,5 @@
 import KVBase
+import KVShard
 
 /// Reads of keys that have expired by the leader's clock, but not yet by the log's time.
 ///

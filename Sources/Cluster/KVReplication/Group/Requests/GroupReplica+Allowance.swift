@@ -1,7 +1,8 @@
 import KVBase
 import KVEnvironment
 import KVRaft
-import KVService
+import KVRequests
+import KVShard
 
 // The outcome of an entry may not depend on a replica's settings. So the leader writes its own limits into the entry.
 

@@ -1,6 +1,6 @@
 import KVBase
 import KVRaft
-package import KVService
+package import KVRequests
 
 // Reads of more than one key: a follower asks the leader for the index, waits until it has applied it, and reads its own tablets.
 

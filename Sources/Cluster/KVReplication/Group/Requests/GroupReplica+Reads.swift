@@ -1,6 +1,7 @@
 import KVBase
 import KVRaft
-import KVService
+import KVRequests
+import KVShard
 import KVStorage
 
 // Confirms reads and answers them, from memory or on a worker.

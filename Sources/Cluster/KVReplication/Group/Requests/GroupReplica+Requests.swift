@@ -1,6 +1,7 @@
 import KVBase
 import KVRaft
-import KVService
+import KVRequests
+import KVShard
 
 // Admits requests, proposes writes, and returns requests to the router when leadership is lost.
 

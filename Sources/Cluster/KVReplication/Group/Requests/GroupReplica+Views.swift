@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 // Serves a `GroupView`: from memory if it is small, and otherwise from a snapshot on a worker, part by part.
 

@@ -1,5 +1,6 @@
 import KVBase
-import KVService
+import KVRequests
+import KVShard
 import KVStorage
 
 /// Gets and heads in several shards of a group, answered from one state of that group and without a log entry.

@@ -1,5 +1,5 @@
 import KVBase
-import KVService
+import KVRequests
 
 /// A read or a program that is kept for later, with its own bytes.
 struct HeldRequest: Sendable {

@@ -1,5 +1,6 @@
 import KVCollections
-import KVService
+import KVRequests
+import KVShard
 import KVStorage
 
 /// Long replies whose next part a client has yet to ask for.

@@ -1,5 +1,5 @@
 package import KVBase
-package import KVService
+package import KVRequests
 
 /// Whom the reply to one request goes to, and until when it is waited for.
 package struct Origin: Sendable {

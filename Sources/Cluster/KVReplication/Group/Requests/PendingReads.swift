@@ -1,6 +1,6 @@
 import DequeModule
 import KVBase
-import KVService
+import KVRequests
 import KVStorage
 
 /// Reads of a leader: those that fill the next round, those whose round is under way, and those that are confirmed and wait for

@@ -1,6 +1,7 @@
 import DequeModule
 import KVBase
-import KVService
+import KVRequests
+import KVShard
 
 /// Writes of a leader on their way: those that fill the next entry, and those in the log that wait for their commit.
 struct Proposals {

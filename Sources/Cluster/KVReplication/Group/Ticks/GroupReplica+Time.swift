@@ -1,6 +1,7 @@
 import KVBase
 import KVRaft
-import KVService
+import KVRequests
+import KVShard
 
 // While the log's time is ahead of real time, moments that clients name are moved by as much, and moved back in what they are answered.
 

@@ -1,7 +1,7 @@
 import KVAccess
 import KVRedisFormat
 import KVScript
-import KVService
+import KVRequests
 import NIOCore
 import Synchronization
 

@@ -1,0 +1,33 @@
+package import KVBase
+package import KVShard
+package import KVStorage
+
+// Any replica, leader or not, serves the history that it has applied. All of this is for the home scheduler.
+//
+// `GroupObserver.historyChanged` says when it is worth looking again.
+
+extension GroupReplica {
+    /// The machine whose tablets can be trusted.
+    private var readableShards: ShardGroupMachine? {
+        stopReason == nil && !isQuarantined ? machine as? ShardGroupMachine : nil
+    }
+
+    /// The histories of all shards whose data is here, ascending by shard.
+    package var histories: [ShardHistory] { readableShards?.histories ?? [] }
+
+    /// A shard's present revision and the extent of its history.
+    ///
+    /// The result is nil if the shard's data is not here, or if this replica has stopped or is in quarantine.
+    package func history(of shard: ShardID) -> ShardHistory? { readableShards?.history(of: shard) }
+
+    /// Holds a shard as it is now, so that a worker can read its changes; nil in the same cases as `history(of:)`.
+    package func pinHistory(of shard: ShardID) -> PinnedHistory<Tablet>? {
+        guard var pinned = readableShards?.pin(shard) else { return nil }
+        pinned.millisecondsAhead = millisecondsAhead
+        return PinnedHistory(pinned, plantedBugs: settings.plantedBugs)
+    }
+
+    func reportHistory() {
+        if host.reportsHistory, id != .controller { observer?.historyChanged(self) }
+    }
+}

@@ -1,0 +1,65 @@
+package import KVBase
+import Synchronization
+
+/// A request that concerns shards, not keys.
+package enum ShardRequest: Sendable, Equatable {
+    /// Makes a session known; its number is the caller's, drawn at random.
+    case openSession(UInt64, lifeMilliseconds: UInt64)
+    /// Keeps a session from expiring; a shard that does not know it says "absent".
+    case keepSession(UInt64)
+    /// Ends a session.
+    case endSession(UInt64)
+    /// Removes all keys, those of `Database.system` too.
+    case clear
+    /// Removes all keys of some databases.
+    case clearDatabases(DatabaseSet)
+
+    /// Whether it removes keys.
+    package var clears: Bool { if case .clearDatabases = self { true } else { self == .clear } }
+
+    /// Adds the request for the shard that has `slot` to a batch.
+    package func add(to batch: inout RequestBatch, _ slot: Slot, tag: UInt64) {
+        switch self {
+        case .openSession(let session, let life):
+            batch.openSession(session, lifeMilliseconds: life, slot, tag: tag)
+        case .keepSession(let session): batch.keepSession(session, slot, tag: tag)
+        case .endSession(let session): batch.endSession(session, slot, tag: tag)
+        case .clear: batch.clear(slot, tag: tag)
+        case .clearDatabases(let databases): batch.clear(databases, slot, tag: tag)
+        }
+    }
+}
+
+/// Waits for the replies of all shards to one `ShardRequest`.
+package final class ShardReplies: ReplySink {
+    private struct State {
+        var missing: Int
+        var isDone = true
+        var error: ServiceError?
+    }
+
+    private let state: Mutex<State>
+    private let completion: @Sendable (Result<Bool, ServiceError>) -> Void
+
+    /// Waits for so many replies, at least one, then calls `completion`.
+    package init(count: Int, _ completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void) {
+        precondition(count > 0, "no replies to wait for")
+        state = Mutex(State(missing: count))
+        self.completion = completion
+    }
+
+    package func complete(_ tag: UInt64, _ reply: borrowing Reply) {
+        let (outcome, error) = (reply.outcome, reply.error)
+        let result = state.withLock { state -> Result<Bool, ServiceError>? in
+            state.missing -= 1
+            if outcome == .absent { state.isDone = false }
+            if outcome == .failed, state.error == nil {
+                state.error = error ?? ServiceError(.internalError, "a shard failed without a reason")
+            }
+            guard state.missing == 0 else { return nil }
+            return state.error.map { .failure($0) } ?? .success(state.isDone)
+        }
+        // Outside the lock: the caller may go on from here.
+        if let result { completion(result) }
+    }
+}

@@ -1,0 +1,33 @@
+import KVRequests
+
+extension CollectionRequest {
+    /// Whether the principal may run the command on all its keys.
+    func isAllowed(to principal: Principal) -> Bool {
+        let arguments = arguments
+        let keys = command.keyIndices(count: arguments.count) { arguments[$0] }
+        let mayUseKeys = keys.enumerated().allSatisfy { position, index in
+            principal.mayDo(permissions(forKey: position, arguments), with: arguments[index])
+        }
+        guard mayUseKeys, hasKeyPatterns else { return mayUseKeys }
+        // Every key that a pattern forms starts with the bytes before its star.
+        return SortKeys(count: arguments.count) { arguments[$0] }.patterns.allSatisfy { index in
+            guard let star = arguments[index].firstIndex(of: UInt8(ascii: "*")) else { return true }
+            return principal.mayDo(.read, with: UnsafeRawBufferPointer(rebasing: arguments[index][..<star]))
+        }
+    }
+
+    private func permissions(forKey position: Int, _ arguments: [UnsafeRawBufferPointer]) -> Permissions {
+        guard command.isWrite else { return .read }
+        if command.storesInFirstKey { return position == 0 ? .write : .read }
+        if command == .sort || command.keyLayout == .radius { return position == 0 ? .read : .write }
+        if command == .pfmerge { return position == 0 ? .all : .read }
+        if command.keyLayout == .firstTwo, position == 1 { return .write }
+        // With INCR among its options, ZADD returns the score.
+        let returnsScore =
+            command == .zadd
+            && arguments.dropFirst().prefix { decimal($0) == nil }.contains {
+                isWord($0, "INCR")
+            }
+        return command.revealsContent || returnsScore ? .all : .write
+    }
+}

@@ -1,0 +1,266 @@
+package import KVBase
+import KVCollections
+package import KVEnvironment
+package import KVRequests
+package import KVStorage
+
+/// Applies a group's committed entries to all its shards, one entry after the other.
+///
+/// ```
+///            apply                 deliver, apply
+/// idle ──────────────▶ blocked ─────────────────────▶ blocked | applied
+///  │ apply                                             ▲
+///  ├──────────────▶ stalled (memtables full) ── apply ─┤
+///  └──────────────▶ applied ◀──────────────────────────┘
+/// ```
+///
+/// No shard is written before every shard of the entry is prepared, so an entry is never half visible while a block is read. After
+/// `blocked` or `stalled` the same entry must be given again; the replies are there once it is `applied`.
+///
+// SENDABLE: owned by the group's home scheduler; nothing else touches it.
+package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
+    /// How far an entry came.
+    package enum Progress {
+        /// It is in, and its replies can be read.
+        case applied
+        /// Rows must be read: run each `fetch` on a worker, `deliver` the result on the home scheduler, then apply again.
+        case blocked([MissingRows<Store>])
+        /// Memtables are full: apply again once a flush made room.
+        case stalled
+    }
+
+    /// The highest time of an applied entry; what stale reads go by.
+    package private(set) var loggedTime: UInt64
+    /// How many bytes of rows the entry applied last has written, or has read for commands on collections.
+    package private(set) var workBytes = 0
+
+    /// Replaces the time of entries under `PlantedBugs.expiresByLocalClock`; nil otherwise.
+    package var localClock: (any Clock)?
+    /// The events that the next entries shall record.
+    package var demand: EventDemand = []
+    /// How many expired keys the entry applied last has removed or replaced.
+    package private(set) var expiredCount: UInt64 = 0
+    /// Whether a worker was asked to prepare the entry at hand, and that entry may write more than the fixed limits allow.
+    package private(set) var mayBeLarge = false
+
+    /// By the shard's number; nil where the group does not have the shard.
+    private var machines: [ShardStateMachine<Store>?]
+    /// The shards of the entry at hand, in the order of their first commands.
+    private var touched: [ShardStateMachine<Store>] = []
+    /// How many of `touched` are prepared and written; -1 where the entry is not prepared.
+    private var writtenCount = -1
+    private var preparedIndex: LogIndex = 0
+    private var prefetch = WritePrefetch()
+    /// Commands for shards that this group does not have.
+    private var strays: [EntryCommand] = []
+
+    /// An applier over these shards.
+    ///
+    /// - Precondition: no shard occurs twice.
+    package init(_ machines: [ShardStateMachine<Store>]) {
+        self.machines = []
+        for machine in machines {
+            let number = Int(machine.shard.rawValue)
+            while self.machines.count <= number { self.machines.append(nil) }
+            precondition(self.machines[number] == nil, "shard \(number) occurs twice")
+            self.machines[number] = machine
+        }
+        loggedTime = machines.map(\.mark.loggedTime).max() ?? 0
+    }
+
+    /// The state machine of a shard.
+    package subscript(shard: ShardID) -> ShardStateMachine<Store>? {
+        shard.rawValue < machines.count ? machines[Int(shard.rawValue)] : nil
+    }
+
+    /// The shards, ascending.
+    package var shards: [ShardStateMachine<Store>] { machines.compactMap { $0 } }
+
+    /// Puts a shard's state machine in the place of the one that was there, or adds it; between two entries.
+    package func take(_ machine: ShardStateMachine<Store>) {
+        precondition(writtenCount < 0, "a shard comes in the middle of an entry")
+        let number = Int(machine.shard.rawValue)
+        while machines.count <= number { machines.append(nil) }
+        for machine in touched { machine.commands.removeAll(keepingCapacity: true) }
+        touched.removeAll()
+        machines[number] = machine
+        loggedTime = max(loggedTime, machine.mark.loggedTime)
+    }
+
+    /// Applies the next entry, or goes on with the one that was blocked or stalled.
+    ///
+    /// Entries of other kinds than `commands` only pass their time on.
+    ///
+    /// - Parameters:
+    ///   - entry: A committed entry whose checksum was verified, at or after the one before.
+    ///   - wantsReplies: Whether anybody waits for replies; the same for each attempt.
+    /// - Returns: How far it came.
+    /// - Throws: why the group must stop applying.
+    package func apply(_ entry: Entry, wantsReplies: Bool) throws(ApplyError) -> Progress {
+        if writtenCount < 0 || preparedIndex != entry.index {
+            writtenCount = -1
+            let missing = try entry.payload.withUnsafeBufferPointer { (payload) throws(ApplyError) in
+                try prepare(entry, UnsafeRawBufferPointer(payload), wantsReplies)
+            }
+            guard missing.isEmpty else { return .blocked(missing) }
+            writtenCount = 0
+            expiredCount = 0
+            workBytes = touched.reduce(0) { $0 + $1.batch.byteCount + $1.collections.workBytes }
+            preparedIndex = entry.index
+            for machine in touched { machine.announce(to: &prefetch) }
+            prefetch.run()
+        }
+        // Reads go on during a stall, and must not see the entry in only some of its shards.
+        var next = writtenCount + 1
+        while next < touched.count {
+            guard touched[next].store.makeRoom(for: touched[next].batch) else { return .stalled }
+            next += 1
+        }
+        while writtenCount < touched.count {
+            do {
+                try touched[writtenCount].commit()
+            } catch .memtablesFull {
+                return .stalled
+            } catch {
+                throw .storage(touched[writtenCount].shard, error)
+            }
+            expiredCount &+= touched[writtenCount].expiredCount
+            if !wantsReplies { touched[writtenCount].dropLargeArena() }
+            writtenCount += 1
+        }
+        writtenCount = -1
+        loggedTime = max(loggedTime, entry.time)
+        return .applied
+    }
+
+    /// Takes rows that were read for the blocked entry.
+    package func deliver(_ rows: FetchedRows, for shard: ShardID) {
+        self[shard]?.deliver(rows)
+    }
+
+    /// Hands over the replies to the entry applied last, by the commands' ordinals, shard by shard.
+    ///
+    /// Entries that were in already have none. Valid until the next `apply`.
+    package func forEachReply(_ body: (_ ordinal: UInt32, _ reply: borrowing Reply) -> Void) {
+        for machine in touched { machine.forEachReply(body) }
+        for stray in strays {
+            body(
+                stray.ordinal,
+                .failed(ServiceError(.moving, "shard \(stray.shard) does not belong to this group; retry"))
+            )
+        }
+    }
+
+    /// Whether the entry applied last has refused a request for its size.
+    package var hasRefusedForSize: Bool { touched.contains { $0.faults.contains(where: \.needsAllowance) } }
+
+    /// Takes the events of the entry applied last.
+    package func takeEvents() -> KeyEvents {
+        var all = KeyEvents()
+        for machine in touched { all.append(exchange(&machine.events, with: KeyEvents())) }
+        return all
+    }
+
+    private func prepare(
+        _ entry: Entry,
+        _ payload: UnsafeRawBufferPointer,
+        _ wantsReplies: Bool
+    ) throws(ApplyError) -> [MissingRows<Store>] {
+        for machine in touched { machine.commands.removeAll(keepingCapacity: true) }
+        touched.removeAll(keepingCapacity: true)
+        strays.removeAll()
+        mayBeLarge = false
+        guard entry.kind == .commands else { return [] }
+        let allowance: Allowance
+        do {
+            allowance = try distribute(payload, wantsReplies)
+        } catch {
+            throw .unreadableEntry(index: entry.index, error)
+        }
+        if touched.first?.plantedBugs.contains(.decidesConditionsAtApply) == true,
+            touched.contains(where: { $0.mark.appliedIndex >= entry.index })
+        {
+            for machine in touched { machine.commands.removeAll() }
+            touched.removeAll()
+        }
+        let time = localClock?.wallMilliseconds ?? entry.time
+        let stamp = EntryStamp(index: entry.index, term: entry.term, time: time)
+        var missing: [MissingRows<Store>] = []
+        var next = 0
+        while next < touched.count {
+            let machine = touched[next]
+            (machine.demand, machine.allowance) = (demand, allowance)
+            switch try machine.prepare(stamp, payload: payload, wantsReplies: wantsReplies) {
+            case .ready: next += 1
+            case .skipped:
+                machine.commands.removeAll(keepingCapacity: true)
+                touched.remove(at: next)
+            case .blocked(let keys):
+                missing.append(
+                    MissingRows(shard: machine.shard, store: machine.store, keys: keys, heads: machine.missingHeads)
+                )
+                next += 1
+            case .needsWorker:
+                var work = MissingRows(shard: machine.shard, store: machine.store, keys: [], heads: [])
+                work.prepare = { [twin = machine.twin()] in
+                    twin.prepareOnWorker(stamp, payload: entry.payload, wantsReplies: wantsReplies)
+                }
+                missing.append(work)
+                mayBeLarge = allowance.isGranted
+                next += 1
+            }
+        }
+        return missing
+    }
+
+    /// Gives each shard its commands, and returns the entry's allowance.
+    private func distribute(_ payload: UnsafeRawBufferPointer, _ wantsReplies: Bool) throws(DecodingError) -> Allowance
+    {
+        var (reader, allowance) = (EntryReader(payload), Allowance())
+        while let command = try reader.next() {
+            if let logged = try Allowance(logged: command.request(in: payload)) {
+                allowance = logged
+                continue
+            }
+            guard let machine = self[command.shard] else {
+                if wantsReplies { strays.append(command) }
+                continue
+            }
+            if machine.commands.isEmpty { touched.append(machine) }
+            machine.commands.append(command)
+        }
+        return allowance
+    }
+}
+
+/// Rows that must be read before an entry can be applied.
+package struct MissingRows<Store: RowStore>: Sendable {
+    /// The shard.
+    package let shard: ShardID
+    let store: Store
+    /// The keys of the rows.
+    package let keys: [[UInt8]]
+    /// Those of which the beginning is enough.
+    let heads: Set<[UInt8]>
+    /// Prepares the shard's whole part of the entry, if its commands find the rows that they need only as they go.
+    var prepare: (@Sendable () -> Result<PreparedEntry, ApplyError>)?
+
+    /// Reads the rows, from the disk where need be.
+    ///
+    /// For a worker thread.
+    ///
+    /// - Throws: where stored bytes are damaged or a file cannot be read: the shard stops.
+    package func fetch() throws(StorageError) -> FetchedRows {
+        var fetched = FetchedRows()
+        fetched.prepared = prepare?()
+        for key in keys {
+            var row: [UInt8]?
+            let bytesMax = heads.contains(key) ? TabletRows.headerBytesMax : Int.max
+            _ = try key.withUnsafeBufferPointer { (key) throws(StorageError) in
+                try store.withRow(UnsafeRawBufferPointer(key), memoryOnly: false) { row = [UInt8]($0.prefix(bytesMax)) }
+            }
+            fetched.rows.updateValue(row, forKey: key)
+        }
+        return fetched
+    }
+}

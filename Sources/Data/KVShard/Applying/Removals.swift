@@ -1,0 +1,44 @@
+package import KVBase
+
+/// The commands that remove expired rows, cut into entries that are quick to apply.
+///
+/// A *cost* estimates the work of applying, in bytes of ordinary commands.
+package struct Removals: Sendable {
+    /// A hash whose expired fields are purged.
+    package struct Hash: Sendable {
+        package let shard: ShardID
+        let rowKey: [UInt8]
+        let version: UInt64
+        /// Whether its previous purge changed nothing.
+        package let isStuck: Bool
+    }
+
+    package struct Batch: Sendable {
+        package var entry = EntryBuilder()
+        package var hashes: [Hash] = []
+        package var cost = 0
+    }
+
+    package static let batchCostMax = 32 << 10
+    /// This much cost counts like one look-up in the budget of a search, which thereby also bounds long keys.
+    static let costPerWork = 64
+    static let purgeCost = 128
+    /// A hash gets this many purges together if one was not enough.
+    static let purgesMax = 8
+
+    package private(set) var batches: [Batch] = []
+    package private(set) var cost = 0
+
+    package init() {}
+
+    mutating func add(_ hash: Hash? = nil, extraCost: Int = 0, _ append: (inout EntryBuilder) -> Void) {
+        if batches.last?.cost ?? .max >= Self.batchCostMax { batches.append(Batch()) }
+        let last = batches.count - 1
+        let before = batches[last].entry.size
+        append(&batches[last].entry)
+        if let hash { batches[last].hashes.append(hash) }
+        let added = batches[last].entry.size - before + extraCost
+        batches[last].cost += added
+        cost += added
+    }
+}

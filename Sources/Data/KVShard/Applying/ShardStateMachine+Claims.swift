@@ -1,0 +1,54 @@
+import KVBase
+import KVRequests
+
+// Claims let a blocked client find out, after any failure, whether an element was taken for it. docs/design/scripts.md
+//
+// A client has one token row in a shard, which holds its latest attempt in the place of the request's hash.
+
+extension ShardStateMachine {
+    /// Runs a request that takes an element, and keeps its reply if it took one; nil if rows must be read first.
+    func claim(_ request: Request, _ stamp: ClaimStamp) throws(ApplyError) -> StagedReply? {
+        let row = try record(RecordRows.claim(of: stamp.client))
+        guard try hasRows(for: request), let row else { return nil }
+        if let kept = try keptReply(in: row, to: stamp) { return kept }
+        let before = savepoint()
+        let answer = try performOnKeys(request)
+        guard answer.outcome == .result, !arena.withUnsafeBytes({ reply(answer, in: $0).isEmptyHanded }) else {
+            return answer
+        }
+        var encoded: [UInt8] = []
+        encode(answer, tag: 0, to: &encoded)
+        guard keep(encoded, for: stamp) else {
+            goBack(to: before)
+            return failed(Self.entryIsFull(shard))
+        }
+        return answer
+    }
+
+    /// Returns the kept reply of a claim; if there is none, `encoded` becomes its reply.
+    func settle(_ stamp: ClaimStamp, as encoded: UnsafeRawBufferPointer) throws(ApplyError) -> StagedReply? {
+        guard let row = try record(RecordRows.claim(of: stamp.client)), missing.isEmpty else { return nil }
+        if let kept = try keptReply(in: row, to: stamp) { return kept }
+        let bytes = Array(encoded)
+        guard keep(bytes, for: stamp) else { return failed(Self.entryIsFull(shard)) }
+        return try parsed(bytes) { bytes throws(DecodingError) in try self.reply(from: bytes) }
+    }
+
+    /// Nil if the attempt may still run; an attempt that a later one has replaced finds nothing.
+    private func keptReply(in row: [UInt8]?, to stamp: ClaimStamp) throws(ApplyError) -> StagedReply? {
+        guard let row else { return nil }
+        return try parsed(row) { bytes throws(DecodingError) -> StagedReply? in
+            let record = try TokenRecord(bytes)
+            guard record.expiresAt > self.staged.loggedTime, record.hash >= stamp.sequence else { return nil }
+            return record.hash == stamp.sequence ? try self.reply(from: record.reply) : StagedReply(outcome: .absent)
+        }
+    }
+
+    private func keep(_ reply: [UInt8], for stamp: ClaimStamp) -> Bool {
+        let expiresAt = staged.loggedTime + ClaimStamp.keptMilliseconds
+        let row = TokenRecord.encoded(expiresAt: expiresAt, hash: stamp.sequence, reply: reply)
+        guard write(RecordRows.claim(of: stamp.client), row) else { return false }
+        staged.flags.insert(.holdsRecords)
+        return true
+    }
+}

@@ -1,0 +1,49 @@
+import KVBase
+import KVCollections
+import KVRequests
+import KVStorage
+
+// FLUSHALL and FLUSHDB: range deletions, which take constant time.
+
+extension ShardStateMachine {
+    /// Removes the keys of some databases; nil also removes the cluster's own keys.
+    func clear(_ databases: DatabaseSet?) -> StagedReply {
+        staged.revision += 1
+        var hash = ContentHash(staged.chainedHash)
+        hash.add(staged.revision)
+        for (start, end) in rowRanges(of: databases) {
+            stagedBytes += 24
+            batch.deleteRange(start, end)
+            start.withUnsafeBytes { hash.add($0) }
+            end.withUnsafeBytes { hash.add($0) }
+        }
+        staged.chainedHash = hash.value
+        // The store still has the old rows, so they must not be read from there.
+        for key in Array(known.keys) where databases?.contains(Database(of: key.bytes)) != false {
+            known[key] = .absent
+        }
+        let cleared = databases ?? .all
+        collections.cleared.rawValue |= cleared.rawValue
+        if cleared == .all { (collections.pages, collections.arePagesCleared) = (PageChanges(), true) }
+        withUnsafeBytes(of: cleared.rawValue.littleEndian) {
+            if demand.contains(.changes) { events.append(.flush, $0) }
+            recordChange(.flush, $0)
+        }
+        return StagedReply(outcome: .done)
+    }
+
+    /// Pages do not say to which database they belong, so the collector removes those of single databases.
+    private func rowRanges(of databases: DatabaseSet?) -> [(start: [UInt8], end: [UInt8])] {
+        let (first, end) = ([TabletRows.userPrefix], [TabletRows.dataEnd(staged)])
+        guard let databases else { return [(first, end)] }
+        func around(_ prefix: [UInt8], until end: [UInt8]) -> [(start: [UInt8], end: [UInt8])] {
+            [(first, first + prefix), ((first + prefix).successorOfPrefix, end)]
+        }
+        guard databases != .all else { return around(Database.system.prefix, until: end) }
+        return (0..<Database.count).compactMap { Database($0) }.filter(databases.contains).flatMap { database in
+            let start = first + database.prefix
+            return database == .first
+                ? around(Database.reserved, until: [TabletRows.userEnd]) : [(start, start.successorOfPrefix)]
+        }
+    }
+}

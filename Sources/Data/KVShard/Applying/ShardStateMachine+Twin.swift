@@ -1,0 +1,75 @@
+import KVBase
+import KVCollections
+import KVRequests
+
+// A twin runs on a worker and never commits. The real machine adopts its work, or repeats it from the log.
+
+extension ShardStateMachine {
+    /// Prepares an entry that is not applied yet, reading the disk where needed.
+    func prepareOnWorker(_ entry: EntryStamp, payload: [UInt8], wantsReplies: Bool) -> Result<PreparedEntry, ApplyError>
+    {
+        precondition(isOnWorker, "only a twin may block")
+        do throws(ApplyError) {
+            let payload = try expandingParts(of: payload, at: entry.index)
+            let preparation = try payload.withUnsafeBufferPointer { payload throws(ApplyError) in
+                try prepare(entry, payload: UnsafeRawBufferPointer(payload), wantsReplies: wantsReplies)
+            }
+            guard case .ready = preparation else { preconditionFailure("a twin came to \(preparation)") }
+            let pages = collections.pages
+            return .success(
+                PreparedEntry(
+                    mark: staged,
+                    batch: batch,
+                    pages: pages,
+                    hasLongRoot: collections.hasLongRoot,
+                    arena: arena,
+                    replies: replies,
+                    faults: faults,
+                    events: events,
+                    expiredCount: expiredCount
+                )
+            )
+        } catch {
+            return .failure(error)
+        }
+    }
+
+    /// Starts an entry whose commands are not known yet.
+    func beginTrials(_ entry: EntryStamp) {
+        precondition(isOnWorker, "only a twin may block")
+        begin(entry)
+    }
+
+    /// Goes on to the next entry, and keeps the staged rows, because the store may not have them yet.
+    ///
+    /// `mark` stays behind, so changes that depend on its hash are not those that the replicas will make.
+    func continueTrials(_ entry: EntryStamp) {
+        (staged.appliedIndex, staged.loggedTime) = (entry.index, max(staged.loggedTime, entry.time))
+        collections.hasUsedHash = false
+    }
+
+    /// How many bytes the trials keep in memory.
+    var trialBytes: Int { arena.count + batch.byteCount + collections.byteCount }
+
+    /// The size of the rows, pages and replies of the trials, each counted once.
+    var trialHeldBytes: Int { arena.count + collections.pages.byteCount }
+
+    /// How many bytes the trials have read.
+    var trialWork: Int { collections.workBytes + arena.count }
+
+    /// Stages a request on keys as the entry's next command, and hands over its reply; returns whether it changed anything.
+    ///
+    /// If `trialWork` would pass `workEnd`, the result is nil, there is no reply, and the caller must go back to a savepoint.
+    ///
+    /// SAFETY: the request's bytes must live as long as the twin.
+    func trial(_ request: Request, workEnd: Int, _ body: (borrowing Reply) -> Void) throws(ApplyError) -> Bool? {
+        allowance.use = .unused
+        collections.workBytesMax = workEnd - arena.count
+        let before = (staged.revision, staged.chainedHash)
+        do { try noteKeys(of: request) } catch { throw .unreadableEntry(index: staged.appliedIndex, error) }
+        guard let answer = try perform(request) else { preconditionFailure("a twin lacks a row") }
+        guard !exchange(&collections.needsWorker, with: false), trialWork <= workEnd else { return nil }
+        arena.withUnsafeBytes { body(reply(answer, in: $0)) }
+        return (staged.revision, staged.chainedHash) != before
+    }
+}

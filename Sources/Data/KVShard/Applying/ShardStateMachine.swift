@@ -1,0 +1,555 @@
+package import KVBase
+import KVCollections
+import KVRequests
+package import KVStorage
+
+/// Applies the committed commands of one shard to its tablet.
+///
+/// 1. `prepare` decides every command of an entry in order. Commands see the present rows and what earlier commands of the same
+///    entry did; rows are read only for commands whose result depends on them.
+/// 2. Where a row is not in memory it returns the keys that must be read, all of them, having changed nothing. They are fetched on a
+///    worker, handed over by `deliver`, and kept until the entry is applied: however often the cache evicts, each retry knows more.
+///    If a command on collections needs the disk or much work, a worker prepares the whole entry with a `twin` instead.
+/// 3. `commit` writes everything in one batch together with the mark (index, term, revision, time, hash) that describes it.
+/// 4. The replies can be handed over once, until the next `prepare`.
+///
+/// An entry at or below the tablet's own applied index is skipped: what is in is decided by the tablet and by nothing newer. The
+/// outcome depends on the entry and the rows alone, so every replica and every replay ends in the same rows, replies and hash. Damaged
+/// rows and unreadable commands are thrown and never skipped.
+///
+// SENDABLE: owned by the group's home scheduler; nothing else touches it.
+package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
+    /// The shard.
+    package let shard: ShardID
+    /// Its tablet.
+    package let store: Store
+    /// How far it is: the tablet's own mark.
+    package private(set) var mark: TabletMark
+
+    /// The commands of the entry at hand.
+    var commands: [EntryCommand] = []
+
+    /// The mark that `commit` will write.
+    var staged: TabletMark
+    var batch = WriteBatch()
+    /// How much is staged, counted by this file alone, so that versions of the engine cannot disagree about the limit.
+    var stagedBytes = 0
+    /// Rows read or rewritten in this entry, one after the other; only grows within an entry.
+    var arena: [UInt8] = []
+    /// Holds a new row until it can go into the arena, which holds the old one.
+    var rowBuffer: [UInt8] = []
+    /// Holds the reply that goes with that row.
+    var tokenBuffer: [UInt8] = []
+    /// The commands' requests, decoded: views into the payload, gone when `prepare` returns.
+    private(set) var requests: [Request] = []
+    /// The rows that commands of this entry read, by user key, as they stand after the commands so far.
+    ///
+    /// Writes to other keys are not tracked: nobody looks at them in this entry. Its keys are views into the payload as
+    /// well.
+    var known: KnownRows = [:]
+    /// The rows of sessions and tokens that this entry read or wrote, by row key; nil for one that is not there.
+    var records: [[UInt8]: [UInt8]?] = [:]
+    var missing: [[UInt8]] = []
+    /// Those of the missing rows of which the beginning is enough.
+    private(set) var missingHeads: Set<[UInt8]> = []
+    var fetched = FetchedRows()
+    var collections = CollectionStage()
+    package var longPages = LongPages()
+    /// That of the entry at hand, of the lane, or of a write in parts.
+    var allowance = Allowance()
+    /// The chained hash that the lane saw, before the parts of its write were stored.
+    var secretOfParts: UInt64?
+    /// Whether the entry in `staged` is prepared, and waits only for other shards.
+    private var isReady = false
+    /// Whether this is a twin on a worker, which may read the disk and take long.
+    private(set) var isOnWorker = false
+    /// How large an arena is kept for the next entry.
+    private static var arenaBytesKept: Int { 1 << 20 }
+    /// With fewer keys, too few searches overlap to pay for searching twice.
+    private static var announcedReadsMin: Int { 6 }
+    package var plantedBugs: PlantedBugs = []
+    /// The events that this entry shall record, and those that it has recorded.
+    var demand: EventDemand = []
+    var events = KeyEvents()
+    /// How many expired keys this entry removes or replaces.
+    var expiredCount: UInt64 = 0
+    /// The changes of this entry for the history, as its rows hold them.
+    var recordedChanges: [UInt8] = []
+    /// Holds the header of a row of the history.
+    var historyHeader: [UInt8] = []
+    var replies: [StagedReply] = []
+    /// Why replies of this entry failed.
+    var faults: [ServiceError] = []
+
+    /// A state machine over a tablet.
+    ///
+    /// - Parameters:
+    ///   - shard: The shard.
+    ///   - store: Its tablet.
+    ///   - epoch: The epoch that a tablet starts with which nothing was ever applied to.
+    package init(shard: ShardID, store: Store, epoch: Epoch) {
+        self.shard = shard
+        self.store = store
+        mark = store.mark
+        if mark.epoch == Epoch(0) { mark.epoch = epoch }
+        staged = mark
+    }
+
+    /// The state from which a worker can make a twin.
+    package struct Seed: Sendable {
+        package let shard: ShardID
+        package let store: Store
+        package let mark: TabletMark
+        let plantedBugs: PlantedBugs
+    }
+
+    /// Home scheduler only.
+    package var seed: Seed { Seed(shard: shard, store: store, mark: mark, plantedBugs: plantedBugs) }
+
+    /// Any thread.
+    init(twinOf seed: Seed) {
+        (shard, store, mark, staged) = (seed.shard, seed.store, seed.mark, seed.mark)
+        (plantedBugs, isOnWorker) = (seed.plantedBugs, true)
+    }
+
+    /// A machine in the same state for a worker, which can prepare an entry there while this one applies nothing.
+    ///
+    /// Home scheduler only.
+    func twin() -> ShardStateMachine {
+        let twin = ShardStateMachine(twinOf: seed)
+        (twin.commands, twin.demand, twin.allowance) = (commands, demand, allowance)
+        return twin
+    }
+
+    /// What `prepare` came to.
+    enum Preparation {
+        /// `commit` may be called.
+        case ready
+        /// The entry is in already.
+        case skipped
+        /// These rows must be read first; nothing has changed.
+        case blocked([[UInt8]])
+        /// A worker must prepare the entry; nothing has changed.
+        case needsWorker
+    }
+
+    /// Decides the commands of an entry.
+    ///
+    /// - Parameters:
+    ///   - entry: The entry's index, term and time.
+    ///   - payload: The entry's payload, which `commands` were read from.
+    ///   - wantsReplies: Whether anybody waits.
+    /// - Returns: Whether it can be committed, and if not why.
+    /// - Throws: where a command or a row cannot be read.
+    func prepare(
+        _ entry: EntryStamp,
+        payload: UnsafeRawBufferPointer,
+        wantsReplies: Bool
+    ) throws(ApplyError) -> Preparation {
+        if isReady, staged.appliedIndex == entry.index { return .ready }
+        isReady = false
+        replies.removeAll(keepingCapacity: true)
+        if !faults.isEmpty { faults.removeAll() }
+        guard entry.index > mark.appliedIndex else { return .skipped }
+        if let prepared = fetched.prepared { return try adopt(prepared) }
+        begin(entry)
+        defer {
+            known.removeAll(keepingCapacity: true)
+            requests.removeAll(keepingCapacity: true)
+        }
+        try decodeCommands(entry, payload)
+        if known.count >= Self.announcedReadsMin, !isOnWorker {
+            store.announceReads(TabletRows.userPrefix, known.keys.map(\.bytes))
+        }
+        var position = 0
+        while position < commands.count, !collections.needsWorker {
+            let series = requests[position].operation == .collectionWrite ? try series(from: position) : []
+            let next = position + max(1, series.count)
+            let isStaged = series.count > 1 ? try stage(series, from: position, wantsReplies: wantsReplies) : false
+            if !isStaged {
+                for single in position..<next where !collections.needsWorker {
+                    try prepare(requests[single], commands[single], wantsReply: wantsReplies)
+                }
+            }
+            position = next
+        }
+        guard missing.isEmpty, !collections.needsWorker else {
+            replies.removeAll(keepingCapacity: true)
+            return collections.needsWorker ? .needsWorker : .blocked(missing)
+        }
+        if collections.byteCount > 0 { writeDeferredRows() }
+        if !recordedChanges.isEmpty { writeHistoryRows() }
+        isReady = true
+        return .ready
+    }
+
+    /// Forgets what was staged, and starts on an entry.
+    func begin(_ entry: EntryStamp) {
+        collections = CollectionStage()
+        if !events.isEmpty { events = KeyEvents() }
+        expiredCount = 0
+        if !recordedChanges.isEmpty {
+            recordedChanges.removeAll(keepingCapacity: recordedChanges.capacity <= Self.arenaBytesKept)
+        }
+        batch.removeAll()
+        stagedBytes = 0
+        arena.removeAll(keepingCapacity: arena.capacity <= Self.arenaBytesKept)
+        missing.removeAll()
+        if !missingHeads.isEmpty { missingHeads.removeAll() }
+        if !records.isEmpty { records.removeAll() }
+        staged = mark
+        staged.appliedIndex = entry.index
+        staged.appliedTerm = entry.term
+        // Time stands still for a frozen shard: its next group takes it over as it was, on some nodes later than on others.
+        if !mark.flags.contains(.frozen) { staged.loggedTime = max(mark.loggedTime, entry.time) }
+    }
+
+    private func adopt(_ prepared: Result<PreparedEntry, ApplyError>) throws(ApplyError) -> Preparation {
+        // A failure may be transient, so the next attempt starts over.
+        if case .failure = prepared { fetched = FetchedRows() }
+        let entry = try prepared.get()
+        (staged, batch, arena, replies, faults) = (entry.mark, entry.batch, entry.arena, entry.replies, entry.faults)
+        (collections.pages, events, expiredCount) = (entry.pages, entry.events, entry.expiredCount)
+        collections.hasLongRoot = entry.hasLongRoot
+        return .ready
+    }
+
+    /// Fetches, with what other shards announce, what the commit will look at.
+    func announce(to prefetch: inout WritePrefetch) { store.announce(batch, to: &prefetch) }
+
+    /// Writes what was prepared.
+    ///
+    /// - Throws: what the store threw; after `memtablesFull` it may be called again.
+    func commit() throws(StorageError) {
+        try store.write(batch, mark: staged)
+        mark = staged
+        isReady = false
+        if !collections.pages.isEmpty { rememberPages() }
+        if collections.hasLongRoot { longPages.hasLongRoot = true }
+        fetched = FetchedRows()
+        // One large command must not keep its memory for good.
+        if batch.byteCount > Self.arenaBytesKept { batch = WriteBatch() }
+    }
+
+    /// Moves the mark between two entries.
+    func continueFrom(_ next: TabletMark, writing batch: WriteBatch) throws(StorageError) {
+        try store.write(batch, mark: next)
+        mark = next
+        isReady = false
+    }
+
+    /// Takes rows that were read for the entry at hand.
+    func deliver(_ rows: FetchedRows) {
+        fetched.rows.merge(rows.rows) { _, new in new }
+        fetched.prepared = rows.prepared
+    }
+
+    /// Hands over the replies to the entry prepared last, in the order of its commands; once.
+    func forEachReply(_ body: (_ ordinal: UInt32, _ reply: borrowing Reply) -> Void) {
+        arena.withUnsafeBytes { arena in
+            for staged in replies {
+                body(staged.ordinal, reply(staged, in: arena))
+            }
+        }
+        dropLargeArena()
+    }
+
+    /// An entry may have read or answered many megabytes, and the next may be long in coming.
+    func dropLargeArena() {
+        if arena.capacity > Self.arenaBytesKept { (arena, replies) = ([], []) }
+    }
+
+    @inline(__always)
+    func reply(_ staged: StagedReply, in arena: UnsafeRawBufferPointer) -> Reply {
+        Reply(
+            staged.outcome,
+            version: staged.version,
+            expiresAt: staged.expiresAt,
+            integer: staged.integer,
+            value: staged.value.map { UnsafeRawBufferPointer(rebasing: arena[$0]) },
+            type: staged.type,
+            error: staged.fault < 0 ? nil : faults[staged.fault]
+        )
+    }
+
+    // MARK: One command
+
+    /// Decodes all requests and notes which keys are read.
+    private func decodeCommands(_ entry: EntryStamp, _ payload: UnsafeRawBufferPointer) throws(ApplyError) {
+        for command in commands {
+            do {
+                requests.append(try Request(command.request(in: payload), from: .logged))
+            } catch {
+                throw .unreadableCommand(index: entry.index, ordinal: command.ordinal, error)
+            }
+        }
+        for position in commands.indices where isServed(commands[position]) {
+            if Decision.readsRow(requests[position]) || looksForNewKey(requests[position]) {
+                let key = BorrowedKey(requests[position].key)
+                // A thousand long values that are only removed must not all come into memory.
+                if Decision.readsValue(requests[position]) {
+                    known[key] = .unread
+                } else if known[key] == nil {
+                    known[key] = .unreadHead
+                }
+            } else if requests[position].operation.isCompound {
+                do {
+                    try noteKeys(of: requests[position])
+                } catch {
+                    throw .unreadableCommand(index: entry.index, ordinal: commands[position].ordinal, error)
+                }
+            }
+        }
+        guard collections.readsUnnamedKeys else { return }
+        for request in requests where !request.operation.isCompound { known[BorrowedKey(request.key)] = .unread }
+    }
+
+    func isServed(_ command: EntryCommand) -> Bool {
+        (command.epoch == mark.epoch && !mark.flags.contains(.frozen))
+            || (plantedBugs.contains(.writesFrozenShard) && !isReleased)
+    }
+
+    private func prepare(_ request: Request, _ command: EntryCommand, wantsReply: Bool) throws(ApplyError) {
+        if case .shardOrder(let order) = request.body { return try obey(order, command, wantsReply: wantsReply) }
+        guard isServed(command) else {
+            if wantsReply { reply(command, failing: .moving, "shard \(shard) is moving or has moved; retry") }
+            return
+        }
+        if request.operation.isCompound {
+            guard var answer = try perform(request) else { return }
+            answer.ordinal = command.ordinal
+            if wantsReply {
+                replies.append(answer)
+            } else if request.operation == .transaction || answer.outcome == .result, let value = answer.value,
+                value.upperBound == arena.count
+            {
+                // Nobody reads what it would be answered, which can be long: a follower, and a node that begins again, keep none of it.
+                arena.removeLast(value.count)
+            }
+            return
+        }
+        var row = KnownRow.absent
+        let readsRow = Decision.readsRow(request)
+        if readsRow {
+            guard let present = try present(request.key) else { return }
+            row = present
+        } else if looksForNewKey(request) {
+            _ = try present(request.key)
+        }
+        // Rows are missing: the rest of the entry is only asked for what else it needs.
+        guard missing.isEmpty else { return }
+        let isTracked = readsRow || known[BorrowedKey(request.key)] != nil
+        var answer = stage(request, row, isTracked: isTracked)
+        answer.ordinal = command.ordinal
+        if wantsReply { replies.append(answer) }
+    }
+
+    /// Whether a row is there and not expired at the entry's time.
+    func isLive(_ row: KnownRow) -> Bool {
+        row.state == .present && !(row.expiresAt != 0 && row.expiresAt <= staged.loggedTime)
+            && !row.kind.hasEnded(at: staged.loggedTime)
+    }
+
+    /// Decides one write and stages what it changes.
+    func stage(_ request: Request, _ row: KnownRow, isTracked: Bool) -> StagedReply {
+        let time = staged.loggedTime
+        let isLive = isLive(row)
+        var answer = StagedReply(outcome: .done)
+        var rowCount = 0
+        // Only a change of expiry keeps a collection's bytes.
+        let kind = request.operation == .expire ? row.kind : .string
+        arena.withUnsafeBytes { arena in
+            let stored = row.state == .present ? StoredValue(row, in: arena) : nil
+            let decision = Decision(request, row: stored, time: time)
+            answer.outcome = decision.outcome
+            answer.integer = decision.integer
+            if let failure = decision.failure { answer.fault = note(failure.error) }
+            if isLive {
+                answer.version = row.version
+                answer.expiresAt = row.expiresAt
+                if decision.returnsPrevious { answer.value = row.bytes }
+            }
+            guard !decision.change.isNone else { return }
+            if case .splice(let present, let bytes, let offset, let expiresAt) = decision.change {
+                splice(present, bytes, at: offset).withUnsafeBytes {
+                    rowCount = put(request.key, .set($0, .empty, expiresAt: expiresAt), by: request.operation, &answer)
+                }
+            } else {
+                rowCount = put(
+                    request.key,
+                    decision.change,
+                    kind: kind,
+                    by: request.operation,
+                    &answer
+                )
+            }
+        }
+        if demand.contains(.changes), answer.changed {
+            recordEvents(of: request, answer)
+        } else if answer.changed {
+            noteIfExpired(request.key, row)
+        }
+        if isTracked, answer.changed {
+            track(request.key, rowCount, answer, kind: kind)
+            // The new value is the answer.
+            if request.operation == .addDecimal { answer.value = known[BorrowedKey(request.key)]?.bytes }
+        }
+        return answer
+    }
+
+    /// Stages a row; returns how many bytes it has.
+    func put(
+        _ key: UnsafeRawBufferPointer,
+        _ change: Decision.Change,
+        kind: ValueKind = .string,
+        by operation: Operation,
+        _ answer: inout StagedReply
+    ) -> Int {
+        withUnsafeTemporaryAllocation(byteCount: NewRow.scratchBytes, alignment: 1) { scratch in
+            let row = NewRow(change, version: staged.revision + 1, kind: kind, scratch)
+            // A batch has a limit, and rewriting long values outgrows any entry: the same commands fail on every replica. What was written out
+            // in the entry always fits, so that of writes that take effect together none fails alone.
+            let size = key.count + row.count + 24
+            let bytesMax = operation == .put ? Limits.stagedBytesMax : Limits.batchBytesMax
+            // Earlier commands may have used up the allowance, but a put must still fit.
+            guard
+                stagedBytes == 0 || stagedBytes + size <= bytesMax || allowance.admits(rowBytes: stagedBytes + size)
+                    || (operation == .put && allowance.isGranted)
+            else {
+                answer = StagedReply(outcome: .failed)
+                answer.fault = note(Self.entryIsFull(shard))
+                return 0
+            }
+            stagedBytes += size
+            write(key, row, &answer)
+            recordChange(
+                RecordedChange.Kind(operation, expiresAt: row.expiresAt),
+                key,
+                type: row.expiresAt == nil ? .string : kind.type
+            )
+            return row.count
+        }
+    }
+
+    static func entryIsFull(_ shard: ShardID) -> ServiceError {
+        ServiceError(.overloaded, "\(ServiceError.fullEntryText) \(shard); retry")
+    }
+
+    private func write(_ key: UnsafeRawBufferPointer, _ row: NewRow, _ answer: inout StagedReply) {
+        staged.revision += 1
+        answer.changed = true
+        if let expiresAt = row.expiresAt {
+            batch.put(TabletRows.userPrefix, key, row.header, row.first, row.second)
+            answer.version = staged.revision
+            answer.expiresAt = expiresAt
+            if expiresAt != 0 { staged.flags.insert(.holdsExpiries) }
+        } else {
+            batch.delete(TabletRows.userPrefix, key)
+            answer.version = 0
+            answer.expiresAt = 0
+        }
+        hashLastRow(keyCount: key.count + 1, valueCount: row.count)
+    }
+
+    /// Adds the row that was staged last to the chained hash.
+    @inline(__always)
+    func hashLastRow(keyCount: Int, valueCount: Int) {
+        staged.chainedHash = hash(ofLastRow: keyCount, valueCount, after: staged.chainedHash)
+    }
+
+    @inline(__always)
+    func hash(ofLastRow keyCount: Int, _ valueCount: Int, after previous: UInt64) -> UInt64 {
+        var hash = ContentHash(previous)
+        hash.add(staged.revision)
+        batch.withLast(keyCount + valueCount) { bytes in
+            hash.add(UnsafeRawBufferPointer(rebasing: bytes[..<keyCount]))
+            hash.add(UnsafeRawBufferPointer(rebasing: bytes[keyCount...]))
+        }
+        return hash.value
+    }
+
+    /// Remembers the row just written, for the commands that follow.
+    func track(_ key: UnsafeRawBufferPointer, _ rowCount: Int, _ answer: StagedReply, kind: ValueKind = .string) {
+        guard rowCount > 0 else {
+            known[BorrowedKey(key)] = .absent
+            return
+        }
+        let header = withUnsafeTemporaryAllocation(byteCount: TabletRows.headerBytesMax, alignment: 1) {
+            TabletRows.writeHeader(version: answer.version, expiresAt: answer.expiresAt, kind: kind, to: $0)
+        }
+        batch.withLast(rowCount) { arena.append(contentsOf: $0) }
+        known[BorrowedKey(key)] = KnownRow(
+            version: answer.version,
+            expiresAt: answer.expiresAt,
+            bytes: arena.count - rowCount + header..<arena.count,
+            kind: kind
+        )
+    }
+
+    private func reply(_ command: EntryCommand, failing code: ServiceError.Code, _ message: String) {
+        var answer = StagedReply(outcome: .failed)
+        answer.ordinal = command.ordinal
+        answer.fault = note(ServiceError(code, message))
+        replies.append(answer)
+    }
+
+    func note(_ fault: ServiceError) -> Int {
+        faults.append(fault)
+        return faults.count - 1
+    }
+
+    // MARK: Present rows
+
+    /// The row of a key as the commands so far left it; nil where it must be read first (then it is in `missing`).
+    func present(_ key: UnsafeRawBufferPointer) throws(ApplyError) -> KnownRow? {
+        var needsValue = true
+        if let row = known[BorrowedKey(key)] {
+            if row.state != .unread { return row.state == .missing ? nil : row }
+            needsValue = row.needsValue
+        }
+        let bytesMax = needsValue ? Int.max : TabletRows.headerBytesMax
+        let start = arena.count
+        if !fetched.isEmpty, let row = fetched.rows[TabletRows.key(key)] {
+            guard let row else { return remember(key, .absent) }
+            arena.append(contentsOf: row)
+        } else {
+            let presence = try reader.withRow(key, !isOnWorker) { row in
+                arena.append(contentsOf: UnsafeRawBufferPointer(rebasing: row.prefix(bytesMax)))
+            }
+            switch presence {
+            case .found: break
+            case .absent: return remember(key, .absent)
+            case .needsDisk:
+                let rowKey = TabletRows.key(key)
+                missing.append(rowKey)
+                if !needsValue { missingHeads.insert(rowKey) }
+                _ = remember(key, .missing)
+                return nil
+            }
+        }
+        return remember(key, try parseRow(from: start))
+    }
+
+    func remember(_ key: UnsafeRawBufferPointer, _ row: KnownRow) -> KnownRow {
+        known[BorrowedKey(key)] = row
+        return row
+    }
+
+    /// Reads the row that was put at the arena's end.
+    private func parseRow(from start: Int) throws(ApplyError) -> KnownRow {
+        do {
+            return try arena.withUnsafeBufferPointer { (arena) throws(DecodingError) in
+                let row = UnsafeRawBufferPointer(UnsafeBufferPointer(rebasing: arena[start...]))
+                let stored = try StoredValue(row)
+                return KnownRow(
+                    version: stored.version,
+                    expiresAt: stored.expiresAt,
+                    bytes: arena.count - stored.bytes.count..<arena.count,
+                    kind: stored.kind
+                )
+            }
+        } catch {
+            throw .damagedRow(shard, error)
+        }
+    }
+}

@@ -1,0 +1,52 @@
+import KVCollections
+import KVRequests
+
+/// An estimate of the longest page of each collection of a shard, and so of its longest element.
+///
+/// Only this node's estimates of memory depend on it, so replicas need not agree.
+package struct LongPages {
+    static let countMax = 1_024
+    static let hugeCountMax = 65_536
+    /// Longer pages are *huge*, and count only while they exist, because they slow every pop.
+    static let lastingBytesMax = 128 << 10
+
+    /// The estimate for all collections up to an id.
+    private var older: (id: UInt64, bytes: Int)
+    private var longest: [UInt64: Int] = [:]
+    private var huge: [UInt64: (pages: Set<PageKey>, bytes: Int)] = [:]
+    private var hugeCount = 0
+    /// Whether a key's own row has had a long element; the root of a tree is stored there.
+    var hasLongRoot = false
+
+    /// Starts with a bound for the collections that exist, whose ids are at most `revision`.
+    package init(bytes: Int = 0, through revision: UInt64 = 0) { older = (revision, min(bytes, Self.lastingBytesMax)) }
+
+    package var isEmpty: Bool { older.bytes == 0 && longest.isEmpty && huge.isEmpty && !hasLongRoot }
+
+    package func bytes(of id: UInt64) -> Int { huge[id]?.bytes ?? lastingBytes(of: id) }
+
+    /// Notes the new size of a page, which is 0 if the page was deleted.
+    mutating func note(bytes: Int, of page: PageKey) {
+        if bytes > Self.lastingBytesMax { return addHuge(page, bytes: bytes) }
+        if hugeCount > 0, huge[page.id]?.pages.remove(page) != nil {
+            hugeCount -= 1
+            if huge[page.id]?.pages.isEmpty == true { huge[page.id] = nil }
+        }
+        guard bytes > WriteScale.elementBytesMin, bytes > lastingBytes(of: page.id) else { return }
+        longest[page.id] = bytes
+        guard longest.count > Self.countMax else { return }
+        for (id, bytes) in exchange(&longest, with: [:]) { older = (max(older.id, id), max(older.bytes, bytes)) }
+    }
+
+    private func lastingBytes(of id: UInt64) -> Int { max(longest[id] ?? 0, id <= older.id ? older.bytes : 0) }
+
+    private mutating func addHuge(_ page: PageKey, bytes: Int) {
+        // The pages of a deleted collection are not reported one by one.
+        if hugeCount == Self.hugeCountMax {
+            older = (huge.keys.reduce(older.id, max), Self.lastingBytesMax)
+            (huge, hugeCount) = ([:], 0)
+        }
+        if huge[page.id, default: ([], 0)].pages.insert(page).inserted { hugeCount += 1 }
+        if bytes > self.bytes(of: page.id) { huge[page.id]?.bytes = bytes }
+    }
+}

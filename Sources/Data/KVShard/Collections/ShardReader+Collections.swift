@@ -1,0 +1,139 @@
+import KVBase
+package import KVCollections
+package import KVRequests
+import KVStorage
+
+// Commands that read collections. They read several rows, which must be of one moment: a worker needs `readerOfNow`.
+
+extension ShardReader {
+    /// How many bytes a read may touch on the home scheduler.
+    private static var homeWorkBytesMax: Int { 128 << 10 }
+    /// A longer listing is sent in parts; the first has about this size.
+    private static var partBytes: Int { 1 << 20 }
+    /// Later parts are smaller, because other clients wait while an event loop encodes one for each reader.
+    private static var laterPartBytes: Int { 256 << 10 }
+
+    /// Runs a command; with `isInParts`, a long listing pauses and its rest is returned.
+    package func run(
+        _ collection: CollectionRequest,
+        _ request: Request,
+        _ clocks: (logged: UInt64, wall: UInt64),
+        memoryOnly: Bool,
+        isInParts: Bool,
+        _ body: (borrowing Reply) -> Void
+    ) throws(ApplyError) -> (progress: Progress, rest: Listing?) {
+        var context = CommandContext(time: clocks.logged)
+        context.wallTime = max(clocks.wall, clocks.logged)
+        if memoryOnly, let read = PackedRead(collection), try answer(read, request.key, at: context.wallTime, body) {
+            return (.answered, nil)
+        }
+        if memoryOnly { context.interruptionBytes = Self.homeWorkBytesMax }
+        context.heldBytesMax = heldBytesMax
+        context.allowance = allowance
+        if isInParts { context.partBytes = Self.partBytes }
+        let rows = ReadRows(self, context, memoryOnly: memoryOnly)
+        do {
+            let outcome = try CollectionEngine.run(collection, in: request.slot, on: rows, context)
+            rows.answer(outcome, body)
+            return (.answered, outcome.rest)
+        } catch let interruption as Interruption {
+            return (interruption == .needsTime ? .needsTime : .needsDisk, nil)
+        } catch {
+            throw ApplyError(error, in: shard)
+        }
+    }
+
+    /// Returns false, without a reply, if the engine must run the command.
+    private func answer(
+        _ read: PackedRead,
+        _ key: UnsafeRawBufferPointer,
+        at time: UInt64,
+        _ body: (borrowing Reply) -> Void
+    ) throws(ApplyError) -> Bool {
+        var isAnswered = false
+        _ = try withRow(key, true) { bytes in
+            guard let row = try? StoredValue(bytes), !row.isExpired(at: time),
+                let tokens = read.reply(from: (row.kind, row.bytes))
+            else { return }
+            isAnswered = true
+            tokens.withUnsafeBytes {
+                body(Reply(.result, version: row.version, expiresAt: row.expiresAt, value: $0, type: row.kind.type))
+            }
+        }
+        return isAnswered
+    }
+
+    /// Reads the next part of a listing, and returns the rest after that part.
+    package func resume(_ listing: Listing, loggedTime: UInt64, _ body: (borrowing Reply) -> Void) throws -> Listing? {
+        var context = CommandContext(time: loggedTime)
+        context.partBytes = Self.laterPartBytes
+        let rows = ReadRows(self, context, memoryOnly: false)
+        let outcome = try CollectionEngine.resume(listing, on: rows, context)
+        rows.answer(outcome, body)
+        return outcome.rest
+    }
+
+    /// A key's row, even if it has expired.
+    func keyRow(_ key: UnsafeRawBufferPointer, memoryOnly: Bool) throws -> KeyRow? {
+        var found: Result<KeyRow, any Error>?
+        let presence = try withRow(key, memoryOnly) { bytes in
+            found = Result {
+                let row = try StoredValue(bytes)
+                // Copying a long string would hold up the home scheduler, whatever the command then does.
+                if memoryOnly, row.bytes.count > Self.homeWorkBytesMax { throw Interruption.needsWorker }
+                return KeyRow(kind: row.kind, expiresAt: row.expiresAt, bytes: Array(row.bytes), version: row.version)
+            }
+        }
+        guard presence != .needsDisk else { throw Interruption.needsWorker }
+        return try found?.get()
+    }
+
+    func page(_ key: PageKey, memoryOnly: Bool) throws -> [UInt8]? {
+        if moment == nil, let name = key.remembered, let page = store.recall(name), !page.isEmpty { return page }
+        var page: [UInt8]?
+        var presence = RowPresence.absent
+        try key.withRowKey { key in
+            presence = try store.withRow(key, at: moment, memoryOnly: memoryOnly) { page = Array($0) }
+        }
+        guard presence != .needsDisk else { throw Interruption.needsWorker }
+        return page
+    }
+}
+
+/// The rows of one read.
+final class ReadRows<Store: RowStore>: CollectionRows {
+    private let reader: ShardReader<Store>
+    private let clocks: (logged: UInt64, wall: UInt64)
+    private let memoryOnly: Bool
+    /// The reply's facts about the first key that was read.
+    private var first: (version: UInt64, expiresAt: UInt64, type: ValueType)?
+
+    init(_ reader: ShardReader<Store>, _ context: CommandContext, memoryOnly: Bool) {
+        self.reader = reader
+        clocks = (context.time, context.wallTime)
+        self.memoryOnly = memoryOnly
+    }
+
+    @_specialize(where Store == Tablet)
+    func row(of key: Bytes) throws -> KeyRow? {
+        var row = try key.withUnsafeBytes { try reader.keyRow($0, memoryOnly: memoryOnly) }
+        if row?.isExpired(at: clocks.logged) == true { row = nil }
+        if row?.isExpired(at: clocks.wall) == true { throw Interruption.needsTime }
+        if first == nil { first = (row?.version ?? 0, row?.expiresAt ?? 0, row?.kind.type ?? .string) }
+        return row
+    }
+
+    @_specialize(where Store == Tablet)
+    func page(_ key: PageKey) throws -> [UInt8]? { try reader.page(key, memoryOnly: memoryOnly) }
+
+    func answer(_ outcome: CommandOutcome, _ body: (borrowing Reply) -> Void) {
+        switch outcome.result {
+        case .failure(let refusal): body(.failed(refusal))
+        case .success(let result):
+            let (version, expiresAt, type) = first ?? (0, 0, .string)
+            result.withUnsafeBytes {
+                body(Reply(.result, version: version, expiresAt: expiresAt, value: $0, type: type))
+            }
+        }
+    }
+}

@@ -1,0 +1,126 @@
+import KVBase
+package import KVCollections
+import KVRequests
+import KVStorage
+
+// Runs commands on collections.
+
+extension ShardStateMachine {
+    func run(_ collection: CollectionRequest, _ request: Request) throws(ApplyError) -> StagedReply {
+        if let answer = editPacked(collection, request.key) { return answer }
+        return try stage(outcomeFor: request.key) {
+            try CollectionEngine.run(collection, in: request.slot, on: self, $0)
+        }
+    }
+
+    /// RENAME or COPY of a spread collection that exists.
+    func moveCollection(
+        from source: UnsafeRawBufferPointer,
+        to destination: UnsafeRawBufferPointer,
+        keepsSource: Bool
+    ) throws(ApplyError) -> StagedReply {
+        var answer = try stage(outcomeFor: destination) { context in
+            let (source, destination) = (Bytes(source), Bytes(destination))
+            guard let row = try row(of: source) else { preconditionFailure("the source was just found") }
+            var outcome = try CollectionEngine.move(
+                row,
+                from: source,
+                to: destination,
+                keepsSource: keepsSource,
+                on: self,
+                context
+            )
+            if !keepsSource, plantedBugs.contains(.collectorOverlooksRename) { outcome.changes.pages = PageChanges() }
+            return outcome
+        }
+        if answer.outcome == .result { (answer.outcome, answer.value, answer.type) = (.done, nil, .string) }
+        return answer
+    }
+
+    /// Runs a command of the engine; the reply describes `key` as the command leaves it.
+    private func stage(
+        outcomeFor key: UnsafeRawBufferPointer,
+        _ run: (CommandContext) throws -> CommandOutcome
+    ) throws(ApplyError) -> StagedReply {
+        guard let outcome = try unlessInterrupted({ try run(commandContext) }) else {
+            return StagedReply(outcome: .absent)
+        }
+        collections.workBytes += outcome.workBytes
+        allowance.use = max(allowance.use, outcome.allowanceUse)
+        if outcome.usesSecret, !outcome.changes.isEmpty { collections.hasUsedHash = true }
+        switch outcome.result {
+        case .failure(let refusal): return failed(refusal)
+        case .success(let result):
+            guard stage(outcome.changes) else { return failed(Self.entryIsFull(shard)) }
+            var answer = StagedReply(outcome: .result)
+            answer.value = intoArena(result)
+            if let row = known[BorrowedKey(key)], isLive(row) {
+                (answer.version, answer.expiresAt, answer.type) = (row.version, row.expiresAt, row.kind.type)
+            }
+            return answer
+        }
+    }
+
+    var commandContext: CommandContext {
+        var context = CommandContext(time: staged.loggedTime)
+        context.revision = staged.revision
+        context.secret = secretOfParts ?? mark.chainedHash
+        context.allowance = allowance
+        context.recordsEvents = demand.contains(.changes)
+        let workBytesMax =
+            collections.workBytesMax ?? (isOnWorker ? .max : CollectionStage.homeWorkBytesMax(commands.count))
+        context.interruptionBytes = workBytesMax - collections.workBytes
+        return context
+    }
+
+    /// The result of `body`; nil if a worker must prepare the entry, which discards everything that was staged.
+    func unlessInterrupted<Value>(_ body: () throws -> Value) throws(ApplyError) -> Value? {
+        do {
+            return try body()
+        } catch is Interruption {
+            collections.needsWorker = true
+            return nil
+        } catch {
+            throw ApplyError(error, in: shard)
+        }
+    }
+}
+
+extension ShardStateMachine: CollectionRows {
+    package func row(of key: Bytes) throws -> KeyRow? {
+        try storedRow(of: key).flatMap { $0.isExpired(at: staged.loggedTime) ? nil : $0 }
+    }
+
+    /// A key's row as the commands so far left it, even if it has expired.
+    @_specialize(where Store == Tablet)
+    func storedRow(of key: Bytes) throws -> KeyRow? {
+        try key.withUnsafeBytes { key in
+            if let row = known[BorrowedKey(key)], row.state == .present || row.state == .absent {
+                guard row.state == .present else { return nil }
+                let bytes = arena.withUnsafeBytes { Array(UnsafeRawBufferPointer(rebasing: $0[row.bytes])) }
+                return KeyRow(kind: row.kind, expiresAt: row.expiresAt, bytes: bytes)
+            }
+            return collections.cleared.rawValue != 0 && collections.cleared.contains(Database(of: key))
+                ? nil : try reader.keyRow(key, memoryOnly: !isOnWorker)
+        }
+    }
+
+    @_specialize(where Store == Tablet)
+    package func page(_ key: PageKey) throws -> [UInt8]? {
+        if let page = collections.pages[key] { return page }
+        return collections.arePagesCleared ? nil : try reader.page(key, memoryOnly: !isOnWorker)
+    }
+}
+
+extension ApplyError {
+    /// The error for what a command on collections threw.
+    init(_ error: any Error, in shard: ShardID) {
+        self =
+            switch error {
+            case let error as ApplyError: error
+            case let error as StorageError: .storage(shard, error)
+            case let error as DecodingError: .damagedRow(shard, error)
+            default: .damagedRow(shard, .invalid(offset: 0, what: "\(error)"))
+            }
+    }
+}

@@ -1,0 +1,184 @@
+import KVBase
+import KVCollections
+import KVRequests
+import KVStorage
+
+// Holds back the rows that commands on collections change, and writes each of them once at the end of the entry.
+
+extension ShardStateMachine {
+    /// Returns false, and stages nothing, if the entry has no room for the changes.
+    func stage(_ changes: RowChanges) -> Bool {
+        guard !changes.isEmpty else { return true }
+        var growth = collections.pages.growth(byMerging: changes.pages)
+        for (key, row) in changes.keys {
+            growth += self.growth(of: known.values[index(of: key)], key.count, toRowOf: row?.bytes.count ?? 0)
+        }
+        guard reserve(growth) else { return false }
+        collections.pages.merge(changes.pages)
+        if !changes.pages.isEmpty { staged.flags.insert(.holdsCollections) }
+        let lastID = staged.revision + changes.idsUsed
+        for (key, row) in changes.keys {
+            (row?.bytes ?? []).withUnsafeBytes { deferWrite($0, row?.kind, row?.expiresAt ?? 0, at: index(of: key)) }
+        }
+        staged.revision = max(staged.revision, lastID)
+        if demand.contains(.changes) { events.append(changes.events) }
+        return true
+    }
+
+    /// Stages a command that a `PackedEdit` can do; nil, with nothing staged, for any other.
+    func editPacked(_ collection: CollectionRequest, _ key: UnsafeRawBufferPointer) -> StagedReply? {
+        guard let index = known.index(forKey: BorrowedKey(key)) else { return nil }
+        let (before, isLive) = (known.values[index], isLive(known.values[index]))
+        guard before.state == .present || before.state == .absent else { return nil }
+        let edited = arena.withUnsafeBytes { arena -> (type: ValueType, size: Int)? in
+            let row = isLive ? (before.kind, UnsafeRawBufferPointer(rebasing: arena[before.bytes])) : nil
+            if let edit = PackedAddition(collection, on: row) {
+                return buffer(edit.type, edit.size, edit.reply, edit.write)
+            }
+            return PackedRemoval(collection, on: row).map { buffer($0.type, $0.size, $0.reply, $0.write) }
+        }
+        guard let edited, reserve(growth(of: before, key.count, toRowOf: edited.size)) else { return nil }
+        let (isKept, expiresAt) = (edited.size > 0, isLive && edited.size > 0 ? before.expiresAt : 0)
+        var answer = StagedReply(outcome: .result)
+        rowBuffer.withUnsafeBytes { bytes in
+            let row = UnsafeRawBufferPointer(rebasing: bytes[..<edited.size])
+            deferWrite(row, isKept ? ValueKind(edited.type) : nil, expiresAt, at: index)
+        }
+        answer.value = arena.count..<arena.count + tokenBuffer.count
+        arena += tokenBuffer
+        if isKept { (answer.version, answer.expiresAt, answer.type) = (staged.revision, expiresAt, edited.type) }
+        collections.workBytes += edited.size
+        if demand.contains(.changes), let event = collection.command.usualEvent {
+            if !isLive { events.append(.new, key) }
+            events.append(event, key)
+            if !isKept { events.append(.del, key) }
+        }
+        return answer
+    }
+
+    /// Copies the row and the reply of an edit, whose views point into the arena.
+    @inline(__always)
+    private func buffer(
+        _ type: ValueType,
+        _ size: Int,
+        _ reply: ResultToken,
+        _ write: (UnsafeMutableRawBufferPointer) -> Void
+    ) -> (type: ValueType, size: Int) {
+        if rowBuffer.count < size { rowBuffer = Array(repeating: 0, count: 2 * size) }
+        rowBuffer.withUnsafeMutableBytes(write)
+        tokenBuffer.removeAll(keepingCapacity: true)
+        tokenBuffer.append(token: reply)
+        return (type, size)
+    }
+
+    private func index(of key: Bytes) -> KnownRows.Index {
+        guard let index = key.withUnsafeBytes({ known.index(forKey: BorrowedKey($0)) }) else {
+            preconditionFailure("a command wrote a key that it does not name")
+        }
+        return index
+    }
+
+    /// How many more bytes the entry holds if a key's row gets this size.
+    private func growth(of row: KnownRow, _ keyCount: Int, toRowOf size: Int) -> Int {
+        guard row.deferredCapacity == nil else { return size - row.bytes.count }
+        return size + keyCount + CollectionFormat.rowOverheadBytes + TabletRows.headerBytesMax
+    }
+
+    /// Returns false if the entry has no room for so many more bytes.
+    private func reserve(_ growth: Int) -> Bool {
+        let total = collections.byteCount + growth
+        guard total <= Limits.stagedCollectionBytesMax || allowance.admits(rowBytes: total) else { return false }
+        collections.byteCount = total
+        return true
+    }
+
+    /// Gives a known key a new row, or removes it if `kind` is nil.
+    private func deferWrite(
+        _ bytes: UnsafeRawBufferPointer,
+        _ kind: ValueKind?,
+        _ expiresAt: UInt64,
+        at index: KnownRows.Index
+    ) {
+        staged.revision += 1
+        let (before, count) = (known.values[index], bytes.count)
+        noteIfExpired(known.keys[index].bytes, before)
+        var (start, capacity) = (before.bytes.lowerBound, before.deferredCapacity ?? -1)
+        if capacity < count || start < collections.arenaFloor {
+            // A row that changes twice in one entry is likely to grow further.
+            (start, capacity) = (arena.count, before.deferredCapacity == nil ? count : count + count / 2)
+            arena.append(contentsOf: bytes)
+            if capacity > count { arena.append(contentsOf: repeatElement(0, count: capacity - count)) }
+        } else {
+            arena.withUnsafeMutableBytes {
+                UnsafeMutableRawBufferPointer(rebasing: $0[start...]).copyMemory(from: bytes)
+            }
+        }
+        var after = KnownRow.absent
+        if let kind {
+            after = KnownRow(version: 0, expiresAt: expiresAt, bytes: 0..<0, kind: kind)
+            if kind.type != .string { staged.flags.insert(.holdsCollections) }
+            if expiresAt != 0 || kind.firstFieldExpiry != 0 { staged.flags.insert(.holdsExpiries) }
+        }
+        (after.version, after.bytes, after.deferredCapacity) = (staged.revision, start..<start + count, capacity)
+        known.values[index] = after
+        recordChange(kind == nil ? .del : .set, known.keys[index].bytes, type: kind?.type ?? .string)
+    }
+
+    /// Puts the deferred rows and the pages into the batch.
+    ///
+    /// Their order differs between replicas, so the chained hash takes the sum of their hashes.
+    func writeDeferredRows() {
+        var sum: UInt64 = 0
+        for (key, row) in known where row.deferredCapacity != nil {
+            if row.bytes.count > WriteScale.elementBytesMin, row.kind.isSpread { collections.hasLongRoot = true }
+            sum &+= hash(ofLastRow: key.bytes.count + 1, write(row, to: key.bytes), after: 0)
+        }
+        collections.pages.visit(prefetch: prefetchMemory) { key, page in
+            key.withRowKey { rowKey in
+                if let page { page.withUnsafeBytes { batch.put(rowKey, $0) } } else { batch.delete(rowKey) }
+                sum &+= hash(ofLastRow: rowKey.count, page?.count ?? 0, after: 0)
+            }
+        }
+        var chained = ContentHash(staged.chainedHash)
+        chained.add(sum)
+        staged.chainedHash = chained.value
+    }
+
+    /// Returns the size of the row in the batch.
+    private func write(_ row: KnownRow, to key: UnsafeRawBufferPointer) -> Int {
+        guard row.state == .present else {
+            batch.delete(TabletRows.userPrefix, key)
+            return 0
+        }
+        return withUnsafeTemporaryAllocation(byteCount: TabletRows.headerBytesMax, alignment: 1) { scratch in
+            let count = TabletRows.writeHeader(
+                version: row.version,
+                expiresAt: row.expiresAt,
+                kind: row.kind,
+                to: scratch
+            )
+            let header = UnsafeRawBufferPointer(rebasing: scratch[..<count])
+            arena.withUnsafeBytes { arena in
+                batch.put(
+                    TabletRows.userPrefix,
+                    key,
+                    header,
+                    UnsafeRawBufferPointer(rebasing: arena[row.bytes]),
+                    .empty
+                )
+            }
+            return count + row.bytes.count
+        }
+    }
+
+    /// Brings the block cache up to date with the pages that were just committed.
+    func rememberPages() {
+        let pages = exchange(&collections.pages, with: PageChanges())
+        func prefetchHeader(_ address: UnsafeRawPointer, count _: Int) { prefetchMemory(address, count: 1) }
+        pages.visit(prefetch: prefetchHeader) { key, page in
+            longPages.note(bytes: page?.count ?? 0, of: key)
+            guard let name = key.remembered else { return }
+            store.remember(page?.count ?? 0 <= CollectionStage.rememberedBytesMax ? page : nil, as: name)
+        }
+    }
+}

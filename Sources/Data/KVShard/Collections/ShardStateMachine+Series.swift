@@ -1,0 +1,84 @@
+import KVBase
+import KVCollections
+import KVRequests
+import KVStorage
+
+// Runs consecutive commands on one large collection together, as a pipeline or many clients of one key send them.
+
+extension ShardStateMachine {
+    /// The requests from `start` on that can form a series; fewer than two are none.
+    @_specialize(where Store == Tablet)
+    func series(from start: Int) throws(ApplyError) -> [CollectionRequest] {
+        let key = BorrowedKey(requests[start].key)
+        // Keyspace events are derived from the changes of single commands.
+        guard start + 1 < requests.count, BorrowedKey(requests[start + 1].key) == key, !demand.contains(.changes),
+            case .collection(let first) = requests[start].body, let type = CommandSeries.type(for: first.command),
+            isServed(commands[start]), let row = try present(key.bytes), missing.isEmpty, isLive(row),
+            row.kind.type == type, CommandSeries.canStart(on: row.kind)
+        else { return [] }
+        var series: [CollectionRequest] = []
+        for position in start..<requests.count {
+            guard case .collection(let request) = requests[position].body, isServed(commands[position]),
+                CommandSeries.type(for: request.command) == type, BorrowedKey(requests[position].key) == key
+            else { break }
+            series.append(request)
+        }
+        return series
+    }
+
+    /// Returns false, and stages nothing, if the commands must run one by one or on a worker.
+    @_specialize(where Store == Tablet)
+    func stage(_ requests: [CollectionRequest], from start: Int, wantsReplies: Bool) throws(ApplyError) -> Bool {
+        let (key, slot) = (self.requests[start].key, self.requests[start].slot)
+        guard let row = known[BorrowedKey(key)],
+            case let series?? = try unlessInterrupted({
+                try CommandSeries(requests, type: row.kind.type, in: slot, on: SeriesRows(self), commandContext)
+            }),
+            collections.byteCount + series.changedBytesMax <= Limits.stagedCollectionBytesMax || allowance.isUnlimited
+        else { return false }
+        collections.workBytes += series.workBytes
+        let lastChange = series.steps.lastIndex { $0.isChange }
+        let base = wantsReplies ? intoArena(series.replies).lowerBound : 0
+        var answer = StagedReply(outcome: .result)
+        (answer.version, answer.expiresAt, answer.type) = (row.version, row.expiresAt, row.kind.type)
+        for (index, step) in series.steps.enumerated() {
+            if index == lastChange {
+                let hasRoom = stage(series.changes)
+                precondition(hasRoom, "a series outgrew its bound")
+            } else if step.isChange {
+                staged.revision += 1
+                recordChange(.set, key, type: row.kind.type)
+            }
+            if step.isChange { answer.version = staged.revision }
+            guard wantsReplies else { continue }
+            answer.ordinal = commands[start + index].ordinal
+            answer.value = base + step.reply.lowerBound..<base + step.reply.upperBound
+            replies.append(answer)
+        }
+        return true
+    }
+}
+
+/// The rows of a series, which takes the pages that it changes out of the block cache.
+///
+/// The commit puts them back. Until then, or if the series is abandoned, readers find the old pages in the tablet.
+private final class SeriesRows: CollectionRows {
+    // Closures are specialized for the store, whereas a generic conformance would look up its metadata in every call.
+    private let readRow: (Bytes) throws -> KeyRow?
+    private let readPage: (PageKey) throws -> [UInt8]?
+    private let vacate: (RememberedKey) -> Void
+
+    @inline(__always)
+    init(_ machine: ShardStateMachine<some RowStore>) {
+        readRow = { try machine.row(of: $0) }
+        readPage = { try machine.page($0) }
+        // An empty page keeps the place in the cache, and counts as not cached.
+        vacate = { if !machine.isOnWorker { machine.store.remember([], as: $0) } }
+    }
+
+    func row(of key: Bytes) throws -> KeyRow? { try readRow(key) }
+
+    func page(_ key: PageKey) throws -> [UInt8]? { try readPage(key) }
+
+    func willChange(_ key: PageKey) { key.remembered.map(vacate) }
+}

@@ -1,0 +1,157 @@
+import KVBase
+import KVCollections
+package import KVRequests
+import KVStorage
+
+/// The stored keys and bytes of each type; bytes are those of the rows, before compression.
+package struct KeyCounts: Sendable, Equatable {
+    package var keys: [ValueType: UInt64] = [:]
+    package var bytes: [ValueType: UInt64] = [:]
+    /// The rows of collections that no key names any more.
+    package var orphanedBytes: UInt64 = 0
+
+    package init() {}
+
+    fileprivate mutating func add(_ other: KeyCounts) {
+        keys.merge(other.keys, uniquingKeysWith: +)
+        bytes.merge(other.bytes, uniquingKeysWith: +)
+        orphanedBytes += other.orphanedBytes
+    }
+}
+
+/// Counts the keys and bytes of a group by type, a bounded piece at a time.
+///
+/// Writes continue during a pass, so the result is an estimate. A pass skips shards that have not changed, and a group that never
+/// stored a collection is not read at all.
+package struct TypeCensus: Sendable {
+    /// The remaining work of a round.
+    package struct Budget {
+        var rows: Int
+        var bytes: Int
+
+        package init(rows: Int = 10_000, bytes: Int = 4 << 20) { (self.rows, self.bytes) = (rows, bytes) }
+
+        var isSpent: Bool { rows <= 0 || bytes <= 0 }
+    }
+
+    /// How many rounds do nothing after a pass.
+    static let restingRounds = 10
+
+    /// The result of the last complete pass.
+    package private(set) var counts: KeyCounts?
+    private var finished: [ShardID: ShardCount] = [:]
+    /// The shard in which the last round stopped.
+    private var current: ShardCount?
+    private var roundsToRest = 0
+
+    package init() {}
+
+    /// The census after the next piece of its pass; for a worker thread.
+    ///
+    /// - Precondition: the shards are in ascending order.
+    package func afterRound<Store: RowStore>(
+        over shards: [PinnedShard<Store>],
+        budget: Budget = Budget()
+    ) throws(ApplyError) -> Self {
+        var census = self
+        try census.advance(shards, budget)
+        return census
+    }
+
+    private mutating func advance<Store: RowStore>(_ shards: [PinnedShard<Store>], _ budget: Budget) throws(ApplyError)
+    {
+        guard shards.contains(where: { $0.mark.flags.contains(.holdsCollections) }) else {
+            self = TypeCensus()
+            return
+        }
+        guard roundsToRest == 0 else {
+            roundsToRest -= 1
+            return
+        }
+        var budget = budget
+        let paused = exchange(&current, with: nil)
+        for shard in shards where shard.shard >= paused?.shard ?? ShardID(0) {
+            var count = ShardCount(shard: shard.shard, index: shard.mark.appliedIndex)
+            if let paused, paused.shard == shard.shard { count = paused }
+            if finished[shard.shard]?.index == count.index { continue }
+            guard try count.advance(shard, &budget) else {
+                current = count
+                return
+            }
+            finished[shard.shard] = count
+        }
+        let own = Set(shards.map(\.shard))
+        finished = finished.filter { own.contains($0.key) }
+        // A shard that arrived during the pass may be missing.
+        guard finished.count == own.count else { return }
+        counts = finished.values.reduce(into: KeyCounts()) { $0.add($1.counts) }
+        roundsToRest = Self.restingRounds
+    }
+}
+
+/// The count of one shard.
+private struct ShardCount: Sendable {
+    /// Opening a cursor, or looking up a collection's key, costs about as much as reading this many rows.
+    private static let rowsPerLookup = 32
+
+    let shard: ShardID
+    /// The shard's applied index when the count began.
+    let index: LogIndex
+    private(set) var counts = KeyCounts()
+    private var position = [TabletRows.userPrefix]
+
+    init(shard: ShardID, index: LogIndex) { (self.shard, self.index) = (shard, index) }
+
+    /// Returns whether it reached the shard's end.
+    mutating func advance<Store: RowStore>(
+        _ pinned: PinnedShard<Store>,
+        _ budget: inout TypeCensus.Budget
+    ) throws(ApplyError) -> Bool {
+        guard !budget.isSpent else { return false }
+        var reader = pinned.reader
+        reader.moment = pinned.snapshot
+        var walk = try ShardWalk(reader, at: pinned.snapshot, lower: position, upper: [CollectionFormat.end])
+        var owner: (id: UInt64, type: ValueType?) = (0, nil)
+        defer { budget.rows -= Self.rowsPerLookup }
+        while walk.isInside {
+            guard !budget.isSpent else {
+                position = Array(walk.rowKey)
+                return false
+            }
+            let size = walk.rowKey.count + walk.rowBytes.count
+            if let page = PageKey(rowKey: walk.rowKey) {
+                if page.id != owner.id {
+                    owner = (page.id, try type(ofOwner: page, reader))
+                    budget.rows -= Self.rowsPerLookup
+                }
+            } else {
+                let type = try walk.row().kind.type
+                counts.keys[type, default: 0] += 1
+                owner = (0, type)
+            }
+            if let type = owner.type {
+                counts.bytes[type, default: 0] += UInt64(size)
+            } else {
+                counts.orphanedBytes += UInt64(size)
+            }
+            budget.rows -= 1
+            budget.bytes -= size
+            try walk.step()
+        }
+        return true
+    }
+
+    /// The type of the collection to which a row belongs; nil if no key names that collection.
+    private func type<Store: RowStore>(
+        ofOwner page: PageKey,
+        _ reader: ShardReader<Store>
+    ) throws(ApplyError) -> ValueType? {
+        do {
+            let key = try reader.page(PageKey(slot: page.slot, id: page.id, part: .head), memoryOnly: false)
+            let row = try key?.withUnsafeBytes { try reader.keyRow($0, memoryOnly: false) }
+            return row?.collectionID == page.id ? row?.kind.type : nil
+        } catch {
+            throw ApplyError(error, in: shard)
+        }
+    }
+}

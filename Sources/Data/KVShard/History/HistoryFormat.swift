@@ -1,0 +1,121 @@
+package import KVBase
+package import KVRequests
+package import KVStorage
+
+// The rows of a shard's history of changes. docs/formats/tablet-rows.md
+//
+//   key      0x04 · u64 last revision, big-endian
+//   value    varint logged time · varint bytes of all earlier rows · varint (last revision − base) · changes
+//   change   u8 (kind + 16 × type) · varint (revision − base) · varint length · key
+//
+// A row holds the changes after the previous row's last revision, through its own.
+
+/// The numbers that decide which history rows replicas store; changing one takes a new feature level.
+package enum HistoryFormat {
+    package static let prefix: UInt8 = 4
+    /// The first byte after all rows of the history.
+    package static let end: UInt8 = 5
+    static let keyBytes = 9
+    /// A row ends with the change that reaches this many bytes, so that a reader never has to skip many.
+    static let rowBytes = 8 << 10
+
+    /// The key of the row that ends with this revision.
+    package static func key(_ revision: UInt64) -> [UInt8] {
+        [prefix] + withUnsafeBytes(of: revision.bigEndian, Array.init)
+    }
+
+    /// The last revision of a row; nil if the key is not one of the history.
+    package static func revision(ofKey key: UnsafeRawBufferPointer) -> UInt64? {
+        guard key.count == keyBytes, key[0] == prefix else { return nil }
+        return UInt64(bigEndian: key.loadUnaligned(fromByteOffset: 1, as: UInt64.self))
+    }
+}
+
+/// One change in a row of the history.
+///
+/// SAFETY: `key` is a view into the row.
+package struct RecordedChange {
+    /// The outcome for the key, whichever command caused it; the numbers are stored.
+    package enum Kind: UInt8, Sendable, CaseIterable {
+        /// The key has a new value, or its collection has changed.
+        case set = 0
+        case expire = 1
+        case persist = 2
+        case del = 3
+        /// The sweeper removed the key.
+        case expired = 4
+        /// The key is a `DatabaseSet`, little-endian.
+        case flush = 5
+
+        package var leavesKey: Bool { rawValue < Self.del.rawValue }
+
+        package var event: KeyEvent {
+            switch self {
+            case .set: .set
+            case .expire: .expire
+            case .persist: .persist
+            case .del: .del
+            case .expired: .expired
+            case .flush: .flush
+            }
+        }
+    }
+
+    package let kind: Kind
+    /// The type after the change; `string` if no key is left.
+    package let type: ValueType
+    package let revision: UInt64
+    package let key: UnsafeRawBufferPointer
+
+    /// The databases that a `flush` has cleared; empty for other kinds.
+    package var databases: [Database] {
+        guard kind == .flush else { return [] }
+        let cleared = DatabaseSet(rawValue: UInt16(littleEndian: key.loadUnaligned(as: UInt16.self)))
+        return (0..<Database.count).compactMap { Database($0) }.filter(cleared.contains)
+    }
+
+    /// Reads a change whose revision counts from `base` and may exceed it by `span`.
+    init(_ reader: inout ByteReader, base: UInt64, span: UInt64) throws(DecodingError) {
+        let start = reader.offset
+        let number = try reader.readByte()
+        let distance = try reader.readVarint()
+        key = try reader.readLengthPrefixed()
+        guard let kind = Kind(rawValue: number & 15), let type = ValueType(rawValue: number >> 4),
+            distance > 0, distance <= span, kind != .flush || key.count == 2
+        else { throw .invalid(offset: start, what: "a change of kind \(number) at distance \(distance)") }
+        (self.kind, self.type, revision) = (kind, type, base + distance)
+    }
+}
+
+/// A row of the history, whose changes are read one after the other.
+///
+/// SAFETY: it holds a view; whoever makes one keeps the row's value alive.
+package struct HistoryRow {
+    /// No change of the row has a higher revision, and every change of a later row does.
+    package let lastRevision: UInt64
+    /// The logged time of its changes.
+    package let time: UInt64
+    /// The shard's `HistoryMark.addedBytes` before this row.
+    package let earlierBytes: UInt64
+    private let span: UInt64
+    private var reader: ByteReader
+
+    package init(lastRevision: UInt64, _ value: UnsafeRawBufferPointer) throws(DecodingError) {
+        self.lastRevision = lastRevision
+        reader = ByteReader(value)
+        time = try reader.readVarint()
+        earlierBytes = try reader.readVarint()
+        span = try reader.readVarint()
+        guard span <= lastRevision else { throw .invalid(offset: reader.offset, what: "a span of \(span) revisions") }
+    }
+
+    /// The next change; nil at the end of the row.
+    package mutating func next() throws(DecodingError) -> RecordedChange? {
+        reader.isAtEnd ? nil : try RecordedChange(&reader, base: lastRevision - span, span: span)
+    }
+}
+
+extension TabletMark.Flags {
+    /// Every change of a user's key is added to the history.
+    package static let keepsHistory = TabletMark.Flags(rawValue: 32)
+}

@@ -1,0 +1,65 @@
+package import KVBase
+import KVRequests
+
+// The fields of the internal operation `history`. docs/formats/entry.md
+//
+//   u8 kind · varint generation · fields
+//   kind   0 stop · 1 keep · 2 trim, then varint revision · varint trimmed bytes · varint oldest time
+
+/// A leader's order about a shard's history; one that comes late, or twice, changes nothing.
+package struct HistoryOrder: Sendable, Equatable {
+    package enum Action: Sendable, Equatable {
+        /// Removes the history, and records no more.
+        case stop
+        /// Starts the history, unless it is on already.
+        case keep
+        /// Removes the rows through a revision; the other two numbers are the new fields of the `HistoryMark`.
+        case trim(through: UInt64, trimmedBytes: UInt64, oldestTime: UInt64)
+    }
+
+    package let action: Action
+    /// The generation of the setting that the leader followed.
+    package let generation: UInt64
+
+    package init(_ action: Action, generation: UInt64) { (self.action, self.generation) = (action, generation) }
+
+    package init(_ fields: UnsafeRawBufferPointer) throws(DecodingError) {
+        var reader = ByteReader(fields)
+        let kind = try reader.readByte()
+        generation = try reader.readVarint()
+        switch kind {
+        case 0: action = .stop
+        case 1: action = .keep
+        case 2:
+            action = .trim(
+                through: try reader.readVarint(),
+                trimmedBytes: try reader.readVarint(),
+                oldestTime: try reader.readVarint()
+            )
+        default: throw .invalid(offset: 0, what: "history order \(kind)")
+        }
+        guard reader.isAtEnd else { throw .invalid(offset: reader.offset, what: "\(reader.remaining) bytes left over") }
+    }
+
+    package var encoded: [UInt8] {
+        let (kind, fields): (UInt8, [UInt64]) =
+            switch action {
+            case .stop: (0, [])
+            case .keep: (1, [])
+            case .trim(let through, let trimmedBytes, let oldestTime): (2, [through, trimmedBytes, oldestTime])
+            }
+        var bytes = [kind]
+        for number in [generation] + fields { bytes.append(varint: number) }
+        return bytes
+    }
+}
+
+extension EntryBuilder {
+    /// Adds an order about a shard's history; its entry must hold no writes of clients.
+    package mutating func append(_ order: HistoryOrder, shard: ShardID, epoch: Epoch) {
+        var request: [UInt8] = [Operation.history.rawValue, 0]
+        request.append(littleEndian: UInt16(0))
+        request.append(varint: 0)
+        _ = (request + order.encoded).withUnsafeBytes { append($0, shard: shard, epoch: epoch) }
+    }
+}

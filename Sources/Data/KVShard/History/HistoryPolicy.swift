@@ -1,0 +1,69 @@
+package import KVRequests
+package import KVStorage
+
+/// The cluster's retention as it applies to one shard; it decides which order the shard's leader logs.
+///
+/// A trim is a range deletion, which brings a compaction with it. So trims are rare: each frees an eighth of the limit.
+package struct HistoryPolicy: Sendable, Equatable {
+    private static let stepsOfLimit: UInt64 = 8
+
+    /// 0 if the cluster never had a retention.
+    package let generation: UInt64
+    /// The shard's share; nil if no history is kept.
+    package let retention: ChangeRetention?
+
+    package init(generation: UInt64, retention: ChangeRetention?, shardCount: Int) {
+        self.generation = generation
+        self.retention = retention.map {
+            ChangeRetention(milliseconds: $0.milliseconds, bytes: $0.bytes / UInt64(shardCount))
+        }
+    }
+
+    /// The order that makes a shard follow this setting; nil if it follows this one or a later one.
+    package func switchOrder(for extent: HistoryMark) -> HistoryOrder? {
+        generation > extent.generation ? HistoryOrder(retention == nil ? .stop : .keep, generation: generation) : nil
+    }
+
+    /// Whether the shard follows this setting, and keeps too much at this logged time.
+    package func isTrimDue(_ extent: HistoryMark, at time: UInt64) -> Bool {
+        guard let retention, extent.generation == generation, extent.keptBytes > 0 else { return false }
+        let age = time - min(time, extent.oldestTime)
+        return extent.keptBytes > retention.bytes
+            || age > retention.milliseconds + retention.milliseconds / Self.stepsOfLimit
+    }
+
+    /// Finds the order that removes all rows that are too old or too many; nil if there are none.
+    ///
+    /// Times and byte offsets grow from row to row, so a binary search needs at most 64 seeks. For a worker thread.
+    ///
+    /// - Throws: if a row is damaged or a file cannot be read.
+    package func trim<Store: RowStore>(_ shard: PinnedShard<Store>, at time: UInt64) throws(ApplyError) -> HistoryOrder?
+    {
+        let extent = shard.mark.history
+        guard let retention, extent.keptBytes > 0 else { return nil }
+        let isOver = extent.keptBytes > retention.bytes
+        let offsetMin = isOver ? extent.addedBytes - (retention.bytes - retention.bytes / Self.stepsOfLimit) : 0
+        let timeMin = time - min(time, retention.milliseconds)
+        var walk = try HistoryWalk(shard)
+        // The rows through `low` go, and those after `high` stay.
+        var (low, high) = (extent.start, shard.mark.revision)
+        // Rows that are added before the order is applied are not older than the shard's logged time.
+        var firstKept = (offset: extent.addedBytes, time: shard.mark.loggedTime)
+        while low < high {
+            let middle = high - (high - low) / 2
+            try walk.seek(to: middle)
+            let row = try walk.row()
+            if let row, row.time < timeMin || row.earlierBytes < offsetMin {
+                low = row.lastRevision
+            } else {
+                high = middle - 1
+                if let row { firstKept = (row.earlierBytes, row.time) }
+            }
+        }
+        guard low > extent.start else { return nil }
+        return HistoryOrder(
+            .trim(through: low, trimmedBytes: firstKept.offset, oldestTime: firstKept.time),
+            generation: generation
+        )
+    }
+}

@@ -1,0 +1,99 @@
+import KVBase
+import KVRequests
+package import KVStorage
+
+// Every replica records the changes of an entry while it stages them, and adds them to the same batch as rows of the history.
+
+extension ShardStateMachine {
+    /// Records the change to which the staged revision was just given.
+    @inline(__always)
+    func recordChange(_ kind: RecordedChange.Kind, _ key: UnsafeRawBufferPointer, type: ValueType = .string) {
+        guard staged.flags.contains(.keepsHistory), Database(of: key) != .system else { return }
+        recordedChanges.append(kind.rawValue | type.rawValue << 4)
+        recordedChanges.append(varint: staged.revision - mark.revision)
+        recordedChanges.append(lengthPrefixed: key)
+    }
+
+    /// Puts the recorded changes into the batch, at the end of an entry.
+    func writeHistoryRows() {
+        recordedChanges.withUnsafeBytes { changes in
+            var (reader, start) = (ByteReader(changes), 0)
+            while changes.count - start > HistoryFormat.rowBytes,
+                let change = try? RecordedChange(&reader, base: mark.revision, span: .max), !reader.isAtEnd
+            {
+                guard reader.offset - start >= HistoryFormat.rowBytes else { continue }
+                writeRow(UnsafeRawBufferPointer(rebasing: changes[start..<reader.offset]), through: change.revision)
+                start = reader.offset
+            }
+            writeRow(UnsafeRawBufferPointer(rebasing: changes[start...]), through: staged.revision)
+        }
+    }
+
+    private func writeRow(_ changes: UnsafeRawBufferPointer, through revision: UInt64) {
+        historyHeader.removeAll(keepingCapacity: true)
+        historyHeader.append(varint: staged.loggedTime)
+        historyHeader.append(varint: staged.history.addedBytes)
+        historyHeader.append(varint: revision - mark.revision)
+        historyHeader.withUnsafeBytes { header in
+            withUnsafeBytes(of: revision.bigEndian) { batch.put(HistoryFormat.prefix, $0, header, changes, .empty) }
+        }
+        hashLastRow(keyCount: HistoryFormat.keyBytes, valueCount: historyHeader.count + changes.count)
+        if staged.history.keptBytes == 0 { staged.history.oldestTime = staged.loggedTime }
+        staged.history.addedBytes += UInt64(HistoryFormat.keyBytes + historyHeader.count + changes.count)
+    }
+
+    /// Stages an order to start, trim or stop the history.
+    func obeyHistoryOrder(_ fields: UnsafeRawBufferPointer) throws(ApplyError) -> StagedReply {
+        let order: HistoryOrder
+        do { order = try HistoryOrder(fields) } catch { throw .unreadableEntry(index: staged.appliedIndex, error) }
+        let (before, isOn) = (staged.history, staged.flags.contains(.keepsHistory))
+        switch order.action {
+        case .stop where order.generation > before.generation:
+            staged.dropHistory(in: &batch)
+            staged.history.generation = order.generation
+            recordedChanges.removeAll()
+        case .keep where order.generation > before.generation:
+            if !isOn { staged.history.start = staged.revision }
+            staged.history.generation = order.generation
+            staged.flags.insert(.keepsHistory)
+        case .trim(let through, let trimmedBytes, let oldestTime)
+        where isOn && order.generation == before.generation && through > before.start && through <= mark.revision:
+            batch.deleteRange(HistoryFormat.key(before.start), HistoryFormat.key(through + 1))
+            (staged.history.start, staged.history.trimmedBytes) = (through, trimmedBytes)
+            staged.history.oldestTime = staged.history.keptBytes == 0 ? 0 : oldestTime
+        default: return StagedReply(outcome: .absent)
+        }
+        var hash = ContentHash(staged.chainedHash)
+        hash.add(fields)
+        staged.chainedHash = hash.value
+        return StagedReply(outcome: .done)
+    }
+}
+
+extension TabletMark {
+    /// Removes the history and every trace of it; `batch` must be written with this mark.
+    package mutating func dropHistory(in batch: inout WriteBatch) {
+        if flags.contains(.keepsHistory) { batch.deleteRange([HistoryFormat.prefix], [HistoryFormat.end]) }
+        flags.remove(.keepsHistory)
+        history = HistoryMark()
+    }
+
+    /// Starts the history anew at the present revision, so that every earlier position counts as compacted.
+    package mutating func restartHistory(in batch: inout WriteBatch) {
+        guard flags.contains(.keepsHistory) else { return }
+        batch.deleteRange([HistoryFormat.prefix], [HistoryFormat.end])
+        (history.start, history.trimmedBytes, history.oldestTime) = (revision, history.addedBytes, 0)
+    }
+}
+
+extension RecordedChange.Kind {
+    /// The kind of a write to one key; `expiresAt` is nil if the write removes the key.
+    @inline(__always)
+    init(_ operation: Operation, expiresAt: UInt64?) {
+        if let expiresAt {
+            self = operation != .expire ? .set : expiresAt == 0 ? .persist : .expire
+        } else {
+            self = operation == .sweep ? .expired : .del
+        }
+    }
+}

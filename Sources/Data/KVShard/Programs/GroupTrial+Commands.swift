@@ -1,0 +1,87 @@
+import KVBase
+import KVCollections
+import KVRequests
+import KVStorage
+
+// Single commands whose keys are in several slots. They run on the rows of the whole group, and their changes are logged as rows.
+
+extension GroupTrial: CollectionRows {
+    @_specialize(where Store == Tablet)
+    func row(of key: Bytes) throws -> KeyRow? { try twin(for: key).row(of: key) }
+
+    @_specialize(where Store == Tablet)
+    func page(_ key: PageKey) throws -> [UInt8]? { try twin(for: key.slot, key: .empty).page(key) }
+
+    private func twin(for key: Bytes) throws -> ShardStateMachine<Store> {
+        try key.withUnsafeBytes { try twin(for: Slot(key: $0), key: $0) }
+    }
+
+    /// Runs a rename or a command on collections.
+    func runAcross(_ request: Request, _ body: (borrowing Reply) -> Void) {
+        do {
+            switch request.body {
+            case .rename(let destination, let options):
+                body(Reply(try rename(Bytes(request.key), to: Bytes(destination), options)))
+            case .collection(let collection):
+                var keys: [Bytes] = []
+                collection.forEachKey(first: request.key) { keys.append(Bytes($0)) }
+                let context = try context(for: keys)
+                let outcome = try CollectionEngine.run(collection, in: nil, on: self, context)
+                try store(outcome, context).withUnsafeBytes { body(Reply(.result, value: $0)) }
+            default: body(.failed(Decision.Failure.isCompound.error))
+            }
+        } catch let refusal as ServiceError {
+            body(.failed(refusal))
+        } catch Interruption.needsMemory {
+            body(.failed(failing(with: limits.working.exceeded)))
+        } catch {
+            body(.failed(failing(with: error)))
+        }
+    }
+
+    /// New collections take ids that none of the keys' shards has used.
+    private func context(for keys: [Bytes]) throws -> CommandContext {
+        var context = CommandContext(time: stamp.time)
+        for key in keys {
+            let twin = try twin(for: key)
+            context.time = max(context.time, twin.staged.loggedTime)
+            context.revision = max(context.revision, twin.staged.revision)
+            context.secret = twin.mark.chainedHash
+        }
+        context.wallTime = context.time
+        context.interruptionBytes = workBytesLeft
+        context.heldBytesMax = max(limits.working.bytesMax, 2 * limits.bytesMax)
+        context.recordsEvents = true
+        context.allowance = Allowance(bytes: limits.bytesMax)
+        return context
+    }
+
+    /// Stages the changes of a command, and returns its result.
+    private func store(_ outcome: CommandOutcome, _ context: CommandContext) throws -> [UInt8] {
+        spend(outcome.workBytes)
+        if outcome.allowanceUse == .exceeded { throw failing(with: limits.tooLarge) }
+        let result = try outcome.result.get()
+        let pages = outcome.changes.pages
+        try requireRoom(for: pages.byteCount - pages.count * CollectionFormat.rowOverheadBytes)
+        for request in LoggedRows.requests(for: outcome.changes, revision: context.revision) {
+            _ = request.withUnsafeBytes { run($0) { _ in } }
+        }
+        if let failure { throw failure }
+        return result
+    }
+
+    private func rename(_ source: Bytes, to destination: Bytes, _ options: RenameOptions) throws -> Reply.Outcome {
+        let context = try context(for: [source, destination])
+        guard let row = try row(of: source) else { return .absent }
+        let isNew = try self.row(of: destination) == nil
+        guard isNew || !options.contains(.onlyIfAbsent) else { return .conditionFailed }
+        guard source != destination else { return .done }
+        var outcome = try CollectionEngine.copy(row, from: source, to: destination, on: self, context)
+        if !options.contains(.keepsSource) { outcome.changes.keys.append((source, nil)) }
+        source.withUnsafeBytes { source in
+            destination.withUnsafeBytes { outcome.changes.events.append(rename: source, to: $0, options, isNew: isNew) }
+        }
+        _ = try store(outcome, context)
+        return .done
+    }
+}

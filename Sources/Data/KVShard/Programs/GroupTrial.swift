@@ -1,0 +1,237 @@
+package import KVBase
+import KVCollections
+import KVRequests
+
+/// The shards of a group as a round of the lane sees them: requests take effect on twins, and those that change something are noted.
+///
+/// A trial can continue in the next round, before its entry is applied. The twins then cover all rows that this entry changes, so it
+/// does not matter when the stores take them. But no twin can be made again, and so no job can be undone.
+///
+/// SAFETY: the twins keep views into `copies`, which are freed only with the trial.
+package final class GroupTrial<Store: RowStore> {
+    /// A request for the round's entry.
+    package struct Write {
+        package let request: UnsafeRawBufferPointer
+        let slot: Slot
+        package let shard: ShardID
+        package let epoch: Epoch
+    }
+
+    /// A trial that keeps more bytes is not continued.
+    private static var continuedBytesMax: Int { 2 << 20 }
+
+    package private(set) var stamp: EntryStamp
+    /// Whether the running round began before the last round's entry was applied.
+    private(set) var isContinued = false
+    /// Whether a job was undone, so that twins may be missing.
+    private(set) var hasUndone = false
+    package private(set) var writes: [Write] = []
+    package private(set) var writtenBytes = 0
+    /// Whether the writes exceed the limits of one entry.
+    package private(set) var needsParts = false
+    /// Why the running job cannot take effect.
+    private(set) var failure: ServiceError?
+    /// Whether the running job has used several slots.
+    package private(set) var spansSlots = false
+    private(set) var workBytesLeft = 0
+    /// The running job's last listing, if it stopped before its end.
+    var pausedListing: (rest: KeyRange, merge: KeyMerge<Store>)?
+    let group: GroupID
+    let locate: ShardLocator
+    let limits: LaneLimits
+    private let seeds: [ShardID: ShardStateMachine<Store>.Seed]
+    private var twins: [ShardID: ShardStateMachine<Store>] = [:]
+    private var copies: [UnsafeMutableRawBufferPointer] = []
+    private var copiedBytes = 0
+    /// `writtenBytes` before the running job.
+    private var jobStart = 0
+    private var heldBytes = 0
+    /// The running job's first key, for the message about keys that are apart.
+    private var first: (slot: Slot, key: [UInt8])?
+
+    package init(
+        _ group: GroupID,
+        _ seeds: [ShardID: ShardStateMachine<Store>.Seed],
+        _ locate: @escaping ShardLocator,
+        _ stamp: EntryStamp,
+        limits: LaneLimits = LaneLimits()
+    ) {
+        self.limits = limits
+        (self.group, self.seeds, self.locate, self.stamp) = (group, seeds, locate, stamp)
+    }
+
+    deinit { for copy in copies { copy.deallocate() } }
+
+    // MARK: Rounds
+
+    package var canContinue: Bool {
+        !hasUndone && !needsParts && twins.values.reduce(copiedBytes) { $0 + $1.trialBytes } <= Self.continuedBytesMax
+    }
+
+    /// Starts another round, whose entry will directly follow that of the last one.
+    package func continueRound(_ next: EntryStamp) {
+        precondition(!hasUndone && next.index == stamp.index + 1, "the twins do not have the state before this entry")
+        (stamp, isContinued, writtenBytes) = (next, true, 0)
+        writes.removeAll(keepingCapacity: true)
+        for twin in twins.values { twin.continueTrials(next) }
+    }
+
+    /// Whether the last job must run again, in a round that starts from the applied state.
+    package var needsAppliedState: Bool { isContinued && hasUndone }
+
+    private static var startsOver: ServiceError {
+        ServiceError(.unavailable, "the request must wait for earlier writes; try again")
+    }
+
+    /// Ends the trial, and turns its writes into parts; the worker frees their memory, so that the home scheduler need not.
+    package func takeParts() -> PartedWrite {
+        let stagedBytes = twins.mapValues(\.trialHeldBytes)
+        twins = [:]
+        var parted = PartedWrite(stamp, partBytes: limits.partBytes)
+        let byShard = Dictionary(grouping: exchange(&writes, with: []), by: \.shard)
+        for (shard, writes) in byShard.ordered(by: { $0.key < $1.key }) {
+            guard let mark = seeds[shard]?.mark else { preconditionFailure("a shard without a seed was written") }
+            parted.add(writes.map(\.request), in: writes[0].slot, of: shard, mark, stagedBytes: stagedBytes[shard] ?? 0)
+        }
+        for copy in exchange(&copies, with: []) { copy.deallocate() }
+        return parted
+    }
+
+    // MARK: Jobs
+
+    /// Starts on a client's request, with limits of its own.
+    func beginJob() {
+        (workBytesLeft, jobStart, heldBytes) = (limits.readBytesMax, writtenBytes, 0)
+        (failure, spansSlots, first) = (nil, false, nil)
+    }
+
+    /// Ends the running job; the first reason counts.
+    func fail(_ error: ServiceError) { if failure == nil { failure = error } }
+
+    /// Undoes the requests of `body` if it returns false, or if the job fails.
+    ///
+    /// Failures are rare, so nothing is saved for them. The twins are made again from the writes that remain.
+    func attempt(_ body: () -> Bool) {
+        let before = (count: writes.count, bytes: writtenBytes, needsParts: needsParts)
+        defer { pausedListing = nil }
+        guard !body() || failure != nil else { return }
+        guard failure != nil || writes.count > before.count else { return }
+        hasUndone = true
+        if isContinued { fail(Self.startsOver) }
+        // A failure can leave half a request behind.
+        if failure != nil { twins = [:] }
+        for write in writes[before.count...] { twins[write.shard] = nil }
+        writes.removeLast(writes.count - before.count)
+        (writtenBytes, needsParts) = (before.bytes, before.needsParts)
+    }
+
+    func spend(_ bytes: Int) {
+        workBytesLeft -= bytes
+        if workBytesLeft < 0 { fail(limits.tooMuchWork) }
+    }
+
+    /// Throws if the running job may not write so many more bytes.
+    func requireRoom(for bytes: Int) throws(ServiceError) {
+        if writtenBytes + bytes - jobStart > limits.writtenBytesMax { throw failing(with: limits.tooLarge) }
+    }
+
+    // MARK: Shards
+
+    /// The twin that has a slot; if this group does not serve the slot, the job fails.
+    func twin(for slot: Slot, key: UnsafeRawBufferPointer) throws(ServiceError) -> ShardStateMachine<Store> {
+        if let failure { throw failure }
+        if first == nil || (first?.key.isEmpty == true && first?.slot == slot) { first = (slot, Array(key)) }
+        if first?.slot != slot { spansSlots = true }
+        let (shard, owner, epoch) = locate(slot)
+        if let twin = twins[shard] { return twin }
+        guard owner == group, let seed = seeds[shard], seed.mark.epoch == epoch else {
+            let error =
+                owner == group
+                ? ServiceError(.moving, "shard \(shard) is moving to another group; try again") : apart(key, owner)
+            fail(error)
+            throw error
+        }
+        let twin = ShardStateMachine(twinOf: seed)
+        twin.allowance = Allowance(bytes: limits.bytesMax)
+        twin.beginTrials(stamp)
+        do {
+            for write in writes where write.shard == shard {
+                _ = try twin.trial(try Request(write.request, from: .logged), workEnd: .max) { _ in }
+            }
+        } catch {
+            throw failing(with: error)
+        }
+        spend(twin.trialWork)
+        twins[shard] = twin
+        return twin
+    }
+
+    /// Ends the running job because of an error that was thrown, and returns the reason for its client.
+    func failing(with error: any Error) -> ServiceError {
+        let reason =
+            error is Interruption
+            ? limits.tooMuchWork : error as? ServiceError ?? ServiceError(.corruption, "a key cannot be read: \(error)")
+        fail(reason)
+        return reason
+    }
+
+    private func apart(_ key: UnsafeRawBufferPointer, _ owner: GroupID) -> ServiceError {
+        func shown(_ key: [UInt8]) -> String {
+            key.isEmpty ? "a key" : "'\(String(decoding: Database.name(of: key).prefix(128), as: UTF8.self))'"
+        }
+        let other = first?.key == Array(key) ? "the request's first key" : shown(first?.key ?? [])
+        return .apart(other, in: group, shown(Array(key)), in: owner)
+    }
+
+    // MARK: Requests
+
+    /// Runs a request on keys of one slot, and returns whether it changed anything; unless `isKept`, that change is undone.
+    @discardableResult
+    func run(_ encoded: UnsafeRawBufferPointer, isKept: Bool = true, _ body: (borrowing Reply) -> Void) -> Bool {
+        let bytes = keep(encoded)
+        do {
+            let request = try Request(bytes, from: .logged)
+            let twin = try twin(for: request.slot, key: request.key)
+            let savepoint = isKept ? nil : twin.savepoint()
+            let (before, held) = (twin.trialWork, twin.trialHeldBytes)
+            let isChanged = try twin.trial(request, workEnd: before + workBytesLeft) { reply in
+                if twin.allowance.use == .exceeded { fail(limits.tooLarge) }
+                // The entry is full, so only a part of the job would fit.
+                if let error = reply.error, error.code == .overloaded { fail(error) }
+                body(reply)
+            }
+            guard let isChanged else { throw limits.tooMuchWork }
+            if isContinued, twin.collections.hasUsedHash { throw Self.startsOver }
+            spend(twin.trialWork - before)
+            heldBytes += twin.trialHeldBytes - held
+            if heldBytes > limits.heldBytesMax { fail(limits.tooLarge) }
+            if let savepoint {
+                twin.goBack(to: savepoint)
+            } else if isChanged {
+                note(bytes, in: request.slot, for: twin)
+            }
+            return isChanged
+        } catch {
+            body(.failed(failing(with: error)))
+            return false
+        }
+    }
+
+    private func note(_ request: UnsafeRawBufferPointer, in slot: Slot, for twin: ShardStateMachine<Store>) {
+        writes.append(Write(request: request, slot: slot, shard: twin.shard, epoch: twin.mark.epoch))
+        writtenBytes += request.count + EntryFormat.overheadBytesMax
+        if writtenBytes - jobStart > limits.entryBytesMax || twin.allowance.use == .used { needsParts = true }
+        if writtenBytes - jobStart > limits.writtenBytesMax { fail(limits.tooLarge) }
+    }
+
+    private func keep(_ request: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
+        let copy = UnsafeMutableRawBufferPointer.allocate(byteCount: request.count, alignment: 1)
+        copy.copyMemory(from: request)
+        copies.append(copy)
+        copiedBytes += request.count
+        return UnsafeRawBufferPointer(copy)
+    }
+}
+
+/// Finds the shard of a slot and its owner, by one state of the shard map; for any thread.
+package typealias ShardLocator = @Sendable (Slot) -> (shard: ShardID, group: GroupID, epoch: Epoch)

@@ -1,0 +1,166 @@
+import KVBase
+package import KVRequests
+import KVStorage
+
+/// One client's request in the lane: a program, a request whose keys are in several slots, or one that is too long for an entry.
+package final class LaneJob<Store: RowStore>: ProgramKeys {
+    /// To be run once the job's writes are applied.
+    package private(set) var afterCommit: [@Sendable () -> Void] = []
+    private let trial: GroupTrial<Store>
+    private let runner: (any ProgramRunner)?
+    private let millisecondsAhead: UInt64
+
+    package init(_ trial: GroupTrial<Store>, _ runner: (any ProgramRunner)?, millisecondsAhead: UInt64) {
+        (self.trial, self.runner, self.millisecondsAhead) = (trial, runner, millisecondsAhead)
+    }
+
+    /// Runs the request; after a failure, none of its writes remain.
+    package func run(_ bytes: UnsafeRawBufferPointer) -> Result<OwnedReply, ServiceError> {
+        trial.beginJob()
+        var answer = Result<OwnedReply, ServiceError>.failure(Self.undecodable)
+        trial.attempt {
+            if let request = try? Request(bytes, from: .logged) { answer = owned { perform(request, bytes, $0) } }
+            return (try? answer.get()) != nil
+        }
+        return trial.failure.map { .failure($0) } ?? answer
+    }
+
+    // MARK: ProgramKeys
+
+    package var time: UInt64 { trial.stamp.time - min(trial.stamp.time, millisecondsAhead) }
+
+    @_specialize(where Store == Tablet)
+    package func serve(_ bytes: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) {
+        guard let request = try? Request(bytes),
+            request.operation.mayBeInTransaction || request.operation == .transaction || request.operation == .across
+        else { return body(.failed(Self.undecodable)) }
+        perform(request, bytes, body)
+    }
+
+    package func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType) -> Bool) throws(ServiceError) {
+        try trial.visitKeys(in: range, body)
+    }
+
+    private static var undecodable: ServiceError {
+        ServiceError(.badRequest, "the leader's lane cannot run this request")
+    }
+
+    // MARK: Requests
+
+    private func perform(_ request: Request, _ bytes: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) {
+        switch request.body {
+        case .program(let code): runProgram(Array(code), body)
+        case .claim(let stamp, let inner): claim(stamp, in: request.slot, inner, body)
+        case .across(let bytes):
+            guard let inner = try? Request(bytes, from: .logged) else { return body(.failed(Self.undecodable)) }
+            if case .transaction(let requests) = inner.body { return transact(requests, body) }
+            // A command on one key is here only because it is too long for a log entry.
+            if case .collection(let long) = inner.body, long.command.keyLayout == .first {
+                return perform(inner, bytes, body)
+            }
+            inLoggedTime(bytes, isTransaction: false, body) { bytes, body in
+                guard let moved = try? Request(bytes, from: .logged) else { return body(.failed(Self.undecodable)) }
+                trial.runAcross(moved, body)
+            }
+        default: inLoggedTime(bytes, isTransaction: request.operation == .transaction, body) { trial.run($0, $1) }
+        }
+    }
+
+    /// Moves the moments of a request into the log's time, and those of its reply back.
+    private func inLoggedTime(
+        _ bytes: UnsafeRawBufferPointer,
+        isTransaction: Bool,
+        _ body: (borrowing Reply) -> Void,
+        _ run: (UnsafeRawBufferPointer, (borrowing Reply) -> Void) -> Void
+    ) {
+        guard millisecondsAhead > 0 else {
+            // A closure that is a parameter cannot be passed to another one as it is.
+            return withoutActuallyEscaping(body) { run(bytes, $0) }
+        }
+        let moved = Request.movingMoments(of: bytes, by: Int64(millisecondsAhead)) ?? Array(bytes)
+        withoutActuallyEscaping(body) { body in
+            moved.withUnsafeBytes { [millisecondsAhead] bytes in
+                run(bytes) { $0.movingMoments(earlierBy: millisecondsAhead, isOfTransaction: isTransaction, body) }
+            }
+        }
+    }
+
+    private func owned(_ run: (@escaping (borrowing Reply) -> Void) -> Void) -> Result<OwnedReply, ServiceError> {
+        var answer = Result<OwnedReply, ServiceError>.failure(Self.undecodable)
+        run { reply in
+            if let error = reply.error {
+                answer = .failure(error)
+            } else {
+                answer = .success(OwnedReply(copying: reply))
+            }
+        }
+        return answer
+    }
+
+    private func runProgram(_ code: [UInt8], _ body: (borrowing Reply) -> Void) {
+        guard let runner else {
+            let error = ServiceError(.unavailable, "the leader is still starting")
+            trial.fail(error)
+            return body(.failed(error))
+        }
+        var answer: [UInt8] = []
+        trial.attempt {
+            let outcome = runner.run(code, on: self)
+            answer = outcome.answer
+            if outcome.isCommitted { afterCommit += outcome.afterCommit }
+            return outcome.isCommitted
+        }
+        answer.withUnsafeBytes { body(Reply(.done, value: $0)) }
+    }
+
+    /// Answers as `ShardStateMachine` answers a transaction of one slot: conditions first, then the requests in order.
+    private func transact(_ encoded: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) {
+        var (reader, parts) = (ByteReader(encoded), [(request: Request, bytes: UnsafeRawBufferPointer)]())
+        while !reader.isAtEnd {
+            guard let bytes = try? reader.readLengthPrefixed(), let request = try? Request(bytes, from: .logged) else {
+                return body(.failed(Self.undecodable))
+            }
+            parts.append((request, bytes))
+        }
+        for (position, part) in parts.enumerated() where part.request.operation == .check {
+            var holds = false
+            trial.run(part.bytes) { holds = $0.outcome == .done }
+            guard holds else { return body(Reply(.conditionFailed, integer: Int64(position))) }
+        }
+        var replies: [UInt8] = []
+        for (position, part) in parts.enumerated() where trial.failure == nil {
+            if part.request.operation == .check {
+                ReplyFormat.append(Reply(.done), tag: UInt64(position), to: &replies)
+            } else {
+                perform(part.request, part.bytes) { ReplyFormat.append($0, tag: UInt64(position), to: &replies) }
+            }
+            if replies.count > trial.limits.replyBytesMax { trial.fail(.repliesTooLong) }
+        }
+        replies.withUnsafeBytes { body(Reply(.done, value: $0)) }
+    }
+
+    /// Runs a request unless its claim is settled, and settles the claim if the request took something.
+    private func claim(
+        _ stamp: ClaimStamp,
+        in slot: Slot,
+        _ bytes: UnsafeRawBufferPointer,
+        _ body: (borrowing Reply) -> Void
+    ) {
+        func settle(as reply: borrowing Reply, isKept: Bool = true, _ body: (borrowing Reply) -> Void) -> Bool {
+            var batch = RequestBatch()
+            batch.settle(stamp, as: reply, in: slot, tag: 0)
+            return batch.bytes.withUnsafeBytes { trial.run($0, isKept: isKept, body) }
+        }
+        var kept = OwnedReply(.absent)
+        let isOpen = settle(as: Reply(.absent), isKept: false) { kept = OwnedReply(copying: $0) }
+        guard isOpen else { return kept.lend(body) }
+        switch owned({ serve(bytes, $0) }) {
+        case .failure(let error): body(.failed(error))
+        case .success(let taken):
+            taken.lend { reply in
+                if !reply.isEmptyHanded { _ = settle(as: reply) { _ in } }
+                body(reply)
+            }
+        }
+    }
+}

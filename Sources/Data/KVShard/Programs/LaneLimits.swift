@@ -1,0 +1,45 @@
+import KVBase
+package import KVCollections
+package import KVRequests
+
+/// The limits of one command, transaction or script; for writes, only the leader's count.
+package struct LaneLimits: Sendable {
+    /// `limits.atomic_bytes`.
+    package var bytesMax = Limits.valueBytesMax
+    /// `limits.atomic_read_bytes`.
+    package var readBytesMax = 256 << 20
+    /// Longer writes are logged in parts of `partBytes`.
+    package var entryBytesMax = Limits.batchBytesMax
+    package var partBytes = 256 << 10
+    /// Reads on workers share this limit.
+    package var working = WorkingMemory()
+
+    package init() {}
+
+    /// For commands outside the lane, which keep their fixed limits if those are higher.
+    package var allowance: Allowance { Allowance(bytes: bytesMax, readBytes: readBytesMax) }
+    /// Whether the allowance makes any difference.
+    package var raisesFixedLimits: Bool { bytesMax > Limits.valueBytesMax || readBytesMax > CollectionFormat.workBytesMax }
+    var replyBytesMax: Int { max(bytesMax, SessionLimits.transactionReplyBytesMax) }
+
+    /// A value of `bytesMax` still fits with its key.
+    var writtenBytesMax: Int { bytesMax + Limits.batchBytesMax - Limits.valueBytesMax }
+    /// The values and replies that were read, and the rows that were changed.
+    var heldBytesMax: Int { min(256 << 20, working.bytesMax / 2) + 2 * bytesMax }
+
+    package var tooLarge: ServiceError {
+        ServiceError(
+            .tooLarge,
+            "the request handles more data than limits.atomic_bytes (\(bytesMax) bytes) allows, so nothing was done:"
+                + " raise that setting, or work on less at a time"
+        )
+    }
+
+    var tooMuchWork: ServiceError {
+        ServiceError(
+            .tooLarge,
+            "the commands read over \(readBytesMax) bytes together, so nothing was done:"
+                + " raise limits.atomic_read_bytes, or work on less at a time"
+        )
+    }
+}

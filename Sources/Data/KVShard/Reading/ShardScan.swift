@@ -1,0 +1,286 @@
+package import KVBase
+import KVCollections
+package import KVRequests
+import KVStorage
+
+// Reads over whole ranges, for a worker: they walk tables and may read from the disk at every step.
+
+extension ScanRequest {
+    /// How many bytes of keys and values a page holds at most, give or take one row.
+    package static let pageBytesMax = 4 << 20
+    /// How many rows a page holds at most.
+    package static let limitMax = 10_000
+
+    /// The rows' keys from which on and before which to read.
+    fileprivate var rowBounds: (lower: [UInt8], upper: [UInt8]) {
+        let lower = start.lexicographicallyPrecedes(prefix) ? prefix : start
+        var upper = end.map { [TabletRows.userPrefix] + $0 } ?? [TabletRows.userEnd]
+        let behindPrefix = ([TabletRows.userPrefix] + prefix).successorOfPrefix
+        if behindPrefix.lexicographicallyPrecedes(upper) { upper = behindPrefix }
+        return ([TabletRows.userPrefix] + lower, upper)
+    }
+}
+
+extension ScanPage.Row {
+    /// How much the row counts towards `ScanRequest.pageBytesMax`.
+    package var pageBytes: Int { key.count + value.count + 32 }
+}
+
+extension [UInt8] {
+    /// The least byte string that is greater than all that start with this one.
+    ///
+    /// - Precondition: one byte is below 255 (a user's row key starts with 1).
+    var successorOfPrefix: [UInt8] {
+        var bytes = self
+        while bytes.last == .max { bytes.removeLast() }
+        precondition(!bytes.isEmpty, "nothing is greater than all bytes")
+        bytes[bytes.count - 1] += 1
+        return bytes
+    }
+}
+
+extension PinnedShard {
+    /// A row's expiry by the wall clock, or 0.
+    func shownExpiry(of stored: StoredValue) -> UInt64 {
+        stored.expiresAt == 0 ? 0 : max(stored.expiresAt, millisecondsAhead + 1) - millisecondsAhead
+    }
+}
+
+/// The clock of who scans, which may be ahead of the time that groups logged.
+///
+/// What only the clock calls expired is not hidden, since another replica might show it a moment later. It is noted: who scans has its
+/// group log the time, by reading the key, and scans again.
+package struct ScanClock: Sendable {
+    /// Milliseconds since 1970; with 0 nothing is noted.
+    package let now: UInt64
+    /// Of each shard that has any the first such key that the scan met.
+    package private(set) var overdue: [ShardID: [UInt8]] = [:]
+
+    /// A clock that stands at `now`.
+    package init(now: UInt64) { self.now = now }
+
+    /// Whether a row that the scan stands on is expired by the logged time of its group.
+    fileprivate mutating func hides<Store: RowStore>(
+        _ stored: StoredValue,
+        at walk: ShardWalk<Store>,
+        of shard: PinnedShard<Store>
+    ) -> Bool {
+        guard stored.expiresAt != 0 || stored.kind.lastFieldExpiry != 0 else { return false }
+        if stored.isExpired(at: shard.loggedTime) { return true }
+        if now > 0, stored.isExpired(at: now + shard.millisecondsAhead), overdue[shard.shard] == nil {
+            overdue[shard.shard] = [UInt8](walk.userKey)
+        }
+        return false
+    }
+}
+
+/// Reads ranges of several shards as if they were one.
+package enum ShardScan {
+    /// Reads a page, merged over the shards in key order.
+    ///
+    /// For a worker thread.
+    ///
+    /// - Parameters:
+    ///   - request: Which keys. Its limit counts as at least 1 and at most `ScanRequest.limitMax`.
+    ///   - shards: The shards to merge; each is read at one moment of its own.
+    ///   - clock: Notes what its group has yet to log as expired; what is expired by the logged time is left out.
+    /// - Returns: The page.
+    /// - Throws: where a row is damaged or a file cannot be read.
+    package static func page<Store: RowStore>(
+        _ request: ScanRequest,
+        over shards: [PinnedShard<Store>],
+        clock: inout ScanClock
+    ) throws(ApplyError) -> ScanPage {
+        let (lower, upper) = request.rowBounds
+        var page = ScanPage(rows: [], hasMore: false)
+        guard lower.lexicographicallyPrecedes(upper) else { return page }
+        var walks: [ShardWalk<Store>] = []
+        for shard in shards {
+            walks.append(
+                try ShardWalk(
+                    shard.reader,
+                    at: shard.snapshot,
+                    lower: lower,
+                    upper: upper,
+                    isReversed: request.isReversed
+                )
+            )
+        }
+        let limit = min(max(request.limit, 1), ScanRequest.limitMax)
+        var bytes = 0
+        while let position = nearest(walks, request.isReversed) {
+            let stored = try walks[position].row()
+            if !clock.hides(stored, at: walks[position], of: shards[position]) {
+                guard page.rows.count < limit, bytes < ScanRequest.pageBytesMax else {
+                    page.hasMore = true
+                    break
+                }
+                let key = [UInt8](walks[position].userKey)
+                let value = request.keysOnly || stored.kind.type != .string ? [] : [UInt8](stored.bytes)
+                let row = ScanPage.Row(
+                    key: key,
+                    value: value,
+                    version: stored.version,
+                    expiresAt: shards[position].shownExpiry(of: stored),
+                    type: stored.kind.type
+                )
+                bytes += row.pageBytes
+                page.rows.append(row)
+            }
+            try walks[position].step()
+        }
+        return page
+    }
+
+    /// Counts by database the keys with a prefix that are not expired by the time that their shard's group had logged.
+    ///
+    /// For a worker thread.
+    ///
+    /// - Complexity: O(rows).
+    /// - Throws: where a row is damaged or a file cannot be read.
+    package static func census<Store: RowStore>(
+        prefix: [UInt8] = [],
+        over shards: [PinnedShard<Store>],
+        clock: inout ScanClock
+    ) throws(ApplyError) -> KeyCensus {
+        let (lower, upper) = ScanRequest(prefix: prefix).rowBounds
+        var census = KeyCensus()
+        for shard in shards {
+            var walk = try ShardWalk(shard.reader, at: shard.snapshot, lower: lower, upper: upper)
+            while walk.isInside {
+                let stored = try walk.row()
+                if !clock.hides(stored, at: walk, of: shard) {
+                    let count = KeyCensus.Count(expiresAt: shard.shownExpiry(of: stored))
+                    census.add(count, toDatabase: Database(of: walk.userKey).number)
+                }
+                try walk.step()
+            }
+        }
+        return census
+    }
+
+    /// Counts and hashes the rows of a shard, expired ones that are not swept included: what replicas at one applied
+    /// index have in common.
+    ///
+    /// For a worker thread.
+    ///
+    /// - Complexity: O(bytes).
+    /// - Throws: where a row is damaged or a file cannot be read.
+    package static func digest<Store: RowStore>(
+        of shard: PinnedShard<Store>,
+        group: GroupID
+    ) throws(ApplyError) -> ShardDigest {
+        var walk = try ShardWalk(shard.reader, at: shard.snapshot)
+        var hash = ContentHash()
+        var keys: UInt64 = 0
+        while walk.isInside {
+            let stored = try walk.row()
+            hash.add(walk.userKey)
+            hash.add(stored.version)
+            hash.add(stored.expiresAt)
+            hash.add(stored.bytes)
+            if stored.kind.type != .string { hash.add(UInt64(stored.kind.type.rawValue)) }
+            keys += 1
+            try walk.step()
+        }
+        walk = try ShardWalk(
+            shard.reader,
+            at: shard.snapshot,
+            lower: [TabletRows.userEnd],
+            upper: [CollectionFormat.end]
+        )
+        while walk.isInside {
+            hash.add(walk.rowKey)
+            hash.add(walk.rowBytes)
+            try walk.step()
+        }
+        return ShardDigest(
+            group: group,
+            shard: shard.shard,
+            appliedIndex: shard.mark.appliedIndex,
+            keys: keys,
+            hash: hash.value
+        )
+    }
+
+    /// The walk that stands on the next row of all; nil where all have ended.
+    private static func nearest<Store: RowStore>(_ walks: [ShardWalk<Store>], _ isReversed: Bool) -> Int? {
+        var best: Int?
+        for position in walks.indices where walks[position].isInside {
+            guard let present = best else {
+                best = position
+                continue
+            }
+            let isBefore = walks[position].userKey.lexicographicallyPrecedes(walks[present].userKey)
+            // No key is in two shards, so "not before" is "after".
+            if isBefore != isReversed { best = position }
+        }
+        return best
+    }
+}
+
+/// A walk over the users' rows of one shard, between two row keys, one way.
+struct ShardWalk<Store: RowStore> {
+    /// Whether it stands on a row between the bounds.
+    private(set) var isInside = false
+    private let shard: ShardID
+    private var cursor: Store.Cursor
+    private let lower: [UInt8]
+    private let upper: [UInt8]
+    private let isReversed: Bool
+
+    /// A walk over all rows between the bounds, by default over all users' rows.
+    init(
+        _ reader: ShardReader<Store>,
+        at snapshot: Store.Snapshot? = nil,
+        lower: [UInt8] = [TabletRows.userPrefix],
+        upper: [UInt8] = [TabletRows.userEnd],
+        isReversed: Bool = false
+    ) throws(ApplyError) {
+        shard = reader.shard
+        self.lower = lower
+        self.upper = upper
+        self.isReversed = isReversed
+        do {
+            cursor = try reader.store.makeCursor(at: snapshot)
+            if isReversed { try cursor.seek(before: upper) } else { try cursor.seek(to: lower) }
+        } catch {
+            throw .storage(reader.shard, error)
+        }
+        settle()
+    }
+
+    /// The user's key; valid until the next step.
+    var userKey: UnsafeRawBufferPointer { UnsafeRawBufferPointer(rebasing: cursor.key[1...]) }
+
+    /// The row's key and value as they are stored; valid until the next step.
+    var rowKey: UnsafeRawBufferPointer { cursor.key }
+    var rowBytes: UnsafeRawBufferPointer { cursor.value }
+
+    /// The row; valid until the next step.
+    func row() throws(ApplyError) -> StoredValue {
+        do {
+            return try StoredValue(cursor.value)
+        } catch {
+            throw .damagedRow(shard, error)
+        }
+    }
+
+    mutating func step() throws(ApplyError) {
+        do {
+            if isReversed { try cursor.previous() } else { try cursor.next() }
+        } catch {
+            throw .storage(shard, error)
+        }
+        settle()
+    }
+
+    private mutating func settle() {
+        guard cursor.isValid else {
+            isInside = false
+            return
+        }
+        isInside =
+            isReversed ? !cursor.key.lexicographicallyPrecedes(lower) : cursor.key.lexicographicallyPrecedes(upper)
+    }
+}

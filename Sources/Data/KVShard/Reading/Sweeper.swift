@@ -1,0 +1,138 @@
+package import KVBase
+import KVRequests
+package import KVStorage
+
+/// Follows one tablet's expiry index, so that the leader can log the removal of each row that has expired.
+///
+/// It moves forward in time from its first round. It also goes back once through all earlier time, for the rows that the
+/// previous leader left. The index still lists many rows there that are long removed, so that search starts with the
+/// latest moments and has its own budget.
+///
+/// Every replica decides again from the row when it applies a removal: a key that was written meanwhile stays.
+package struct Sweeper: Sendable {
+    /// The first period that the search of the past covers; each further one is four times as long.
+    private static let firstPeriodMilliseconds: UInt64 = 500
+    private static let retryMilliseconds: UInt64 = 10_000
+
+    private enum Past {
+        /// Everything after `end` is covered once `scan` has ended.
+        case searching(ExpiryScan?, end: UInt64, period: UInt64)
+        /// Tables without an index get one, in the order of their numbers.
+        case indexing(after: UInt64)
+        case done
+    }
+
+    package let shard: ShardID
+    package let epoch: Epoch
+    package let tablet: Tablet
+    /// The moment through which the forward search is complete.
+    package private(set) var sweptThrough: UInt64
+    private var seenSequence: UInt64
+    private var present: (scan: ExpiryScan, through: UInt64)?
+    private var past: Past
+    /// Whether a scan has missed rows, so that the past must be searched again.
+    private var hasGaps = false
+    private var retryAt: UInt64 = 0
+    /// The row keys of the hashes whose purge is on its way, until `recheck`.
+    private var purging: Set<[UInt8]> = []
+
+    package init(_ tablet: Tablet, shard: ShardID, epoch: Epoch, time: UInt64) {
+        (self.tablet, self.shard, self.epoch) = (tablet, shard, epoch)
+        (sweptThrough, seenSequence) = (time, tablet.lastSequence)
+        past = .searching(nil, end: time, period: Self.firstPeriodMilliseconds)
+    }
+
+    /// Finds rows that have expired since the last call, until `work` is used up; returns whether it has reached `time`.
+    package mutating func advance(to time: UInt64, work: inout Int, into removals: inout Removals) -> Bool {
+        while work > 0 {
+            let query = ExpiryQuery(after: sweptThrough, through: time, seenSequence: seenSequence)
+            var (scan, through) = present.take() ?? (ExpiryScan(tablet, query), time)
+            guard run(&scan, time, &work, &removals) else {
+                present = (scan, through)
+                break
+            }
+            (sweptThrough, seenSequence) = (through, scan.sequence)
+            if through == time { return true }
+        }
+        return false
+    }
+
+    /// Finds rows that expired earlier, until `work` is used up; returns whether none are left for now.
+    package mutating func catchUp(at time: UInt64, work: inout Int, into removals: inout Removals) -> Bool {
+        while work > 0 {
+            switch past {
+            case .searching(var scan?, let end, let period):
+                past = .searching(run(&scan, time, &work, &removals) ? nil : scan, end: end, period: period)
+            case .searching(nil, 0, _): past = .done
+            case .searching(nil, let end, let period):
+                let start = end - min(end, period)
+                let scan = ExpiryScan(tablet, ExpiryQuery(after: start, through: end))
+                past = .searching(scan, end: start, period: min(period, .max / 4) * 4)
+            case .indexing(let number):
+                if let next = tablet.indexExpiries(ofTableAfter: number) {
+                    (past, work) = (.indexing(after: next), 0)
+                } else {
+                    (hasGaps, retryAt) = (false, time + Self.retryMilliseconds)
+                    past = .searching(nil, end: time, period: Self.firstPeriodMilliseconds)
+                }
+            case .done:
+                guard hasGaps, time >= retryAt else { return true }
+                past = .indexing(after: 0)
+            }
+        }
+        return false
+    }
+
+    /// Looks at a hash whose purge was applied; a purge removes only so many fields, and fails if its entry is full.
+    package mutating func recheck(_ hash: Removals.Hash, at time: UInt64, into removals: inout Removals) {
+        purging.remove(hash.rowKey)
+        do throws(StorageError) {
+            guard let row = try tablet.get(hash.rowKey) else { return }
+            hash.rowKey.withUnsafeBytes { key in
+                row.withUnsafeBytes { remove(key, $0, at: time, purgedVersion: hash.version, &removals) }
+            }
+        } catch { hasGaps = true }
+    }
+
+    /// Returns whether the scan has ended.
+    private mutating func run(
+        _ scan: inout ExpiryScan,
+        _ time: UInt64,
+        _ work: inout Int,
+        _ removals: inout Removals
+    ) -> Bool {
+        while work > 0, !scan.isAtEnd {
+            let before = removals.cost
+            work -= scan.step { remove($0, $1, at: time, &removals) }
+            work -= (removals.cost - before) / Removals.costPerWork
+        }
+        if scan.hasGaps { hasGaps = true }
+        return scan.isAtEnd
+    }
+
+    private mutating func remove(
+        _ rowKey: UnsafeRawBufferPointer,
+        _ row: UnsafeRawBufferPointer,
+        at time: UInt64,
+        purgedVersion: UInt64? = nil,
+        _ removals: inout Removals
+    ) {
+        guard rowKey.first == TabletRows.userPrefix else {
+            // A session's row lists the results that go with it.
+            let extra = RecordRows.isSession(rowKey) ? row.count : 0
+            return removals.add(extraCost: extra) { $0.appendSweep(record: Array(rowKey), shard: shard, epoch: epoch) }
+        }
+        guard let stored = try? StoredValue(row) else { return }
+        let key = Array(UnsafeRawBufferPointer(rebasing: rowKey.dropFirst()))
+        if stored.isExpired(at: time) {
+            removals.add { $0.appendSweep(key, version: stored.version, shard: shard, epoch: epoch) }
+        } else if stored.kind.hasExpiredFields(at: time), purging.insert(Array(rowKey)).inserted {
+            let isStuck = purgedVersion == stored.version
+            let count = stored.kind.isSpread && purgedVersion != nil && !isStuck ? Removals.purgesMax : 1
+            let hash = Removals.Hash(shard: shard, rowKey: Array(rowKey), version: stored.version, isStuck: isStuck)
+            removals.add(hash, extraCost: count * Removals.purgeCost) { entry in
+                for _ in 0..<count { entry.appendPurge(key, shard: shard, epoch: epoch) }
+            }
+        }
+    }
+}

@@ -1,0 +1,160 @@
+package import KVBase
+import KVRequests
+
+// The rows and replies of the entry that a `ShardStateMachine` is preparing.
+
+/// Where and when an entry stands.
+package struct EntryStamp {
+    package var index: LogIndex
+    package var term: Term
+    package var time: UInt64
+
+    package init(index: LogIndex, term: Term, time: UInt64) { (self.index, self.term, self.time) = (index, term, time) }
+}
+
+/// Rows that were read from the disk for an entry that waits; nil for a row that is not there.
+package struct FetchedRows: Sendable {
+    var rows: [[UInt8]: [UInt8]?] = [:]
+    /// The outcome, if a worker has prepared the shard's whole part of the entry.
+    var prepared: Result<PreparedEntry, ApplyError>?
+
+    /// No rows.
+    init() {}
+
+    var isEmpty: Bool { rows.isEmpty }
+}
+
+/// A reply that waits for `commit`; its value is in the arena.
+struct StagedReply {
+    var ordinal: UInt32 = 0
+    var outcome: Reply.Outcome
+    var version: UInt64 = 0
+    var expiresAt: UInt64 = 0
+    var integer: Int64 = 0
+    var value: Range<Int>?
+    var type = ValueType.string
+    /// Which of the faults says why it failed; -1 for none.
+    var fault = -1
+    /// Whether the row was written or removed.
+    var changed = false
+
+    init(outcome: Reply.Outcome) { self.outcome = outcome }
+}
+
+/// The row that a change makes, in parts: a header, then the user's bytes; of a removal nothing.
+///
+/// SAFETY: holds views into the payload, the arena and the scratch it was made with.
+struct NewRow {
+    var header = UnsafeRawBufferPointer.empty
+    var first = UnsafeRawBufferPointer.empty
+    var second = UnsafeRawBufferPointer.empty
+    /// When it expires, 0 for never; nil where the row goes.
+    var expiresAt: UInt64?
+
+    var count: Int { header.count + first.count + second.count }
+
+    /// How much room the header needs at most, a number included.
+    static let scratchBytes = TabletRows.headerBytesMax + 48
+
+    init(_ change: Decision.Change, version: UInt64, kind: ValueKind, _ scratch: UnsafeMutableRawBufferPointer) {
+        switch change {
+        case .none, .remove: break
+        case .splice: preconditionFailure("a splice is put together before it is written")
+        case .setDecimal(let number, let expiresAt):
+            self.expiresAt = expiresAt
+            var count = TabletRows.writeHeader(version: version, expiresAt: expiresAt, to: scratch)
+            for digit in number.text.utf8 {
+                scratch[count] = digit
+                count += 1
+            }
+            header = UnsafeRawBufferPointer(rebasing: scratch[..<count])
+        case .set(let first, let second, let expiresAt):
+            self.expiresAt = expiresAt
+            self.first = first
+            self.second = second
+            let count = TabletRows.writeHeader(version: version, expiresAt: expiresAt, kind: kind, to: scratch)
+            header = UnsafeRawBufferPointer(rebasing: scratch[..<count])
+        case .setNumber(let number, let expiresAt):
+            self.expiresAt = expiresAt
+            var count = TabletRows.writeHeader(version: version, expiresAt: expiresAt, to: scratch)
+            for digit in String(number).utf8 {
+                scratch[count] = digit
+                count += 1
+            }
+            header = UnsafeRawBufferPointer(rebasing: scratch[..<count])
+        }
+    }
+}
+
+typealias KnownRows = [BorrowedKey: KnownRow]
+
+/// A row of the entry at hand; its bytes are in the arena.
+struct KnownRow {
+    var version: UInt64
+    var expiresAt: UInt64
+    var bytes: Range<Int>
+    var kind = ValueKind.string
+    var state = State.present
+    /// If not nil, the row is not in the batch yet, and this many bytes of the arena are reserved for it.
+    var deferredCapacity: Int?
+    /// Of one that is unread: whether more than its version and expiry is needed.
+    var needsValue = true
+
+    enum State {
+        /// Nobody asked for it yet.
+        case unread
+        /// It must be read from the disk.
+        case missing
+        case absent
+        case present
+    }
+
+    init(version: UInt64, expiresAt: UInt64, bytes: Range<Int>, kind: ValueKind = .string) {
+        self.kind = kind
+        self.version = version
+        self.expiresAt = expiresAt
+        self.bytes = bytes
+    }
+
+    fileprivate init(_ state: State) {
+        self.init(version: 0, expiresAt: 0, bytes: 0..<0)
+        self.state = state
+    }
+
+    static let unread = KnownRow(.unread)
+    static var unreadHead: KnownRow {
+        var row = KnownRow(.unread)
+        row.needsValue = false
+        return row
+    }
+    static let missing = KnownRow(.missing)
+    static let absent = KnownRow(.absent)
+}
+
+/// Bytes with others in the middle, zeros before those where they are too few.
+func splice(_ present: UnsafeRawBufferPointer, _ bytes: UnsafeRawBufferPointer, at offset: Int) -> [UInt8] {
+    var value = [UInt8](present)
+    if value.count < offset + bytes.count {
+        value.append(contentsOf: repeatElement(0, count: offset + bytes.count - value.count))
+    }
+    value.withUnsafeMutableBytes { UnsafeMutableRawBufferPointer(rebasing: $0[offset...]).copyMemory(from: bytes) }
+    return value
+}
+
+extension StoredValue {
+    init(_ row: KnownRow, in arena: UnsafeRawBufferPointer) {
+        self.init(
+            version: row.version,
+            expiresAt: row.expiresAt,
+            bytes: UnsafeRawBufferPointer(rebasing: arena[row.bytes]),
+            kind: row.kind
+        )
+    }
+}
+
+extension Decision.Change {
+    var isNone: Bool {
+        if case .none = self { return true }
+        return false
+    }
+}

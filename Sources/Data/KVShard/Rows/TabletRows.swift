@@ -1,0 +1,163 @@
+package import KVBase
+import KVCollections
+package import KVRequests
+package import KVStorage
+
+// What a tablet's rows look like. docs/formats/tablet-rows.md
+//
+//   key     0x01 · user key                              a user's row
+//           0x00 · name                                  a row of the system's own
+//           0x00 · 's' · u64 session                     a session (big-endian, SessionRecord)
+//           0x00 · 'r' · u64 session · u64 sequence      the result of a request in a session (ReplyFormat)
+//           0x00 · 't' · token                           a token's result (TokenRecord)
+//           0x02, 0x03 · …                               the rows of spread collections (CollectionFormat)
+//           0x04 · u64 revision                          the history of changes (HistoryFormat)
+//   value   u8 flags · varint version [· varint expiry] [· u8 type] [· varint first · varint last field expiry] · bytes
+//   flags   1 the expiry is there · 2 the type is there, and the bytes are a collection · 4 the field expiries are there
+//   type    a ValueType other than string; plus 128 if the collection is spread
+
+/// The numbers of the rows.
+package enum TabletRows {
+    /// The first byte of the system's own rows.
+    package static let internalPrefix: UInt8 = 0
+    /// The first byte of users' rows.
+    package static let userPrefix: UInt8 = 1
+    /// The first byte behind all users' rows.
+    package static let userEnd: UInt8 = 2
+    /// The first byte of the rows that a memtable may overwrite in place.
+    ///
+    /// Pages change often, and their readers need several rows of one moment anyway.
+    package static let rewrittenPrefix = CollectionFormat.pagePrefix
+
+    static let hasExpiry: UInt8 = 1
+    static let hasType: UInt8 = 2
+    static let hasFieldExpiries: UInt8 = 4
+    static let knownFlags: UInt8 = 7
+    static let isSpread: UInt8 = 128
+    /// The longest key's row: prefix and key.
+    static let keyBytesMax = 1 + Limits.keyBytesMax
+
+    /// The row key of a user's key.
+    package static func key(_ userKey: UnsafeRawBufferPointer) -> [UInt8] {
+        var bytes: [UInt8] = []
+        bytes.reserveCapacity(userKey.count + 1)
+        bytes.append(userPrefix)
+        bytes.append(contentsOf: userKey)
+        return bytes
+    }
+
+    /// Calls `body` with the row key of a user's key, which it builds on the stack.
+    @inline(__always)
+    package static func withRowKey<R>(of userKey: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer) -> R) -> R {
+        withUnsafeTemporaryAllocation(byteCount: userKey.count + 1, alignment: 1) { key in
+            key[0] = userPrefix
+            UnsafeMutableRawBufferPointer(rebasing: key[1...]).copyMemory(from: userKey)
+            return body(UnsafeRawBufferPointer(key))
+        }
+    }
+
+    /// The row key of one of the system's own rows.
+    package static func internalKey(_ name: String) -> [UInt8] { [internalPrefix] + Array(name.utf8) }
+
+    /// The most bytes before the user's own in a row.
+    static let headerBytesMax = 1 + 10 + 10 + 1 + 10 + 10
+
+    /// Writes the start of a user's row, which the user's bytes follow; returns its length.
+    ///
+    /// - Precondition: `destination` has room for `headerBytesMax`.
+    static func writeHeader(
+        version: UInt64,
+        expiresAt: UInt64,
+        kind: ValueKind = .string,
+        to destination: UnsafeMutableRawBufferPointer
+    ) -> Int {
+        var count = 0
+        func put(_ byte: UInt8) {
+            destination[count] = byte
+            count += 1
+        }
+        func put(varint value: UInt64) {
+            var rest = value
+            while rest >= 0x80 {
+                put(UInt8(truncatingIfNeeded: rest) | 0x80)
+                rest >>= 7
+            }
+            put(UInt8(truncatingIfNeeded: rest))
+        }
+        put(expiresAt == 0 ? 0 : hasExpiry)
+        put(varint: version)
+        if expiresAt != 0 { put(varint: expiresAt) }
+        guard kind.type != .string else { return count }
+        destination[0] |= hasType
+        put(kind.type.rawValue | (kind.isSpread ? isSpread : 0))
+        guard kind.firstFieldExpiry != 0 else { return count }
+        destination[0] |= hasFieldExpiries
+        put(varint: kind.firstFieldExpiry)
+        put(varint: kind.lastFieldExpiry)
+        return count
+    }
+
+    /// The rule by which tablets index rows that expire; their tables store the result, so it is part of the format.
+    package static let expiry = RowExpiry(flags: [.holdsExpiries, .holdsRecords]) { key, keyCount, row, rowCount in
+        TabletRows.firstExpiry(.init(start: key, count: keyCount), .init(start: row, count: rowCount))
+    }
+
+    /// When a row or the first of its fields expires; 0 for never, and for a damaged row, which reads report.
+    @inline(__always)
+    private static func firstExpiry(_ key: UnsafeRawBufferPointer, _ row: UnsafeRawBufferPointer) -> UInt64 {
+        guard !key.isEmpty, !row.isEmpty else { return 0 }
+        if key[0] == internalPrefix { return (try? RecordRows.expiry(key, row)) ?? 0 }
+        guard key[0] == userPrefix, row[0] & (hasExpiry | hasFieldExpiries) != 0, let stored = try? StoredValue(row)
+        else { return 0 }
+        let (own, field) = (stored.expiresAt, stored.kind.firstFieldExpiry)
+        return own == 0 || field == 0 ? max(own, field) : min(own, field)
+    }
+
+    /// The first byte after all rows that hold the users' data in a tablet with this mark.
+    static func dataEnd(_ mark: TabletMark) -> UInt8 {
+        mark.flags.contains(.holdsCollections) ? CollectionFormat.end : userEnd
+    }
+}
+
+extension StoredValue {
+    /// Decodes the value of a user's row.
+    ///
+    /// - Throws: `truncated`, `badVarint`, or `invalid` for an unknown flag or type, or an expiry of 0.
+    package init(_ row: UnsafeRawBufferPointer) throws(DecodingError) {
+        var reader = ByteReader(row)
+        let flags = try reader.readByte()
+        guard flags & ~TabletRows.knownFlags == 0 else { throw .invalid(offset: 0, what: "row flags \(flags)") }
+        let version = try reader.readVarint()
+        var expiresAt: UInt64 = 0
+        if flags & TabletRows.hasExpiry != 0 {
+            expiresAt = try reader.readVarint()
+            guard expiresAt != 0 else { throw .invalid(offset: reader.offset - 1, what: "expiry 0") }
+        }
+        let kind = flags > TabletRows.hasExpiry ? try Self.readKind(&reader, flags) : .string
+        self.init(version: version, expiresAt: expiresAt, bytes: try reader.readBytes(reader.remaining), kind: kind)
+    }
+
+    private static func readKind(_ reader: inout ByteReader, _ flags: UInt8) throws(DecodingError) -> ValueKind {
+        guard flags & TabletRows.hasType != 0 else { throw .invalid(offset: 0, what: "row flags \(flags)") }
+        let number = try reader.readByte()
+        guard let type = ValueType(rawValue: number & ~TabletRows.isSpread), type != .string,
+            type == .hash || flags & TabletRows.hasFieldExpiries == 0
+        else { throw .invalid(offset: reader.offset - 1, what: "type \(number)") }
+        var kind = ValueKind(type)
+        kind.isSpread = number & TabletRows.isSpread != 0
+        guard flags & TabletRows.hasFieldExpiries != 0 else { return kind }
+        kind.firstFieldExpiry = try reader.readVarint()
+        kind.lastFieldExpiry = try reader.readVarint()
+        guard kind.firstFieldExpiry != 0 else { throw .invalid(offset: reader.offset, what: "field expiry 0") }
+        return kind
+    }
+}
+
+extension TabletMark.Flags {
+    /// A row with an expiry was written at some time: without this flag there is nothing to sweep.
+    package static let holdsExpiries = TabletMark.Flags(rawValue: 2)
+    /// A session or a token was recorded at some time: without this flag there is none to sweep.
+    package static let holdsRecords = TabletMark.Flags(rawValue: 4)
+    /// A collection was stored at some time: without this flag all keys are strings, and no rows follow theirs.
+    package static let holdsCollections = TabletMark.Flags(rawValue: 16)
+}
