@@ -3,8 +3,8 @@ import KVConfiguration
 import KVNode
 import KVPeer
 import KVReplication
-import KVTransport
 import KVTLS
+import KVTransport
 import Logging
 import NIOCore
 

@@ -16,7 +16,7 @@ struct Machine {
         var environment = NodeEnvironment(
             fileSystem: PosixFileSystem(),
             home: NIOScheduler(home),
-            logLane: ThreadScheduler(name: "log"),
+            logThread: ThreadScheduler(name: "log"),
             readers: ThreadWorkerPool(name: "read", count: configuration.storage.readThreads),
             scanners: ThreadWorkerPool(name: "scan", count: configuration.storage.readThreads),
             sweepers: ThreadWorkerPool(name: "expiry", count: configuration.storage.backgroundThreads),

@@ -3,8 +3,8 @@ import KVConfiguration
 import KVNode
 import KVPeer
 import KVReplication
-import KVService
 import KVRequests
+import KVService
 import KVTLS
 import KVTelemetry
 import Synchronization

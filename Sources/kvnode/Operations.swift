@@ -1,8 +1,8 @@
 import KVBase
 import KVConfiguration
 import KVNode
-import KVService
 import KVRequests
+import KVService
 import KVTelemetry
 import Logging
 import Synchronization

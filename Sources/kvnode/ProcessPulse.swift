@@ -11,7 +11,7 @@ extension Node {
         let untimed = RESPServer.waitingCommandNames
         setProcessReader {
             let totals = metrics.operationTotals(untimed: untimed)
-            var process = NodePulse.Process()
+            var process = NodeSummary.Process()
             process.uptimeMilliseconds = (clock.monotonicNanoseconds - startedAt) / 1_000_000
             process.processorMicroseconds = HostProcess.processorNanoseconds / 1_000
             process.residentBytes = HostProcess.residentBytes

@@ -4,8 +4,8 @@ import KVHTTP
 import KVNode
 import KVPeer
 import KVRESP
-import KVService
 import KVRequests
+import KVService
 import KVTelemetry
 import Logging
 import NIOCore

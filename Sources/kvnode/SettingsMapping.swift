@@ -7,8 +7,8 @@ import KVPeer
 import KVPosix
 import KVRESP
 import KVReplication
-import KVService
 import KVRequests
+import KVService
 import KVTLS
 import Logging
 
@@ -52,10 +52,10 @@ extension NodeConfiguration {
         settings.replyBytesMax = memory.replyBytes
         settings.touchedBytesMax = memory.touchedBytes
         apply(to: &settings.group)
-        settings.group.lane.working.bytesMax = memory.workingBytes
+        settings.group.atomicLimits.working.bytesMax = memory.workingBytes
         settings.group.uncommittedBytesMax = memory.uncommittedBytes
-        settings.group.lane.bytesMax = memory.atomicBytes
-        settings.group.lane.readBytesMax = limits.atomicReadBytes ?? 32 * memory.atomicBytes
+        settings.group.atomicLimits.bytesMax = memory.atomicBytes
+        settings.group.atomicLimits.readBytesMax = limits.atomicReadBytes ?? 32 * memory.atomicBytes
         settings.tablet.memtableBytes = storage.memtableBytes
         settings.tablet.memoryBudgetBytes = memory.memtableBytes
         settings.tablet.isCompressed = storage.compression == .zstd

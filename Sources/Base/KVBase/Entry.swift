@@ -1,4 +1,3 @@
-
 /// What an entry is for.
 ///
 /// The number is stored and sent.

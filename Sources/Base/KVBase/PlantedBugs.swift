@@ -72,7 +72,7 @@ package struct PlantedBugs: OptionSet, Sendable {
     /// A replica is deleted without a record in the node's log.
     package static let forgetsLogWithoutRecord = PlantedBugs(rawValue: 1 << 22)
     /// A shard moves between groups that are not on the same nodes.
-    package static let skipsTwinCheck = PlantedBugs(rawValue: 1 << 23)
+    package static let skipsColocationCheck = PlantedBugs(rawValue: 1 << 23)
     /// A node keeps the files of a replica that has left its group.
     package static let keepsWhatIsGone = PlantedBugs(rawValue: 1 << 24)
     /// The placement driver does not count the moves that it has already ordered.
@@ -93,13 +93,13 @@ package struct PlantedBugs: OptionSet, Sendable {
     /// RENAME does not tell the collector the new name of a collection.
     package static let collectorOverlooksRename = PlantedBugs(rawValue: 1 << 31)
     /// Other writes are logged between a program's run and its own entry.
-    package static let releasesLaneEarly = PlantedBugs(rawValue: 1 << 32)
+    package static let releasesExecutorEarly = PlantedBugs(rawValue: 1 << 32)
     /// Collections are logged before all members have confirmed that they know them.
     package static let logsCollectionsEarly = PlantedBugs(rawValue: 1 << 33)
     /// A shard applies its part of an entry on a condition about the entry's other shards: that they have not changed since.
     package static let decidesConditionsAtApply = PlantedBugs(rawValue: 1 << 34)
     /// A round of the lane is proposed although another leader has reigned since it began.
-    package static let proposesLaneInLaterTerm = PlantedBugs(rawValue: 1 << 35)
+    package static let proposesRoundInLaterTerm = PlantedBugs(rawValue: 1 << 35)
 
     // MARK: Joined requests
 

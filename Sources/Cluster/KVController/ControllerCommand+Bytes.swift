@@ -109,8 +109,8 @@ extension ControllerCommand {
             bytes.append(ready)
             bytes.append(gone)
             bytes.append(varint: reversals)
-        case .twinAdded(let group, let model, let isManual):
-            bytes.append(ControllerFormat.twinAdded)
+        case .colocatedGroupAdded(let group, let model, let isManual):
+            bytes.append(ControllerFormat.colocatedGroupAdded)
             bytes.append(varint: UInt64(group.rawValue))
             bytes.append(varint: UInt64(model.rawValue))
             bytes.append(isManual ? 1 : 0)
@@ -217,8 +217,12 @@ extension ControllerCommand {
         case ControllerFormat.replicasConfirmed:
             let (ready, gone) = (try reader.readReplicas(), try reader.readReplicas())
             self = .replicasConfirmed(ready: ready, gone: gone, reversals: try reader.readVarint())
-        case ControllerFormat.twinAdded:
-            self = .twinAdded(try reader.readGroup(), like: try reader.readGroup(), isManual: try reader.readFlag())
+        case ControllerFormat.colocatedGroupAdded:
+            self = .colocatedGroupAdded(
+                try reader.readGroup(),
+                like: try reader.readGroup(),
+                isManual: try reader.readFlag()
+            )
         case ControllerFormat.groupRemoved: self = .groupRemoved(try reader.readGroup())
         case ControllerFormat.groupPinned: self = .groupPinned(try reader.readGroup(), try reader.readFlag())
         case ControllerFormat.shardSettled: self = .shardSettled(try reader.readShard(), Epoch(try reader.readVarint()))

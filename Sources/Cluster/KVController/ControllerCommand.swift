@@ -110,7 +110,7 @@ package enum ControllerCommand: Sendable, Equatable {
     /// A group's sealed configuration gives the `ready` replicas their roles, and lacks the `gone` ones.
     case replicasConfirmed(ready: [Replica], gone: [Replica], reversals: UInt64)
     /// Adds an empty group on the nodes of another one.
-    case twinAdded(GroupID, like: GroupID, isManual: Bool)
+    case colocatedGroupAdded(GroupID, like: GroupID, isManual: Bool)
     /// Removes a group that owns no shards.
     case groupRemoved(GroupID)
     /// Pins a group to its nodes, or unpins it.

@@ -54,7 +54,7 @@ package enum ControllerFormat {
     static let replicaMoveCancelled: UInt8 = 22
     static let voteChanged: UInt8 = 23
     static let replicasConfirmed: UInt8 = 24
-    static let twinAdded: UInt8 = 25
+    static let colocatedGroupAdded: UInt8 = 25
     static let groupRemoved: UInt8 = 26
     static let groupPinned: UInt8 = 27
     static let shardSettled: UInt8 = 28

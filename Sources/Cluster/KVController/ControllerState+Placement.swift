@@ -33,7 +33,7 @@ extension ControllerState {
 
     /// Whether two groups are on the same nodes and stay there, so that shards can move between them by links.
     package func areTwins(_ one: GroupID, _ other: GroupID) -> Bool {
-        groups[one] != nil && groups[other] != nil && refusalOfTwins(one, other) == nil
+        groups[one] != nil && groups[other] != nil && refusalOfColocation(one, other) == nil
     }
 
     /// The data groups, in sets of groups on the same nodes, ordered by their lowest group.
@@ -42,7 +42,7 @@ extension ControllerState {
     }
 
     /// Why no shard can move between two groups; nil if they are twins.
-    package func refusalOfTwins(_ one: GroupID, _ other: GroupID) -> String? {
+    package func refusalOfColocation(_ one: GroupID, _ other: GroupID) -> String? {
         let (own, others) = (nodes(of: one), nodes(of: other))
         guard own == others else {
             return "group \(one) is on nodes \(Self.list(own)) and group \(other) is on nodes \(Self.list(others)),"

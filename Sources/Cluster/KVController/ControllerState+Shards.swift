@@ -116,7 +116,9 @@ extension ControllerState {
                 ? .unchanged : .refused("shard \(shard) is already moving to group \(move.target)")
         }
         guard owner.group != target else { return .unchanged }
-        if placement != nil, !plantedBugs.contains(.skipsTwinCheck), let reason = refusalOfTwins(owner.group, target) {
+        if placement != nil, !plantedBugs.contains(.skipsColocationCheck),
+            let reason = refusalOfColocation(owner.group, target)
+        {
             return .refused(reason)
         }
         moves[shard] = Move(to: target, epoch: owner.epoch.next)

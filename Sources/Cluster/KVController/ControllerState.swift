@@ -191,7 +191,8 @@ package struct ControllerState: Sendable, Equatable {
         case .replicaMoveCancelled(let group, let node): cancelArrival(of: group, on: node)
         case .voteChanged(let node, let isVoter): changeVote(of: node, isVoter)
         case .replicasConfirmed(let ready, let gone, let seen): confirm(ready: ready, gone: gone, reversals: seen)
-        case .twinAdded(let group, let model, let isManual): add(group, like: model, isManual: isManual, plantedBugs)
+        case .colocatedGroupAdded(let group, let model, let isManual):
+            add(group, like: model, isManual: isManual, plantedBugs)
         case .groupRemoved(let group): remove(group, plantedBugs)
         case .groupPinned(let group, let isPinned): setPinned(group, isPinned)
         case .shardSettled(let shard, let epoch): settle(shard, epoch)

@@ -4,10 +4,10 @@ import KVEnvironment
 import KVLog
 import KVRaft
 package import KVReplication
-package import KVTransport
-package import KVService
 package import KVRequests
+package import KVService
 import KVStorage
+package import KVTransport
 import Logging
 import Synchronization
 
@@ -61,8 +61,8 @@ package final class Node: KeyValueService, @unchecked Sendable {
     var shutdown = Shutdown()
     var duties = ControllerDuties()
     var health = HealthReports()
-    var pulses = PulseRounds()
-    var readProcess: (@Sendable () -> NodePulse.Process)?
+    var summaries = SummaryRounds()
+    var readProcess: (@Sendable () -> NodeSummary.Process)?
     var takeovers: [GroupID: PendingTakeover] = [:]
 
     /// The users and their permissions, for the protocol servers.

@@ -1,7 +1,7 @@
 import KVBase
 package import KVController
-package import KVService
 import KVRequests
+package import KVService
 
 /// Decides on which nodes each group lives, a few steps at a time.
 ///

@@ -1,7 +1,7 @@
 package import KVBase
 package import KVController
-package import KVService
 package import KVRequests
+package import KVService
 
 // Checks operators' orders against the facts that only the reports have: zones, room, and which nodes answer.
 
@@ -48,7 +48,7 @@ extension Situation {
         case .move(let group, let source, let target): return .replicaMoved(group, from: source, to: target)
         case .pin(let group): return .groupPinned(group, true)
         case .unpin(let group): return .groupPinned(group, false)
-        case .addGroup(let model): return .twinAdded(state.nextGroup, like: model, isManual: true)
+        case .addGroup(let model): return .colocatedGroupAdded(state.nextGroup, like: model, isManual: true)
         case .removeGroup(let group): return .groupRemoved(group)
         case .drain(let node): return .drainSet(node, true)
         case .cancelDrain(let node): return .drainSet(node, false)

@@ -1,7 +1,5 @@
 package import KVBase
 
-
-
 /// What must be durable beside the entries before anyone hears of it.
 package struct HardState: Sendable, Equatable {
     /// The highest term seen.

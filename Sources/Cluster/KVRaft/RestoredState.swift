@@ -4,7 +4,7 @@ package import KVBase
 ///
 /// All of it is durable.
 ///
-///     cutIndex ……… evictedThrough ……… entries.last
+///     truncatedIndex ……… evictedThrough ……… entries.last
 ///        │  terms only   │   entries in memory
 package struct RestoredState: Sendable {
     /// Which replica this is.
@@ -14,20 +14,20 @@ package struct RestoredState: Sendable {
     /// The group's configuration as of `applied`.
     package var configuration: Configuration
     /// The index through which the log is cut (a snapshot or a flush holds it); 0 for none.
-    package var cutIndex: LogIndex
+    package var truncatedIndex: LogIndex
     /// The term of the entry at the cut.
-    package var cutTerm: Term
-    /// Terms of the entries after the cut that are not in `entries`: the first run starts at `cutIndex + 1`.
+    package var truncatedTerm: Term
+    /// Terms of the entries after the cut that are not in `entries`: the first run starts at `truncatedIndex + 1`.
     ///
     /// Empty where `entries` starts there.
     package var evictedTerms: [TermRun]
-    /// The last index covered by `evictedTerms`; `cutIndex` where that is empty.
+    /// The last index covered by `evictedTerms`; `truncatedIndex` where that is empty.
     package var evictedThrough: LogIndex
     /// Where configuration entries stand in the range of `evictedTerms` above `applied`.
     package var evictedConfigurations: [LogIndex]
     /// The entries after `evictedThrough`.
     package var entries: [Entry]
-    /// The last applied index, at least `cutIndex`.
+    /// The last applied index, at least `truncatedIndex`.
     package var applied: LogIndex
     /// The time of the newest entry where `entries` is empty.
     package var lastTime: UInt64
@@ -37,8 +37,8 @@ package struct RestoredState: Sendable {
         replica: ReplicaID,
         hardState: HardState = HardState(),
         configuration: Configuration,
-        cutIndex: LogIndex = 0,
-        cutTerm: Term = 0,
+        truncatedIndex: LogIndex = 0,
+        truncatedTerm: Term = 0,
         evictedTerms: [TermRun] = [],
         evictedThrough: LogIndex? = nil,
         evictedConfigurations: [LogIndex] = [],
@@ -49,10 +49,10 @@ package struct RestoredState: Sendable {
         self.replica = replica
         self.hardState = hardState
         self.configuration = configuration
-        self.cutIndex = cutIndex
-        self.cutTerm = cutTerm
+        self.truncatedIndex = truncatedIndex
+        self.truncatedTerm = truncatedTerm
         self.evictedTerms = evictedTerms
-        self.evictedThrough = evictedThrough ?? cutIndex
+        self.evictedThrough = evictedThrough ?? truncatedIndex
         self.evictedConfigurations = evictedConfigurations
         self.entries = entries
         self.applied = applied
@@ -68,7 +68,7 @@ package struct RestoredState: Sendable {
             replica: replica,
             hardState: HardState(commit: 1),
             configuration: configuration,
-            cutIndex: 1,
+            truncatedIndex: 1,
             applied: 1
         )
     }
@@ -81,24 +81,24 @@ package struct RestoredState: Sendable {
     /// Checks that the parts fit together, so that the core can rely on it.
     func validate() throws(RaftError) {
         guard replica.rawValue != 0 else { throw .malformed("replica 0") }
-        guard cutIndex <= evictedThrough, evictedThrough < RaftCore.numberMax, hardState.term < RaftCore.numberMax
+        guard truncatedIndex <= evictedThrough, evictedThrough < RaftCore.numberMax, hardState.term < RaftCore.numberMax
         else {
-            throw .malformed("cut \(cutIndex), evicted through \(evictedThrough), term \(hardState.term)")
+            throw .malformed("cut \(truncatedIndex), evicted through \(evictedThrough), term \(hardState.term)")
         }
-        var term = cutTerm
-        var next = cutIndex + 1
+        var term = truncatedTerm
+        var next = truncatedIndex + 1
         for run in evictedTerms {
             guard run.first >= next, run.first <= evictedThrough, run.term >= term else {
                 throw .malformed("term run \(run) after index \(next - 1), term \(term)")
             }
-            guard next > cutIndex + 1 || run.first == next else {
-                throw .malformed("term run \(run) after cut \(cutIndex)")
+            guard next > truncatedIndex + 1 || run.first == next else {
+                throw .malformed("term run \(run) after cut \(truncatedIndex)")
             }
             next = run.first + 1
             term = run.term
         }
-        guard evictedThrough == cutIndex || !evictedTerms.isEmpty else {
-            throw .malformed("no terms for \(cutIndex + 1) through \(evictedThrough)")
+        guard evictedThrough == truncatedIndex || !evictedTerms.isEmpty else {
+            throw .malformed("no terms for \(truncatedIndex + 1) through \(evictedThrough)")
         }
         next = evictedThrough + 1
         for entry in entries {

@@ -4,7 +4,6 @@ import Synchronization
 // What callers off the hot path use (HTTP, administration, tests): one request, one `await`, an owned answer. Each call costs
 // an allocation or two and a hop between a thread and a task; edges that pipeline call `submit`.
 
-
 extension KeyValueService {
     /// Submits a batch and waits for all replies, in the order of the batch's items.
     ///

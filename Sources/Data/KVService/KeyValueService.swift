@@ -114,11 +114,6 @@ extension KeyValueService {
     }
 }
 
-
-
-
-
-
 extension KeyValueService {
     /// A service that keeps no times has no slow requests.
     package func slowRequests(completion: @escaping @Sendable ([SlowRequest]) -> Void) { completion([]) }

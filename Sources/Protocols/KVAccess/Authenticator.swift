@@ -1,7 +1,7 @@
 import KVBase
 import KVDigest
-package import KVService
 package import KVRequests
+package import KVService
 import Synchronization
 
 /// Hashes passwords slowly, and tells whether one is that of a hash.

@@ -1,5 +1,5 @@
-package import KVService
 package import KVRequests
+package import KVService
 
 // A client hears only of keys that it may read, both when it asks and when the answer is ready.
 

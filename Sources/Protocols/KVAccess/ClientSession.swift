@@ -1,6 +1,6 @@
 package import KVBase
-package import KVService
 package import KVRequests
+package import KVService
 import Synchronization
 
 /// The service as one client may use it: the one place where permissions are checked, whatever the edge and the command.

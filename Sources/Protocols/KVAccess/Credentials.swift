@@ -1,6 +1,6 @@
 import KVBase
-package import KVService
 package import KVRequests
+package import KVService
 
 /// What an `authorization` field of HTTP or gRPC says.
 package enum Credentials: Sendable, Equatable {

@@ -2,8 +2,8 @@ import GRPCCore
 import GRPCNIOTransportHTTP2TransportServices
 package import KVAccess
 import KVListening
-package import KVService
 import KVRequests
+package import KVService
 package import KVTelemetry
 package import Logging
 package import NIOCore
@@ -25,7 +25,7 @@ package final class GRPCListener: Sendable {
         var isStopped = false
     }
 
-    private let edge: GRPCEdge
+    private let server: GRPCServerContext
     private let gate: ConnectionGate
     private let loops: [any EventLoop]
     private let host: String
@@ -46,7 +46,7 @@ package final class GRPCListener: Sendable {
         logger: Logger,
         onListening: @escaping @Sendable (NIOCore.SocketAddress) -> Void = { _ in }
     ) {
-        edge = GRPCEdge(service, authenticator, settings, metrics, logger)
+        server = GRPCServerContext(service, authenticator, settings, metrics, logger)
         gate = ConnectionGate(settings, on: loops, metrics)
         unexpectedTLS = UnexpectedTLS.Notice(logger, "grpc.tls")
         self.loops = loops
@@ -59,13 +59,13 @@ package final class GRPCListener: Sendable {
     /// - Throws: what the system says where it cannot listen.
     package func run() async throws {
         let socket = try await SharedSocket(listeningOn: host, port, for: loops.count, by: loops[0])
-        let services: [any RegistrableRPCService] = [edge, HealthService(edge), ReflectionService(edge)]
+        let services: [any RegistrableRPCService] = [server, HealthService(server), ReflectionService(server)]
         let unread = ByteBudget(
-            bytesMax: edge.settings.unreadBytesMax,
-            partOf: edge.settings.replies?.unread ?? edge.settings.buffers
+            bytesMax: server.settings.unreadBytesMax,
+            partOf: server.settings.replies?.unread ?? server.settings.buffers
         )
         let servers = loops.indices.map { makeServer($0, socket.descriptors[$0], services, unread) }
-        edge.logger.info("serving gRPC", metadata: .keys([.address: "\(socket.address)"]))
+        server.logger.info("serving gRPC", metadata: .keys([.address: "\(socket.address)"]))
         onListening(socket.address)
         try await withThrowingTaskGroup(of: Void.self) { group in
             for (number, server) in servers.enumerated() {
@@ -118,29 +118,29 @@ package final class GRPCListener: Sendable {
             loop: loops[number],
             number: number,
             descriptor: descriptor,
-            settings: edge.settings,
+            settings: server.settings,
             gate: gate,
             sweeper: sweeper,
-            logger: edge.logger,
+            logger: server.logger,
             unexpectedTLS: unexpectedTLS
         )
         return GRPCServer(
             transport: HTTP2ServerTransport.Custom(
                 listenerFactory: factory,
-                config: Self.config(edge, sweeper, unread)
+                config: Self.config(server, sweeper, unread)
             ),
             services: services,
-            interceptors: edge.authenticator == nil ? [] : [Gatekeeper(edge: edge)]
+            interceptors: server.authenticator == nil ? [] : [Gatekeeper(server: server)]
         )
     }
 
     private static func config(
-        _ edge: GRPCEdge,
+        _ server: GRPCServerContext,
         _ sweeper: StreamSweeper,
         _ unread: ByteBudget
     ) -> HTTP2ServerTransport.Custom<LoopListenerFactory>.Config {
-        let settings = edge.settings
-        let limits = edge.service.requestLimits
+        let settings = server.settings
+        let limits = server.service.requestLimits
         let messageBytesMax = max(4 << 20, limits.valueBytesMax + limits.keyBytesMax + (64 << 10))
         var config = HTTP2ServerTransport.Custom<LoopListenerFactory>.Config.defaults
         config.rpc.maxRequestPayloadSize = messageBytesMax
@@ -161,10 +161,10 @@ package final class GRPCListener: Sendable {
                             sweeper,
                             settings,
                             unread: unread,
-                            unfinished: edge.unfinished,
+                            unfinished: server.unfinished,
                             messageBytesMax: messageBytesMax
                         ),
-                        PlainCallHandler(edge, on: channel.eventLoop),
+                        PlainCallHandler(server, on: channel.eventLoop),
                     ],
                     position: .first
                 )

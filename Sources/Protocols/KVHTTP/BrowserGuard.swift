@@ -9,7 +9,7 @@ import NIOCore
 /// only over HTTPS and to loopback addresses, so each rule also has a form that works without that header.
 struct BrowserGuard {
     /// A link on another site may lead to these paths: they change nothing and reveal no key.
-    private static let linkablePaths = HTTPEdge.openPaths.union(["/", "/status", "/metrics", "/openapi.json"])
+    private static let linkablePaths = HTTPServerContext.openPaths.union(["/", "/status", "/metrics", "/openapi.json"])
     /// These paths write although their method is GET.
     private static let writingPaths: Set<String> = ["/put", "/delete"]
     /// If a browser shows a stored value, that value can run nothing.

@@ -3,8 +3,8 @@ import HummingbirdCore
 package import KVAccess
 package import KVBase
 import KVListening
-package import KVService
 package import KVRequests
+package import KVService
 package import KVTelemetry
 package import Logging
 package import NIOCore
@@ -21,7 +21,7 @@ package struct HTTPServer: Service {
     /// Carries an encoded request to `answerRelayed` on another node; `unavailable` means that nothing has changed.
     package typealias Relay = @Sendable ([UInt8], NodeID, _ isChange: Bool, @escaping RelayCompletion) -> Void
 
-    private let edge: HTTPEdge
+    private let server: HTTPServerContext
     private let settings: HTTPSettings
     private let group: any EventLoopGroup
     private let host: String
@@ -48,7 +48,7 @@ package struct HTTPServer: Service {
         logger: Logger,
         onListening: @escaping @Sendable (SocketAddress) -> Void = { _ in }
     ) {
-        var edge = HTTPEdge(
+        var server = HTTPServerContext(
             service,
             admin: admin,
             authenticator: authenticator,
@@ -59,9 +59,9 @@ package struct HTTPServer: Service {
             metrics,
             logger
         )
-        edge.commands = commands
-        edge.relay = relay
-        self.edge = edge
+        server.commands = commands
+        server.relay = relay
+        self.server = server
         self.settings = settings
         self.group = group
         self.host = host
@@ -79,7 +79,7 @@ package struct HTTPServer: Service {
         Task {
             do {
                 completion(
-                    .success(try await edge.respond(to: RelayedRequest(decoding: request), from: sender).encoded)
+                    .success(try await server.respond(to: RelayedRequest(decoding: request), from: sender).encoded)
                 )
             } catch {
                 completion(.failure(ServiceError(.internalError, "cannot answer a forwarded request: \(error)")))
@@ -94,17 +94,17 @@ package struct HTTPServer: Service {
     }
 
     /// The server as Hummingbird's tests take it.
-    var application: Application<HTTPEdge> {
+    var application: Application<HTTPServerContext> {
         Application(
-            responder: edge,
-            server: HTTPServerBuilder { [edge] responder in ClientChannel(edge, responder) },
+            responder: server,
+            server: HTTPServerBuilder { [server] responder in ClientChannel(server, responder) },
             configuration: ApplicationConfiguration(
                 address: .hostname(host, port: port),
                 backlog: 1_024,
                 availableConnectionsDelegate: ConnectionBound(connectionsMax)
             ),
-            onServerRunning: { [onListening, logger, edge] channel in
-                let failures = edge.registry.counter(.rejectedTotal, "http", "accept")
+            onServerRunning: { [onListening, logger, server] channel in
+                let failures = server.registry.counter(.rejectedTotal, "http", "accept")
                 // Where this fails, the listener is closed already.
                 try? await AcceptPause.add(to: channel, logger, failures, for: .operators).get()
                 guard let address = channel.localAddress else { return }

@@ -1,7 +1,7 @@
 package import KVAccess
 import KVListening
-package import KVService
 package import KVRequests
+package import KVService
 package import KVTelemetry
 package import Logging
 package import NIOCore

@@ -1,7 +1,7 @@
 import KVAccess
 import KVBase
-import KVService
 import KVRequests
+import KVService
 import KVTelemetry
 import Logging
 import NIOCore

@@ -63,7 +63,7 @@ package struct BackupRestore {
         let (manifest, layout, all) = try prepare(plan, until: end)
         let shards = all.filter { layout.holds(node, shard: $0.tablet.shard) }
         // All shards as if they had been in one group, at the highest index of all.
-        let target = LogCut(
+        let target = TruncationPoint(
             index: all.map(\.cut.index).max() ?? 1,
             term: all.map(\.cut.term).max() ?? 1
         )
@@ -130,7 +130,7 @@ package struct BackupRestore {
     private struct Shard {
         let tablet: BackupManifest.Tablet
         let group: BackupManifest.Group
-        let cut: LogCut
+        let cut: TruncationPoint
         /// Its group in the new cluster.
         let owner: GroupID
         /// Its directory in the new group.
@@ -139,7 +139,7 @@ package struct BackupRestore {
 
     private static func shards(
         of manifest: BackupManifest,
-        _ cuts: [UInt32: LogCut],
+        _ cuts: [UInt32: TruncationPoint],
         _ layout: RestoreLayout
     ) throws(BackupError) -> [Shard] {
         guard !manifest.groups.isEmpty else { throw BackupError(.damage, "the backup has no groups") }
@@ -152,7 +152,7 @@ package struct BackupRestore {
             Shard(
                 tablet: shard.tablet,
                 group: shard.group,
-                cut: cuts[shard.group.group] ?? LogCut(index: shard.group.index, term: shard.group.term),
+                cut: cuts[shard.group.group] ?? TruncationPoint(index: shard.group.index, term: shard.group.term),
                 owner: layout.owners[Int(shard.tablet.shard)],
                 name: GroupManifestState.TabletName(
                     shard: ShardID(shard.tablet.shard),
@@ -286,7 +286,7 @@ package struct BackupRestore {
     }
 
     /// Gives every tablet the epoch and the place in the log that the new cluster's groups have.
-    private func renumber(_ shards: [Shard], to target: LogCut, in directory: String) throws {
+    private func renumber(_ shards: [Shard], to target: TruncationPoint, in directory: String) throws {
         for shard in shards {
             let path = Self.path(shard, in: directory)
             let offline = try OfflineTablet(environment, directory: path, mark: TabletMark(), creates: false)
@@ -351,7 +351,7 @@ package struct BackupRestore {
     private func writeController(_ layout: RestoreLayout, _ plan: RestorePlan, _ directory: String) throws {
         let name = GroupManifestState.TabletName(shard: ShardID(0), epoch: Self.firstEpoch, number: 1)
         guard let state = try layout.controllerState(plan) else {
-            return try writeGroup(.controller, [name], LogCut(index: 0, term: 0), layout, directory)
+            return try writeGroup(.controller, [name], TruncationPoint(index: 0, term: 0), layout, directory)
         }
         var mark = TabletMark()
         (mark.epoch, mark.appliedIndex, mark.appliedTerm) = (name.epoch, 1, 1)
@@ -362,10 +362,15 @@ package struct BackupRestore {
         for (row, bytes) in state.rows { batch.put(TabletRows.internalKey(row.rawValue), bytes) }
         try offline.write(batch, mark: mark)
         try offline.finish()
-        try writeGroup(.controller, [name], LogCut(index: 1, term: 1), layout, directory)
+        try writeGroup(.controller, [name], TruncationPoint(index: 1, term: 1), layout, directory)
     }
 
-    private func writeGroups(_ shards: [Shard], _ cut: LogCut, _ layout: RestoreLayout, _ directory: String) throws {
+    private func writeGroups(
+        _ shards: [Shard],
+        _ cut: TruncationPoint,
+        _ layout: RestoreLayout,
+        _ directory: String
+    ) throws {
         for (group, owned) in Dictionary(grouping: shards, by: \.owner).ordered(by: { $0.key < $1.key }) {
             try writeGroup(group, owned.map(\.name), cut, layout, directory)
         }
@@ -375,7 +380,7 @@ package struct BackupRestore {
     private func writeGroup(
         _ group: GroupID,
         _ tablets: [GroupManifestState.TabletName],
-        _ cut: LogCut,
+        _ cut: TruncationPoint,
         _ layout: RestoreLayout,
         _ directory: String
     ) throws {
@@ -386,8 +391,8 @@ package struct BackupRestore {
         state.tablets = tablets
         state.nextNumber = (tablets.map(\.number).max() ?? 0) + 1
         for tablet in tablets { state.highestEpoch[tablet.shard] = tablet.epoch }
-        state.cutIndex = cut.index
-        state.cutTerm = cut.term
+        state.truncatedIndex = cut.index
+        state.truncatedTerm = cut.term
         state.installedIndex = cut.index
         state.membershipIndex = cut.index
         try GroupStore.write(state, into: directory + "/groups/\(group)", fileSystem)

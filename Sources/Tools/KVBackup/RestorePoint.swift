@@ -25,9 +25,9 @@ struct RestorePoint {
 
     /// Where in its group's log each group's shards come to.
     /// - Throws: `usage` for a point that the backup and its log do not reach, `damage` where the log is not what was saved.
-    func cuts(_ end: WALReplay.ReplayEnd?) throws(BackupError) -> [UInt32: LogCut] {
-        var cuts: [UInt32: LogCut] = [:]
-        for group in groups { cuts[group.group] = LogCut(index: group.index, term: group.term) }
+    func cuts(_ end: WALReplay.ReplayEnd?) throws(BackupError) -> [UInt32: TruncationPoint] {
+        var cuts: [UInt32: TruncationPoint] = [:]
+        for group in groups { cuts[group.group] = TruncationPoint(index: group.index, term: group.term) }
         guard let end, !(try isReached(end)) else { return cuts }
         let record = try backup.logIndex()
         var moves: [Move] = []
@@ -71,7 +71,7 @@ struct RestorePoint {
         _ end: WALReplay.ReplayEnd,
         _ record: BackupLogIndex?,
         _ moves: inout [Move]
-    ) throws(BackupError) -> LogCut {
+    ) throws(BackupError) -> TruncationPoint {
         guard let reached = record?.reachedMs(of: group.group) else {
             throw BackupError(
                 .usage,
@@ -88,7 +88,7 @@ struct RestorePoint {
                     + " \(backupTimeText(wanted)): '--until end' restores the whole saved log, and 'kvctl snapshot log' fetches more"
             )
         }
-        var target = LogCut(index: group.index, term: group.term)
+        var target = TruncationPoint(index: group.index, term: group.term)
         var targetTime = group.tablets.map(\.loggedTimeMs).max() ?? 0
         try RetainedLog(backup, group.group).forEachEntry(after: group.index) { entry throws(BackupError) in
             switch end {
@@ -114,7 +114,7 @@ struct RestorePoint {
                 moves.append((entry.time, text))
                 return false
             }
-            target = LogCut(index: entry.index, term: entry.term)
+            target = TruncationPoint(index: entry.index, term: entry.term)
             targetTime = max(targetTime, entry.time)
             // What comes behind the index that was asked for is nobody's business, a gap there neither.
             return end != .index(entry.index)

@@ -10,7 +10,7 @@ struct RaftTrio {
         var effects = Effects()
         /// The log that a disk would hold, above the cut.
         var log: [Entry] = []
-        var cutIndex: LogIndex
+        var truncatedIndex: LogIndex
         /// How many commands were applied, and what they were, as a number.
         var appliedCommands: UInt64 = 0
         var digest: UInt64 = 0
@@ -36,7 +36,7 @@ struct RaftTrio {
         settings.tellsCommitAtTicks = true
         for replica in replicas {
             let state = RestoredState.founding(replica, configuration: configuration)
-            hosts.append(Host(core: try RaftCore(settings, restored: state, seed: replica.rawValue), cutIndex: 1))
+            hosts.append(Host(core: try RaftCore(settings, restored: state, seed: replica.rawValue), truncatedIndex: 1))
         }
         hosts[0].core.campaign()
         for _ in 0..<Self.rounds where hosts[0].core.role != .leader { try turn() }
@@ -103,7 +103,7 @@ struct RaftTrio {
 
     private func write(_ effects: Effects, _ host: inout Host) {
         if let first = effects.entries.first?.index {
-            let count = host.cutIndex + LogIndex(host.log.count) + 1 - first
+            let count = host.truncatedIndex + LogIndex(host.log.count) + 1 - first
             host.log.removeLast(Int(count))
             host.log += effects.entries
         }
@@ -119,9 +119,9 @@ struct RaftTrio {
 
     private func cut(_ host: inout Host) {
         let applied = host.core.applied
-        guard applied > host.cutIndex + Self.cutEvery + Self.kept else { return }
-        host.core.cutLog(through: applied - Self.kept)
-        host.log.removeFirst(Int(applied - Self.kept - host.cutIndex))
-        host.cutIndex = applied - Self.kept
+        guard applied > host.truncatedIndex + Self.cutEvery + Self.kept else { return }
+        host.core.truncateLog(through: applied - Self.kept)
+        host.log.removeFirst(Int(applied - Self.kept - host.truncatedIndex))
+        host.truncatedIndex = applied - Self.kept
     }
 }

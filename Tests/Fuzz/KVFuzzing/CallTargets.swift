@@ -1,7 +1,7 @@
 import KVBase
 import KVPlacement
-import KVService
 import KVRequests
+import KVService
 
 @testable import KVHTTP
 @testable import KVNode
@@ -20,7 +20,7 @@ enum CallTargets {
         roundTrip(payload, RelayedResponse.init(decoding:), \.encoded)
         roundTrip(payload, NodeReport.init(decoding:), \.encoded)
         roundTrip(payload, ClusterPlacement.init(decoding:), \.encoded)
-        roundTrip(payload, NodePulse.init(decoding:), \.encoded)
+        roundTrip(payload, NodeSummary.init(decoding:), \.encoded)
         roundTrip(payload, WaitOrder.init(decoding:), \.encoded)
         roundTrip(payload, WaitAnswer.init(decoding:), \.encoded)
         roundTrip(payload, HistoryReport.init(decoding:), \.encoded)
@@ -99,12 +99,12 @@ enum CallTargets {
         status.steps = [PlacementStep(.move, GroupID(1), from: NodeID(1), to: NodeID(2))]
         status.goals = [.init(.zones, isMet: true, "ok")]
         status.waiting = [.init(.bytes, isBlocked: false, "later")]
-        var pulse = NodePulse()
-        pulse.process.latencyCounts = [1, 300]
-        pulse.alarms = [.init(name: "disk_low", text: "free some space")]
-        pulse.slowRequests = [.init(finishedAt: 1, operation: "put", key: "k", microseconds: 2, stage: "sync")]
-        pulse.slowRequests[0].user = "ann"
-        return [report.encoded, status.encoded, pulse.encoded]
+        var summary = NodeSummary()
+        summary.process.latencyCounts = [1, 300]
+        summary.alarms = [.init(name: "disk_low", text: "free some space")]
+        summary.slowRequests = [.init(finishedAt: 1, operation: "put", key: "k", microseconds: 2, stage: "sync")]
+        summary.slowRequests[0].user = "ann"
+        return [report.encoded, status.encoded, summary.encoded]
     }
 
     /// If the payload decodes, the value must survive being encoded and decoded again.

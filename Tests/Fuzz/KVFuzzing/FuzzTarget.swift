@@ -13,7 +13,7 @@ package struct FuzzTarget: Sendable {
     package static let all: [FuzzTarget] =
         StorageTargets.all + LogTargets.all + RecordTargets.all + NetworkTargets.all + HTTPTargets.all
         + SessionTargets.all + ScriptTargets.all + CallTargets.all + RedisFormatTargets.all + CollectionTargets.all
-        + LaneTargets.all + ChangeFeedTargets.all + HistoryTargets.all
+        + ExecutorTargets.all + ChangeFeedTargets.all + HistoryTargets.all
 
     /// The target of this name.
     package static func named(_ name: String) -> FuzzTarget? { all.first { $0.name == name } }

@@ -1,5 +1,5 @@
-import KVService
 import KVRequests
+import KVService
 
 @testable import KVHTTP
 

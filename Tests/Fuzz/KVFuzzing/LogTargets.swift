@@ -69,10 +69,10 @@ enum LogTargets {
             directory: "log",
             identity: [7],
             home: world.makeScheduler("home", in: domain),
-            lane: world.makeScheduler("lane", in: domain),
+            thread: world.makeScheduler("lane", in: domain),
             pool: world.makeWorkerPool("pool", in: domain),
             options: options,
-            cuts: [GroupID(1): ManifestCut(LogCut(index: 3, term: 1), isInstalled: true)]
+            cuts: [GroupID(1): ManifestTruncation(TruncationPoint(index: 3, term: 1), isInstalled: true)]
         )
         guard let (log, recovered) = opened else { return }
         for (group, found) in recovered.groups {

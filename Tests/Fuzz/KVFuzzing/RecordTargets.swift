@@ -1,7 +1,7 @@
 import KVBase
 import KVController
-import KVService
 import KVRequests
+import KVService
 
 @testable import KVReplication
 @testable import KVShard

@@ -48,7 +48,7 @@ enum LogSeeds {
         add(.raftEntries, run(1, first: 3, terms: [3, 3]))
         add(.raftEntries, run(2, first: 1, terms: [1]))
         add(.raftForgotten, NodeLogFormat.encodeForgotten(GroupID(3)))
-        add(.raftReset, NodeLogFormat.encodeReset(GroupID(2), LogCut(index: 9, term: 4)))
+        add(.raftReset, NodeLogFormat.encodeReset(GroupID(2), TruncationPoint(index: 9, term: 4)))
         return [seed]
     }
 

@@ -1,7 +1,7 @@
 import KVBase
 import KVNode
-import KVService
 import KVRequests
+import KVService
 import KVSimulation
 
 /// Brings requests that consist of several parts to the limits at which one part could fail, or be seen, without the others.
@@ -194,7 +194,7 @@ extension RequestBatch {
         if let layout = host.node?.shardLayout, mayChain(from: first, in: layout) {
             joinAsChain(from: first, tag: 0)
         } else {
-            joinInLane(from: first, tag: 0)
+            joinForExecutor(from: first, tag: 0)
         }
     }
 }

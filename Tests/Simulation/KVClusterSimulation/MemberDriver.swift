@@ -1,7 +1,7 @@
 import KVBase
 import KVNode
-import KVService
 import KVRequests
+import KVService
 import KVSimulation
 
 /// An administrator who changes the members of a cluster at random: adds, removes and replaces hosts, wiped ones too, and hands

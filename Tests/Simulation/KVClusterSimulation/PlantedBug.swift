@@ -46,7 +46,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     /// A replica is deleted without a record in the node's log.
     case forgetsLogWithoutRecord = "forgets-log-without-record"
     /// A shard moves between groups on different nodes.
-    case skipsTwinCheck = "skips-twin-check"
+    case skipsColocationCheck = "skips-twin-check"
     /// A node keeps the files of a replica that has left its group.
     case keepsWhatIsGone = "keeps-what-is-gone"
     /// The driver does not count the moves that it has already ordered.
@@ -65,7 +65,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     /// RENAME does not tell the collector the new name of a collection.
     case collectorOverlooksRename = "collector-overlooks-rename"
     /// Other writes are logged between a program's run and its own entry.
-    case releasesLaneEarly = "releases-lane-early"
+    case releasesExecutorEarly = "releases-lane-early"
     /// Collections are logged before all members support them.
     case logsCollectionsEarly = "logs-collections-early"
     /// A condition over several shards is decided when the entry is applied, so it can fail when the entry is replayed.
@@ -81,7 +81,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case readsKeysApart = "reads-keys-apart"
 
     /// A round of the lane is proposed although another leader has written since it began.
-    case proposesLaneInLaterTerm = "proposes-lane-in-later-term"
+    case proposesRoundInLaterTerm = "proposes-lane-in-later-term"
     /// An element is taken for a blocked client without a claim, so a lost answer loses the element.
     case popsWithoutClaim = "pops-without-claim"
     /// After a failure, a blocked client looks for its claim at its first key alone, and then pops again.
@@ -145,7 +145,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .stalePersistedAck: options.bugs.insert(.stalePersistedAckAccepted)
         case .dropsReplicaEarly: options.plantWithPlacement(.dropsReplicaEarly)
         case .forgetsLogWithoutRecord: options.plantWithPlacement(.forgetsLogWithoutRecord)
-        case .skipsTwinCheck: options.plantWithPlacement(.skipsTwinCheck)
+        case .skipsColocationCheck: options.plantWithPlacement(.skipsColocationCheck)
         case .keepsWhatIsGone: options.plantWithPlacement(.keepsWhatIsGone)
         case .ignoresWhatIsUnderWay: options.plantWithPlacement(.ignoresWhatIsUnderWay)
         case .asksByOldConfiguration: options.plantWithPlacement(.asksByOldConfiguration)
@@ -154,13 +154,13 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .settlesTooEarly: options.plantWithPlacement(.settlesTooEarly)
         case .rollbackKeepsPages: options.plantWithCollections(.rollbackKeepsPages)
         case .collectorOverlooksRename: options.plantWithCollections(.collectorOverlooksRename)
-        case .releasesLaneEarly: options.plantWithCollections(.releasesLaneEarly)
+        case .releasesExecutorEarly: options.plantWithCollections(.releasesExecutorEarly)
         case .decidesConditionsAtApply: options.plantWithCollections(.decidesConditionsAtApply)
         case .chainsWhatMayFail: options.plantWithAtomicity(.chainsWhatMayFail)
         case .joinsFullEntry: options.plantWithAtomicity(.joinsFullEntry)
         case .partsWaitApart: options.plantWithAtomicity(.partsWaitApart)
         case .readsKeysApart: options.plantWithAtomicity(.readsKeysApart)
-        case .proposesLaneInLaterTerm: options.plantWithApplications(.proposesLaneInLaterTerm)
+        case .proposesRoundInLaterTerm: options.plantWithApplications(.proposesRoundInLaterTerm)
         case .popsWithoutClaim: options.plantWithApplications(.popsWithoutClaim)
         case .retryPopsSecondKey: options.plantWithApplications(.retryPopsSecondKey)
         case .pushWakesNobody: options.plantWithApplications(.pushWakesNobody)

@@ -1,7 +1,7 @@
 import KVBase
 import KVNode
-import KVTransport
 import KVSimulation
+import KVTransport
 
 /// Nodes of other versions ask to join, and to be let in as peers.
 package enum RefusedJoinRun {

@@ -2,9 +2,9 @@ import KVBase
 import KVEnvironment
 import KVNode
 import KVReplication
-import KVTransport
 import KVRequests
 import KVSimulation
+import KVTransport
 import Logging
 
 /// The nodes of a simulated cluster: the very code of `kvnode` but for sockets, each on a disk, schedulers and a clock of its own.
@@ -22,7 +22,7 @@ final class SimulatedCluster: @unchecked Sendable {
         var domain: SimulatedDomain?
         var node: Node?
         var home: SimulatedScheduler?
-        var logLane: SimulatedScheduler?
+        var logThread: SimulatedScheduler?
         /// Whether it is one of those that form the cluster, rather than one that joins it.
         var isFounder = true
         /// Whether it is to run.
@@ -261,17 +261,17 @@ final class SimulatedCluster: @unchecked Sendable {
         let domain = SimulatedDomain("n\(host.id).\(host.life)")
         let random = randomness.split()
         let home = world.makeScheduler("home", in: domain)
-        let logLane = world.makeScheduler("log", in: domain)
+        let logThread = world.makeScheduler("log", in: domain)
         let readers = world.makeWorkerPool("readers", in: domain)
         let background = world.makeWorkerPool("background", in: domain)
         home.jobCost = { UInt64(random.below(20_000)) }
-        logLane.jobCost = { UInt64(50_000 + random.below(host.logNanosecondsMax)) }
+        logThread.jobCost = { UInt64(50_000 + random.below(host.logNanosecondsMax)) }
         readers.jobCost = { UInt64(20_000 + random.below(host.diskNanosecondsMax)) }
         background.jobCost = { UInt64(50_000 + random.below(host.diskNanosecondsMax)) }
         var environment = NodeEnvironment(
             fileSystem: host.disk,
             home: home,
-            logLane: logLane,
+            logThread: logThread,
             readers: readers,
             background: background,
             flushers: background,
@@ -284,7 +284,7 @@ final class SimulatedCluster: @unchecked Sendable {
         }
         host.domain = domain
         host.home = home
-        host.logLane = logLane
+        host.logThread = logThread
         return environment
     }
 
@@ -371,7 +371,7 @@ final class SimulatedCluster: @unchecked Sendable {
             host.domain = nil
             host.node = nil
             host.home = nil
-            host.logLane = nil
+            host.logThread = nil
             host.disk.observer = nil
             network.detach(host.id)
         }

@@ -1,8 +1,8 @@
 import KVBase
 import KVEnvironment
 import KVRaft
-import KVTransport
 import KVSimulation
+import KVTransport
 
 /// The connections between the simulated nodes: each pair has a link that stands or not, with latency, and for Raft's own
 /// messages (which must survive anything) also loss, duplicates and reordering. Proxied requests travel as on TCP: in order, once, or not at

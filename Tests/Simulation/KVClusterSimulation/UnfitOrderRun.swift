@@ -1,7 +1,7 @@
 import KVBase
 import KVNode
-import KVService
 package import KVRequests
+import KVService
 
 /// Orders about users that are longer than the format allows, given to the leader of group 0, and then one that is not: applied, the others
 /// would stop every replica for ever.

@@ -1,8 +1,8 @@
 import KVBase
 import KVClusterSimulation
 import KVNode
-import KVService
 import KVRequests
+import KVService
 import KVTestSupport
 import Testing
 

@@ -2,8 +2,8 @@ import KVBase
 import KVClusterSimulation
 import KVController
 import KVNode
-import KVService
 import KVRequests
+import KVService
 import Testing
 
 /// The placement driver inside real nodes; KVPlacementTests covers its decisions.

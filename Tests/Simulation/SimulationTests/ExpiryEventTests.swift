@@ -1,8 +1,8 @@
 import KVBase
 import KVClusterSimulation
 import KVNode
-import KVService
 import KVRequests
+import KVService
 import Testing
 
 /// Each key is reported once, within a second of its expiry or of the moment when its group serves.

@@ -3,8 +3,8 @@ import KVClusterSimulation
 import KVController
 import KVNode
 import KVReplication
-import KVService
 import KVRequests
+import KVService
 import KVTestSupport
 import Testing
 
@@ -20,7 +20,9 @@ import Testing
 
     private func cluster(level: UInt32 = 7) throws -> PlacedCluster {
         let placed = try PlacedCluster(seed: 1, nodes: 3, spares: 0) {
-            ($0.featureLevel, $0.group.lane.entryBytesMax, $0.group.lane.partBytes) = (level, 1_000, 100)
+            ($0.featureLevel, $0.group.atomicLimits.entryBytesMax, $0.group.atomicLimits.partBytes) = (
+                level, 1_000, 100
+            )
         }
         try placed.put("a", Self.value, at: NodeID(1))
         return placed
@@ -90,7 +92,7 @@ import Testing
 
     @Test(.thorough) func `clients see one history if most rounds need parts`() throws {
         let placed = try PlacedCluster(seed: 2, nodes: 3, spares: 0, usesApplications: true) {
-            ($0.group.lane.entryBytesMax, $0.group.lane.partBytes) = (60, 40)
+            ($0.group.atomicLimits.entryBytesMax, $0.group.atomicLimits.partBytes) = (60, 40)
         }
         placed.startClients()
         for _ in 0..<2 {

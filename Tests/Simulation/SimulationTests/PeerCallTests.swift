@@ -1,7 +1,7 @@
 import KVBase
 import KVClusterSimulation
-import KVTransport
 import KVRequests
+import KVTransport
 import Testing
 
 @testable import KVNode

@@ -2,8 +2,8 @@ import KVBase
 import KVClusterSimulation
 import KVController
 import KVNode
-import KVService
 import KVRequests
+import KVService
 import Testing
 
 /// Membership changes in simulated clusters with placement on.

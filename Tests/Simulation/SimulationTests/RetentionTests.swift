@@ -2,9 +2,9 @@ import KVBase
 import KVClusterSimulation
 import KVController
 import KVNode
-import KVShard
-import KVService
 import KVRequests
+import KVService
+import KVShard
 import Testing
 
 extension PlacedCluster {

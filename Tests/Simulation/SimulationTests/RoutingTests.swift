@@ -2,8 +2,8 @@ import KVBase
 import KVClusterSimulation
 import KVController
 import KVNode
-import KVService
 import KVRequests
+import KVService
 import Testing
 
 @Suite struct `requests at a node without the group` {
@@ -46,14 +46,16 @@ import Testing
     @Test(arguments: 1...2 as ClosedRange<UInt64>)
     func `clients notice nothing while a shard moves to a new group`(seed: UInt64) throws {
         let layout = try Layout(seed: seed)
-        let (placed, group, shard, twin) = (layout.placed, layout.group, layout.shard, layout.placed.state.nextGroup)
+        let (placed, group, shard, colocated) = (
+            layout.placed, layout.group, layout.shard, layout.placed.state.nextGroup
+        )
         try placed.order { $0.changePlacement(.addGroup(like: group), isDryRun: false, completion: $1) }
         try placed.waitForRest()
         let traffic = try SteadyTraffic(placed, at: [layout.leader, layout.outsiders[0]] + layout.followers, tag: "k")
-        try placed.order { $0.place(.move(shard, to: twin), isDryRun: false, completion: $1) }
+        try placed.order { $0.place(.move(shard, to: colocated), isDryRun: false, completion: $1) }
         try traffic.run(every: .microseconds(150)) { !placed.state.isMovingShards(group) }
         #expect(try traffic.finish() == [])
-        #expect(placed.state.shardMap?.owner(of: shard).group == twin)
+        #expect(placed.state.shardMap?.owner(of: shard).group == colocated)
     }
 
     @Test func `clients notice nothing while the driver divides the only group for a new node`() throws {

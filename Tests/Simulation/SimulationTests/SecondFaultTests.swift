@@ -2,8 +2,8 @@ import KVBase
 import KVClusterSimulation
 import KVController
 import KVNode
-import KVService
 import KVRequests
+import KVService
 import KVSimulation
 import Testing
 

@@ -1,5 +1,5 @@
-import KVService
 import KVRequests
+import KVService
 
 /// Subscribes at a node's hub, as an event loop does.
 final class SimulatedListener {

@@ -2,8 +2,8 @@ import KVBase
 import KVClusterSimulation
 import KVController
 import KVNode
-import KVService
 import KVRequests
+import KVService
 import KVSimulation
 import Testing
 
@@ -86,7 +86,7 @@ private struct WatchedCluster {
     @Test func `a watch goes on through a failover, a shard move and a group move`() throws {
         let cluster = try WatchedCluster(nodes: 6, shardsPerGroup: 4)
         let (placed, group, shard, outsider) = (cluster.placed, cluster.group, cluster.shard, cluster.outsiders[0])
-        let (from, to, twin) = (cluster.followers[0], cluster.outsiders[1], placed.state.nextGroup)
+        let (from, to, colocated) = (cluster.followers[0], cluster.outsiders[1], placed.state.nextGroup)
         let disturbances: [() throws -> Void] = [
             {
                 placed.crash(cluster.leader)
@@ -99,7 +99,7 @@ private struct WatchedCluster {
                 }
             },
             { try placed.order { $0.changePlacement(.addGroup(like: group), isDryRun: false, completion: $1) } },
-            { try placed.order { $0.place(.move(shard, to: twin), isDryRun: false, completion: $1) } },
+            { try placed.order { $0.place(.move(shard, to: colocated), isDryRun: false, completion: $1) } },
         ]
         for disturb in disturbances {
             let start = try cluster.now()
@@ -112,7 +112,7 @@ private struct WatchedCluster {
             try placed.put("k", "v", at: outsider)
             for watch in watches { #expect(try cluster.finish(watch, seconds: 1).keys == ["k"]) }
         }
-        #expect(placed.state.shardMap?.owner(of: shard).group == twin)
+        #expect(placed.state.shardMap?.owner(of: shard).group == colocated)
     }
 
     @Test func `a node whose replica hears nothing reads the changes from another node`() throws {

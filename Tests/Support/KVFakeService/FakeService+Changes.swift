@@ -1,6 +1,6 @@
 import KVBase
-package import KVService
 package import KVRequests
+package import KVService
 import Synchronization
 
 /// The fake's history, which has one shard; it finds changes by comparing the rows after each batch.

@@ -1,6 +1,6 @@
 import KVBase
-import KVService
 import KVRequests
+import KVService
 
 /// A reply that owns its bytes.
 struct FakeReply: Sendable {

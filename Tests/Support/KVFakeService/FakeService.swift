@@ -1,7 +1,7 @@
 package import KVBase
 import KVCollections
-package import KVService
 package import KVRequests
+package import KVService
 import Synchronization
 
 /// A dictionary behind the service's interface: what an edge asks for happens at once, under a lock.

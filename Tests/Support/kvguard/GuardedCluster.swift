@@ -29,7 +29,7 @@ struct GuardedCluster {
             let environment = NodeEnvironment(
                 fileSystem: disk,
                 home: home,
-                logLane: VirtualThread(in: time, delayNanoseconds: 200_000),
+                logThread: VirtualThread(in: time, delayNanoseconds: 200_000),
                 readers: VirtualThread(in: time, delayNanoseconds: 20_000),
                 background: VirtualThread(in: time, delayNanoseconds: 30_000),
                 flushers: VirtualThread(in: time, delayNanoseconds: 30_000),

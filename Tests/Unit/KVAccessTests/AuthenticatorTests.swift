@@ -1,8 +1,8 @@
 import Dispatch
 import KVAccess
 import KVBase
-import KVService
 import KVRequests
+import KVService
 import Synchronization
 import Testing
 

@@ -1,7 +1,7 @@
 import KVAccess
 import KVBase
-import KVService
 import KVRequests
+import KVService
 import Synchronization
 import Testing
 

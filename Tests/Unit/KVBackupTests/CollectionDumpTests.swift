@@ -3,8 +3,8 @@ import KVEnvironment
 import KVInspection
 import KVRaft
 import KVReplication
-import KVShard
 import KVRequests
+import KVShard
 import KVSimulation
 import KVStorage
 import Testing

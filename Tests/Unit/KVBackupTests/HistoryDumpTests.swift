@@ -3,8 +3,8 @@ import KVBase
 import KVInspection
 import KVRaft
 import KVReplication
-import KVShard
 import KVRequests
+import KVShard
 import KVStorage
 import Testing
 

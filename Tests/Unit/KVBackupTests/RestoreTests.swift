@@ -22,7 +22,7 @@ import Testing
         #expect(first.cluster != SavedBackup.cluster)
         #expect(first.isNewlyRestored && second.isNewlyRestored)
         let state = try #require(GroupManifestInspection.read(saved.disk, "/new1/groups/1").state)
-        #expect(state.cutIndex == SavedBackup.index && state.cutTerm == 3)
+        #expect(state.truncatedIndex == SavedBackup.index && state.truncatedTerm == 3)
     }
 
     @Test func `a member that is restored again with the same plan has another incarnation`() throws {
@@ -62,10 +62,10 @@ import Testing
         #expect(try saved.restore().index == SavedBackup.index + 7)
         #expect(try saved.keys(in: "/new1") == SavedBackup.keys(through: SavedBackup.index))
         let state = try #require(GroupManifestInspection.read(saved.disk, "/new1/groups/1").state)
-        #expect(state.cutIndex == SavedBackup.index + 7 && state.cutTerm == 5)
+        #expect(state.truncatedIndex == SavedBackup.index + 7 && state.truncatedTerm == 5)
         for name in state.tablets {
             let mark = TabletInspection.verify(saved.disk, "/new1/groups/1/" + name.directory).mark
-            #expect(mark.epoch == Epoch(1) && mark.appliedIndex == state.cutIndex && mark.revision > 0)
+            #expect(mark.epoch == Epoch(1) && mark.appliedIndex == state.truncatedIndex && mark.revision > 0)
         }
     }
 

@@ -28,7 +28,7 @@ extension ControllerState {
         var state = try founded(nodes: 3)
         try state.join(4)
         try state.join(5)
-        try state.accept(.twinAdded(GroupID(2), like: GroupID(1), isManual: false))
+        try state.accept(.colocatedGroupAdded(GroupID(2), like: GroupID(1), isManual: false))
         state.finishReplicaChanges()
         return state
     }

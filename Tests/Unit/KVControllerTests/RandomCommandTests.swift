@@ -58,7 +58,7 @@ struct RandomCommandTests {
             .replicaMoved(group, from: node, to: other), .replicaAdded(group, on: node),
             .replicaDropped(group, from: node), .replicaMoveCancelled(group, to: node),
             .replicasConfirmed(ready: some, gone: [], reversals: state.reversals), .replicasGone(some),
-            .twinAdded(state.nextGroup, like: group, isManual: flag), .groupRemoved(group),
+            .colocatedGroupAdded(state.nextGroup, like: group, isManual: flag), .groupRemoved(group),
             .movesPlanned([.init(shard, to: group)]), .shardSettled(shard, state.arrivals[shard]?.epoch ?? epoch),
             flag && state.movingShards.contains(shard)
                 ? .finish(shard: shard.rawValue, epoch: epoch.rawValue) : .moveGivenUp(shard, epoch),

@@ -1,8 +1,8 @@
 import HTTPTypes
 import KVAccess
 import KVHTTP
-import KVService
 import KVRequests
+import KVService
 import Synchronization
 import Testing
 

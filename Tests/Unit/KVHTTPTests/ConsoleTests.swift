@@ -2,8 +2,8 @@ import Foundation
 import HTTPTypes
 import KVAccess
 import KVBase
-import KVService
 import KVRequests
+import KVService
 import KVTestSupport
 import NIOCore
 import Synchronization

@@ -3,8 +3,8 @@ import HummingbirdTesting
 import KVAccess
 import KVBase
 import KVFakeService
-import KVService
 import KVRequests
+import KVService
 import KVTelemetry
 import Logging
 import NIOCore

@@ -1,7 +1,7 @@
 import HTTPTypes
 import KVBase
-import KVService
 import KVRequests
+import KVService
 import Testing
 
 @testable import KVHTTP

@@ -2,8 +2,8 @@ import HTTPTypes
 import KVAccess
 import KVBase
 import KVFakeService
-import KVService
 import KVRequests
+import KVService
 import KVTelemetry
 import Logging
 import NIOConcurrencyHelpers
@@ -24,9 +24,16 @@ private struct Connection {
     {
         self.service = service
         let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
-        let edge = HTTPEdge(service, authenticator: authenticator, users: nil, settings, MetricRegistry(), logger)
+        let server = HTTPServerContext(
+            service,
+            authenticator: authenticator,
+            users: nil,
+            settings,
+            MetricRegistry(),
+            logger
+        )
         let (stalled, idle) = (StalledReader(timeout: .seconds(60)), IdleConnection(settings))
-        let plain = PlainRequestHandler(edge, on: channel.eventLoop, RequestDecoder(idle), stalled, idle)
+        let plain = PlainRequestHandler(server, on: channel.eventLoop, RequestDecoder(idle), stalled, idle)
         try channel.pipeline.syncOperations.addHandlers([HTTPResponseEncoder(), plain, stalled, idle])
         try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
     }

@@ -1,7 +1,7 @@
 import KVBase
 import KVEnvironment
-import KVService
 import KVRequests
+import KVService
 import Synchronization
 import Testing
 

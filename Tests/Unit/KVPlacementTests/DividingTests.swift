@@ -73,7 +73,7 @@ import Testing
 
     @Test func `the driver removes its own empty groups, but not those of an operator`() throws {
         var cluster = try ModelCluster("abc")
-        cluster.apply(.twinAdded(GroupID(2), like: GroupID(1), isManual: false))
+        cluster.apply(.colocatedGroupAdded(GroupID(2), like: GroupID(1), isManual: false))
         try cluster.order(.addGroup(like: GroupID(1)))
         cluster.settle()
         #expect(cluster.state.dataGroups == [GroupID(1), GroupID(3)])

@@ -1,8 +1,8 @@
 import KVBase
 import KVController
 import KVPlacement
-import KVService
 import KVRequests
+import KVService
 import Testing
 
 let second: UInt64 = 1_000_000_000

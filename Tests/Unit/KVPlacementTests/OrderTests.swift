@@ -1,8 +1,8 @@
 import KVBase
 import KVController
 import KVPlacement
-import KVService
 import KVRequests
+import KVService
 import Testing
 
 @Suite struct OrderTests {

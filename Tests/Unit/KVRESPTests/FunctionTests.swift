@@ -1,6 +1,6 @@
 import KVRedisFormat
-import KVService
 import KVRequests
+import KVService
 import NIOCore
 import NIOEmbedded
 import Synchronization

@@ -220,7 +220,7 @@ struct Chaos {
         default:
             host.flush()
             let kept = min(host.disk.applied, LogIndex.random(in: 0...1, using: &generator))
-            host.cutLog(through: host.disk.applied - kept)
+            host.truncateLog(through: host.disk.applied - kept)
             count("cut")
         }
     }
@@ -344,7 +344,7 @@ struct Chaos {
             try checkApplied(host)
             let durable = core.durableIndex
             guard durable <= host.disk.lastIndex,
-                durable <= host.disk.cutIndex || host.disk.entry(at: durable)?.term == core.term(at: durable)
+                durable <= host.disk.truncatedIndex || host.disk.entry(at: durable)?.term == core.term(at: durable)
             else {
                 throw ChaosFailure(description: "\(host.replica) takes \(durable) for durable, the disk holds another")
             }

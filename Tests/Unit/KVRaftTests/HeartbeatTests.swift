@@ -66,7 +66,7 @@ struct HeartbeatTests {
         cluster[1].core.tracker[2].sentCommit = 0
         cluster[1].core.tracker[2].isRecentlyActive = false
         cluster[1].flush()
-        cluster[1].cutLog(through: cluster[1].core.applied)
+        cluster[1].truncateLog(through: cluster[1].core.applied)
         #expect(cluster[1].core.hasEffects)
         cluster[1].core.takeEffects(into: &cluster[1].effects)
         #expect(!cluster[1].core.hasEffects)

@@ -20,8 +20,8 @@ struct RaftLogTests {
             replica: ReplicaID(1),
             hardState: HardState(term: 9, commit: commit),
             configuration: Configuration(voters: [ReplicaID(1)]),
-            cutIndex: 10,
-            cutTerm: 2,
+            truncatedIndex: 10,
+            truncatedTerm: 2,
             evictedConfigurations: evictedConfigurations,
             entries: entries,
             applied: applied,
@@ -71,7 +71,7 @@ struct RaftLogTests {
         entries[4].kind = .configuration
         var kept = try log(restored(entries))
         kept.install(index: 13, term: 3)
-        #expect(kept.cutIndex == 13 && kept.lastIndex == 16 && kept.durable == 16)
+        #expect(kept.truncatedIndex == 13 && kept.lastIndex == 16 && kept.durable == 16)
         #expect(kept.applied == 13 && kept.commit == 13)
         #expect(Array(kept.configurations) == [15])
         #expect(kept.term(at: 13) == 3 && kept.term(at: 12) == nil)
@@ -133,9 +133,9 @@ struct RaftLogTests {
     {
         var log = try log(restored((11...15).map { entry(LogIndex($0), 3) }, applied: 13, commit: 14))
         log.evict(through: 12)
-        #expect(log.firstInMemory == 13 && log.cutIndex == 10)
+        #expect(log.firstInMemory == 13 && log.truncatedIndex == 10)
         log.evict(through: 99)
-        #expect(log.firstInMemory == 15 && log.cutIndex == 10)
+        #expect(log.firstInMemory == 15 && log.truncatedIndex == 10)
         log.cut(through: 12)
         #expect(log.firstIndex == 13 && log.firstInMemory == 15)
         log.cut(through: 11)

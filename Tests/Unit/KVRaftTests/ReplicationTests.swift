@@ -344,7 +344,7 @@ struct DurabilityTests {
         #expect(throws: RaftError.self) { try start { $0.entries[1].term = 9 } }
         #expect(throws: RaftError.self) { try start { $0.hardState.term = 2 } }
         #expect(throws: RaftError.self) { try start { $0.replica = ReplicaID(0) } }
-        #expect(throws: RaftError.self) { try start { $0.cutIndex = .max } }
+        #expect(throws: RaftError.self) { try start { $0.truncatedIndex = .max } }
         #expect(throws: RaftError.self) { try start { $0.evictedThrough = 2 } }
     }
 }

@@ -11,7 +11,7 @@ struct SnapshotTests {
         for number in 0..<10 { try cluster[1].propose("\(number)") }
         try cluster.settle()
         cluster[1].flush()
-        cluster[1].cutLog(through: cluster[1].core.applied)
+        cluster[1].truncateLog(through: cluster[1].core.applied)
         cluster.cutOff = []
         try cluster.tick(2)
         return cluster
@@ -39,7 +39,7 @@ struct SnapshotTests {
         try cluster.elect(1)
         try cluster.tick(12)
         cluster[1].flush()
-        cluster[1].cutLog(through: cluster[1].core.applied)
+        cluster[1].truncateLog(through: cluster[1].core.applied)
         try cluster[1].propose("x")
         try cluster.tick(12)
         #expect(cluster[1].snapshotsToSend.isEmpty)
@@ -72,7 +72,7 @@ struct SnapshotTests {
         try cluster[1].propose("meanwhile")
         try cluster.settle()
         cluster[1].flush()
-        cluster[1].cutLog(through: cluster[1].core.applied)
+        cluster[1].truncateLog(through: cluster[1].core.applied)
         cluster[3].arrived[old.applied] = old
         cluster[1].core.snapshotDelivered(to: ReplicaID(3), index: old.applied, term: 1, configuration: configuration)
         try cluster.settle()
@@ -161,7 +161,7 @@ struct SnapshotTests {
     @Test func `only what is applied can be cut`() throws {
         let cluster = try TestCluster(3)
         try cluster.elect(1)
-        cluster[1].core.cutLog(through: 99)
+        cluster[1].core.truncateLog(through: 99)
         #expect(cluster[1].core.firstIndex == 2)
         #expect(cluster[1].core.term(at: 0) == nil)
         #expect(cluster[1].core.term(at: 1) == 1)
@@ -176,7 +176,7 @@ struct SnapshotTests {
         for text in ["a", "b", "c"] { try leader.propose(text) }
         try cluster.settle(dropping: { $0.to == ReplicaID(3) })
         leader.flush()
-        leader.cutLog(through: leader.core.applied)
+        leader.truncateLog(through: leader.core.applied)
         func acknowledge() throws {
             try cluster.deliver(Message(.appendResponse, from: ReplicaID(3), to: ReplicaID(1), term: 1, index: 12))
         }

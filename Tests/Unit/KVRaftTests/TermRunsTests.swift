@@ -7,7 +7,7 @@ import Testing
 struct TermRunsTests {
     /// Cut at 10 of term 2; 11 and 12 of term 3, 13 of term 5, 14 to 20 of term 6.
     private var runs: TermRuns {
-        var runs = TermRuns(cutIndex: 10, cutTerm: 2)
+        var runs = TermRuns(truncatedIndex: 10, truncatedTerm: 2)
         for (index, term) in [(11, 3), (12, 3), (13, 5), (14, 6), (15, 6)] as [(LogIndex, Term)] {
             runs.append(index, term: term)
         }
@@ -22,7 +22,7 @@ struct TermRunsTests {
     }
 
     @Test func `very many runs are found as well`() {
-        var many = TermRuns(cutIndex: 0, cutTerm: 0)
+        var many = TermRuns(truncatedIndex: 0, truncatedTerm: 0)
         for index in 1...200 { many.append(LogIndex(index * 3), term: Term(index)) }
         for index in 0...620 { #expect(many.term(at: LogIndex(index)) == Term(min(200, index / 3))) }
     }
@@ -55,8 +55,8 @@ struct TermRunsTests {
             let found = runs.highest(atMost: one.term, through: one.through)
             #expect(found.index == one.index && found.term == one.found, "\(one)")
         }
-        #expect(TermRuns(cutIndex: 0, cutTerm: 4).highest(atMost: 3, through: 0) == (0, 0))
-        #expect(TermRuns(cutIndex: 1, cutTerm: 4).highest(atMost: 3, through: 5) == (0, 0))
+        #expect(TermRuns(truncatedIndex: 0, truncatedTerm: 4).highest(atMost: 3, through: 0) == (0, 0))
+        #expect(TermRuns(truncatedIndex: 1, truncatedTerm: 4).highest(atMost: 3, through: 5) == (0, 0))
     }
 
     @Test func `restored terms that do not belong to the log are refused`() {
@@ -65,8 +65,8 @@ struct TermRunsTests {
                 replica: ReplicaID(1),
                 hardState: HardState(term: term),
                 configuration: Configuration(voters: [ReplicaID(1)]),
-                cutIndex: 10,
-                cutTerm: 2,
+                truncatedIndex: 10,
+                truncatedTerm: 2,
                 evictedTerms: runs,
                 evictedThrough: index,
                 applied: 10

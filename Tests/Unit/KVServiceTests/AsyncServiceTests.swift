@@ -1,6 +1,6 @@
 import KVBase
-import KVService
 import KVRequests
+import KVService
 import Testing
 
 /// Answers every request from a script, the last first, so that order is the sink's work.

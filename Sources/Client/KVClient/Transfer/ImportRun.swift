@@ -7,7 +7,7 @@ import NIOCore
 struct ImportRun {
     enum Event: Sendable {
         case feed(RecordFeed.Event)
-        case lane(Int, generation: Int, LaneEvent)
+        case connection(Int, generation: Int, ImportConnectionEvent)
         case stop(String)
     }
 
@@ -25,7 +25,7 @@ struct ImportRun {
     private let outputs: ImportOutputs
 
     private var ledger: ImportLedger
-    private var lanes: [ImportLane]
+    private var connections: [ImportConnection]
     /// Records read and not yet admitted, a batch at a time, and where in the first batch the next one is.
     private var batches = CircularBuffer<[Record]>()
     private var batchOffset = 0
@@ -81,7 +81,7 @@ struct ImportRun {
             startingAt: earlier.map { .init(records: $0.records, line: $0.line, checksum: $0.checksum) } ?? .init(),
             inFlightMax: max(1, options.inFlightMax)
         )
-        lanes = endpoints.map { [start] in ImportLane($0, at: start) }
+        connections = endpoints.map { [start] in ImportConnection($0, at: start) }
         feed = RecordFeed(source, options.specification) { mailbox.post(.feed($0)) }
     }
 
@@ -89,9 +89,11 @@ struct ImportRun {
         feed.start()
         defer {
             feed.stop()
-            for index in lanes.indices { lanes[index].close() }
+            for index in connections.indices { connections[index].close() }
             // Connections that were being made come later.
-            mailbox.end { if case .lane(_, generation: _, .connected(let connection)) = $0 { connection.close() } }
+            mailbox.end {
+                if case .connection(_, generation: _, .connected(let connection)) = $0 { connection.close() }
+            }
         }
         while true {
             connect(at: .now)
@@ -117,8 +119,8 @@ struct ImportRun {
     private func nextWake() -> ContinuousClock.Instant {
         var wake = lastTick + Self.tick
         if let due = ledger.nextDue { wake = min(wake, due) }
-        for lane in lanes {
-            if let at = lane.connectAt { wake = min(wake, at) }
+        for connection in connections {
+            if let at = connection.connectAt { wake = min(wake, at) }
         }
         return wake
     }
@@ -128,23 +130,24 @@ struct ImportRun {
         let connection = RESPConnection.Options(
             connectTimeout: options.connectTimeout,
             // A record that one endpoint leaves unanswered has to reach another before the import gives up.
-            requestTimeout: lanes.count > 1
+            requestTimeout: connections.count > 1
                 ? min(options.requestTimeout, options.giveUpAfter / 3) : options.requestTimeout,
             inFlightMax: max(1, options.inFlightMax),
             credentials: options.credentials,
             tls: options.tls
         )
-        for index in lanes.indices {
-            guard let at = lanes[index].connectAt, at <= now else { continue }
-            let generation = lanes[index].connecting()
+        for index in connections.indices {
+            guard let at = connections[index].connectAt, at <= now else { continue }
+            let generation = connections[index].connecting()
             let mailbox = self.mailbox
-            RESPConnection.start(to: lanes[index].endpoint, options: connection, on: group).whenComplete { result in
-                let event: LaneEvent =
+            RESPConnection.start(to: connections[index].endpoint, options: connection, on: group).whenComplete {
+                result in
+                let event: ImportConnectionEvent =
                     switch result {
                     case .success(let connection): .connected(connection)
                     case .failure(let error): .connectFailed(RESPConnection.reason(error))
                     }
-                mailbox.post(.lane(index, generation: generation, event))
+                mailbox.post(.connection(index, generation: generation, event))
             }
         }
     }
@@ -159,41 +162,41 @@ struct ImportRun {
         case .feed(.ended(let error, let explanation, let bytes)):
             bytesRead = bytes
             inputEnd = error.map { .failed($0, explanation: explanation) } ?? .reached
-        case .lane(let index, let generation, let event):
-            guard generation == lanes[index].generation else {
+        case .connection(let index, let generation, let event):
+            guard generation == connections[index].generation else {
                 if case .connected(let connection) = event { connection.close() }
                 return
             }
-            handle(event, lane: index, generation, at: now)
+            handle(event, connection: index, generation, at: now)
         }
     }
 
     private mutating func handle(
-        _ event: LaneEvent,
-        lane index: Int,
+        _ event: ImportConnectionEvent,
+        connection index: Int,
         _ generation: Int,
         at now: ContinuousClock.Instant
     ) {
         switch event {
         case .connected(let connection):
             let mailbox = self.mailbox
-            let sink = LaneSink { mailbox.post(.lane(index, generation: generation, $0)) }
-            lanes[index].connected(connection, sink)
+            let sink = ImportReplySink { mailbox.post(.connection(index, generation: generation, $0)) }
+            connections[index].connected(connection, sink)
             // An idle connection's end is no one's failure, so nobody else would hear of it.
             connection.closeFuture.whenComplete { _ in
-                mailbox.post(.lane(index, generation: generation, .lost(.connectionLost("closed by the node"))))
+                mailbox.post(.connection(index, generation: generation, .lost(.connectionLost("closed by the node"))))
             }
         case .connectFailed(let why):
-            lanes[index].connectFailed("\(lanes[index].endpoint): \(why)", at: now)
+            connections[index].connectFailed("\(connections[index].endpoint): \(why)", at: now)
         case .lost(let error):
-            guard lanes[index].isUp else { return }
-            for sequence in lanes[index].lost("\(lanes[index].endpoint): \(error)", at: now) {
+            guard connections[index].isUp else { return }
+            for sequence in connections[index].lost("\(connections[index].endpoint): \(error)", at: now) {
                 ledger.fail(sequence, at: now, idleFor: patience.idleTime(at: now))
             }
         case .replies(let replies, let at):
             for reply in replies {
-                guard let sequence = lanes[index].answered() else { break }
-                settle(sequence, reply, lane: index, at: at)
+                guard let sequence = connections[index].answered() else { break }
+                settle(sequence, reply, connection: index, at: at)
             }
         }
     }
@@ -201,12 +204,12 @@ struct ImportRun {
     private mutating func settle(
         _ sequence: UInt64,
         _ reply: RESPValue,
-        lane index: Int,
+        connection index: Int,
         at time: ContinuousClock.Instant
     ) {
         switch reply {
         case .simple("OK"):
-            lanes[index].proved()
+            connections[index].proved()
             lastRefusal = nil
             let record = ledger.acknowledge(sequence)
             patience.acknowledged(at: time)
@@ -273,14 +276,14 @@ struct ImportRun {
 
     /// Hands what is ready to the connections, each up to its share, the emptiest first.
     private mutating func dispatch() {
-        let up = lanes.indices.filter { lanes[$0].isUp }
+        let up = connections.indices.filter { connections[$0].isUp }
         guard !up.isEmpty else { return }
         let share = max(1, options.inFlightMax / up.count)
-        for index in up.sorted(by: { lanes[$0].inFlight.count < lanes[$1].inFlight.count }) {
-            while ledger.hasReady, lanes[index].inFlight.count < share {
+        for index in up.sorted(by: { connections[$0].inFlight.count < connections[$1].inFlight.count }) {
+            while ledger.hasReady, connections[index].inFlight.count < share {
                 var commands = RESPCommands(reserving: 16 * 1024)
                 var sequences: [UInt64] = []
-                let most = min(Self.sendRecordsMax, share - lanes[index].inFlight.count)
+                let most = min(Self.sendRecordsMax, share - connections[index].inFlight.count)
                 while sequences.count < most, commands.buffer.readableBytes < Self.sendBytesMax,
                     let (sequence, record) = ledger.take()
                 {
@@ -296,7 +299,7 @@ struct ImportRun {
                     }
                     sequences.append(sequence)
                 }
-                lanes[index].send(commands, sequences)
+                connections[index].send(commands, sequences)
             }
         }
     }
@@ -311,9 +314,12 @@ struct ImportRun {
     }
 
     private func reasonToStop(at now: ContinuousClock.Instant) throws(ImportError) -> String? {
-        let failures = lanes.compactMap(\.lastFailure).joined(separator: "; ")
-        let neverConnected = lanes.allSatisfy { $0.failures > 0 && !$0.isUp } && patience.lastAcknowledgement == nil
-        if neverConnected, lanes.allSatisfy({ $0.generation == $0.failures }), now - start > options.requestTimeout {
+        let failures = connections.compactMap(\.lastFailure).joined(separator: "; ")
+        let neverConnected =
+            connections.allSatisfy { $0.failures > 0 && !$0.isUp } && patience.lastAcknowledgement == nil
+        if neverConnected, connections.allSatisfy({ $0.generation == $0.failures }),
+            now - start > options.requestTimeout
+        {
             throw .cannotConnect(failures)
         }
         guard ledger.unsettled > 0, patience.idleTime(at: now) > options.giveUpAfter else { return nil }

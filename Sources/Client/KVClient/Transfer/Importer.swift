@@ -6,7 +6,7 @@ import NIOPosix
 /// Imports a file of records: reads it in constant memory, keeps many `SET`s in flight on a connection to each endpoint, and
 /// acknowledges a record only when a node has.
 ///
-/// 1. A thread reads and parses; another, the import's own, holds all state (`ImportLedger`, `ImportLane`) and hands each
+/// 1. A thread reads and parses; another, the import's own, holds all state (`ImportLedger`, `ImportConnection`) and hands each
 ///    connection as many records in one write as it has room for. Replies come back in batches; there is no task for a record.
 /// 2. A record that a node could not serve, or whose connection ended before the answer, is sent again, over whichever
 ///    connection has room. That is safe because a plain `SET` of the same key and value may take effect twice, and the import owns its

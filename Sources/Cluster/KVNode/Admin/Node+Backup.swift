@@ -1,8 +1,8 @@
 package import KVBase
 import KVEnvironment
 import KVReplication
-package import KVService
 package import KVRequests
+package import KVService
 
 // Backups: snapshots that are kept while somebody reads them, and the log behind them. docs/operations/backup.md
 

@@ -2,8 +2,8 @@ package import KVBase
 import KVController
 import KVEnvironment
 import KVReplication
-package import KVService
 package import KVRequests
+package import KVService
 
 // Captures this node's part of a backup.
 

@@ -1,7 +1,7 @@
 package import KVBase
 import KVReplication
-package import KVService
 package import KVRequests
+package import KVService
 import KVStorage
 
 // Compaction on request: this node's own tablets, one after the other, so that the others' background work goes on beside it.

@@ -1,7 +1,7 @@
 import KVBase
 import KVController
-import KVShard
 package import KVRequests
+import KVShard
 import KVStorage
 
 extension Node {

@@ -1,8 +1,8 @@
 package import KVBase
 import KVController
 import KVReplication
-package import KVService
 package import KVRequests
+package import KVService
 
 // Transfers leadership, on request or before the node stops.
 

@@ -1,8 +1,8 @@
 import KVBase
 import KVController
 import KVReplication
-package import KVService
 package import KVRequests
+package import KVService
 
 // The leader of group 0 checks a membership change and logs it as the desired state. Node+Reconciling carries it out.
 

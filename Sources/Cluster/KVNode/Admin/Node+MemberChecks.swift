@@ -1,8 +1,8 @@
 import KVBase
 import KVController
 import KVReplication
-import KVService
 import KVRequests
+import KVService
 
 // Decides whether a membership change is needed and safe.
 

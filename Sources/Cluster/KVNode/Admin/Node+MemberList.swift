@@ -3,8 +3,8 @@ import KVController
 import KVPlacement
 import KVRaft
 import KVReplication
-package import KVService
 package import KVRequests
+package import KVService
 
 // The members and their replicas, as `kvctl member list` shows them.
 

@@ -1,8 +1,8 @@
 import KVBase
 import KVController
 import KVEnvironment
-import KVShard
 package import KVRequests
+import KVShard
 import Logging
 import Synchronization
 

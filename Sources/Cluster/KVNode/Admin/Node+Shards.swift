@@ -2,8 +2,8 @@ package import KVBase
 import KVController
 import KVPlacement
 import KVReplication
-package import KVService
 package import KVRequests
+package import KVService
 
 // Checks administrators' orders about groups and shards, and logs them in group 0. Node+Moving carries them out.
 
@@ -194,9 +194,9 @@ extension Node: ShardAdministration {
             return try checked([ShardMove(shard, from: owner, to: group)])
         case .join(let group):
             try check(group)
-            let twins = sets.first { $0.contains(group) } ?? []
-            guard !twins.isDisjoint(with: owners) else { throw lackOfTwin(group) }
-            spreads = [(twins, twins.intersection(owners).union([group]))]
+            let colocatedGroups = sets.first { $0.contains(group) } ?? []
+            guard !colocatedGroups.isDisjoint(with: owners) else { throw lackOfColocation(group) }
+            spreads = [(colocatedGroups, colocatedGroups.intersection(owners).union([group]))]
         case .leave(let group):
             try check(group)
             // It has given all: the others' shards stay where they are.
@@ -207,17 +207,17 @@ extension Node: ShardAdministration {
                     "group \(group) is the last group that owns shards: let another group join first"
                 )
             }
-            let twins = sets.first { $0.contains(group) } ?? []
-            let heirs = twins.intersection(owners).subtracting([group])
-            guard !heirs.isEmpty else { throw lackOfTwin(group) }
-            spreads = [(twins, heirs)]
+            let colocatedGroups = sets.first { $0.contains(group) } ?? []
+            let heirs = colocatedGroups.intersection(owners).subtracting([group])
+            guard !heirs.isEmpty else { throw lackOfColocation(group) }
+            spreads = [(colocatedGroups, heirs)]
         case .rebalance: spreads = sets.filter { !$0.isDisjoint(with: owners) }.map { ($0, $0.intersection(owners)) }
         }
         let steps = spreads.flatMap { ShardPlacement.steps(aim, over: $0.over, ignoring: owners.subtracting($0.among)) }
         return steps.isEmpty ? underWay : try checked(steps.map { ShardMove($0.shard, from: $0.source, to: $0.target) })
     }
 
-    private func lackOfTwin(_ group: GroupID) -> ServiceError {
+    private func lackOfColocation(_ group: GroupID) -> ServiceError {
         let nodes = controller.state.nodes(of: group).map(\.description).joined(separator: ", ")
         return ServiceError(
             .conflict,

@@ -1,6 +1,6 @@
 import KVBase
-import KVTransport
 import KVRequests
+import KVTransport
 import Synchronization
 
 // Questions and notices between nodes. They arrive in order and at most once, and nothing is retried here.

@@ -40,7 +40,7 @@ enum PeerTopic: UInt32 {
     /// An order to the leader of group 0 to set the retention of changes.
     case retention = 79
     /// A question for a node's health and counters, for the console.
-    case pulse = 80
+    case summary = 80
     /// An order to fetch and serve a request that is too long for one message.
     case longRequest = 90
     /// A question for a part of such a request, or of such a reply.
@@ -69,7 +69,7 @@ extension Node {
         case .fact: try proposeFact(payload)
         case .leadership: handOverIfFit(try LeadershipRequest(decoding: payload))
         case .introduction: meet(try Introduction(decoding: payload))
-        case .pulse: reply(.success(makePulse(version: payload.first ?? 0).encoded))
+        case .summary: reply(.success(makeSummary(version: payload.first ?? 0).encoded))
         case .report: reply(.success(makeReport().encoded))
         case .placement: describePlacement(reply: reply)
         case .relay: AdminRelay(self).receive(payload, from: node, reply: reply)

@@ -1,7 +1,7 @@
 import KVBase
 package import KVReplication
-import KVShard
 import KVRequests
+import KVShard
 import KVStorage
 
 // Runs a `ChangeRead`, from this node or a peer, on the local replicas.

@@ -1,6 +1,6 @@
 import KVBase
-package import KVService
 package import KVRequests
+package import KVService
 
 // The node's side of `ChangeService.changes`.
 

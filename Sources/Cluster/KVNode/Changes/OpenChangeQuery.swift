@@ -1,7 +1,7 @@
 import KVBase
 import KVEnvironment
-import KVService
 import KVRequests
+import KVService
 
 /// One `ChangeQuery` from its arrival at a node to its answer.
 ///

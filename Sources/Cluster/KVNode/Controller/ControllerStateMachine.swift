@@ -2,9 +2,9 @@ import KVBase
 import KVController
 import KVRaft
 import KVReplication
-import KVShard
-import KVService
 import KVRequests
+import KVService
+import KVShard
 import KVStorage
 
 /// Group 0's state: rows of one tablet, the controller's, that of groups and moves, and the users', written whole with each command that

@@ -1,7 +1,7 @@
 import KVBase
 import KVReplication
-package import KVService
 package import KVRequests
+package import KVService
 import KVTelemetry
 import Logging
 

@@ -80,7 +80,7 @@ extension Node {
             // The group may have been placed here again.
             return syncGroups()
         }
-        let isViewDurable = control.durableCutIndex >= deleter.viewIndex
+        let isViewDurable = control.durableTruncatedIndex >= deleter.viewIndex
         if !isViewDurable { control.flush(through: deleter.viewIndex) }
         let steps = deleter.steps.begin(isViewDurable: isViewDurable, isInUse: deleter.lease != nil)
         let replica = deleter.replica.take()

@@ -1,7 +1,7 @@
 import KVBase
 package import KVReplication
-package import KVShard
 package import KVRequests
+package import KVShard
 
 // Passes the changes that this node's leaders apply to those who listen.
 

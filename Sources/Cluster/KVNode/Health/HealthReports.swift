@@ -1,6 +1,6 @@
 import KVBase
-import KVService
 import KVRequests
+import KVService
 
 /// The state that a node keeps to report on its health.
 ///

@@ -1,7 +1,7 @@
 package import KVBase
 package import KVReplication
-package import KVShard
 package import KVService
+package import KVShard
 
 /// All numbers of a node at one moment, gathered when somebody asks: the modules only count.
 package struct NodeMeasurements: Sendable {

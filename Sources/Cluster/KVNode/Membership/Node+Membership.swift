@@ -1,8 +1,8 @@
 import KVBase
 import KVController
 import KVRaft
-import KVTransport
 import KVRequests
+import KVTransport
 
 // Follows group 0's list of members, and records in group 0 what the members report about themselves.
 

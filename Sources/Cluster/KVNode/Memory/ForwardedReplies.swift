@@ -1,8 +1,8 @@
 import DequeModule
 import KVBase
 import KVReplication
-import KVTransport
 import KVRequests
+import KVTransport
 
 /// Keeps large replies to forwarded requests from overflowing the links to other nodes.
 ///

@@ -52,7 +52,10 @@ final class HeavyWrites {
             let (certain, tag) = (scale.certainBytes - before, run.items[0].tag)
             let fits = certain <= node.settings.touchedBytesMax
             if fits, weight > 0 {
-                let bytes = max(certain, min(weight, max(Limits.valueBytesMax, node.settings.group.lane.bytesMax)))
+                let bytes = max(
+                    certain,
+                    min(weight, max(Limits.valueBytesMax, node.settings.group.atomicLimits.bytesMax))
+                )
                 let claim = MemoryQueue.Claim(kind: .write, bytes: bytes, sink: sink, tag: tag)
                 guard let charge = paid ?? gate.grant(claim) else {
                     return gate.wait(claim) { [unowned self, unowned gate, weak node] charge in

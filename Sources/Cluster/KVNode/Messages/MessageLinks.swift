@@ -1,7 +1,7 @@
 import KVBase
 import KVEnvironment
-import KVService
 import KVRequests
+import KVService
 
 /// Carries the hub's batches to the peers, and theirs to the hub. docs/formats/peer-call.md, topic 50
 ///

@@ -1,6 +1,6 @@
 import KVBase
-import KVTransport
 package import KVService
+import KVTransport
 
 // Connects the hub of pub/sub and CLIENT TRACKING with the node's peers, turns and leaders.
 

@@ -44,7 +44,7 @@ extension NodeOpener {
         let replica =
             stored > 0
             ? ReplicaID(stored) : membership.replica(on: settings.node) ?? ReplicaID(settings.node.rawValue)
-        let cut = LogCut(index: store.state.cutIndex, term: store.state.cutTerm)
+        let cut = TruncationPoint(index: store.state.truncatedIndex, term: store.state.truncatedTerm)
         var hard = found?.hardState ?? HardState()
         hard.term = max(hard.term, cut.term, store.state.recoveryTerm)
         // The commit may be recorded past entries that a torn tail took: it is learned again from the leader.
@@ -70,8 +70,8 @@ extension NodeOpener {
             replica: replica,
             hardState: hard,
             configuration: membership.configuration,
-            cutIndex: cut.index,
-            cutTerm: cut.term,
+            truncatedIndex: cut.index,
+            truncatedTerm: cut.term,
             evictedTerms: tail.terms,
             evictedThrough: tail.evictedThrough,
             evictedConfigurations: tail.configurations,

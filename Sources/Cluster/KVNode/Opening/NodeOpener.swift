@@ -4,8 +4,8 @@ import KVEnvironment
 import KVLog
 import KVRaft
 import KVReplication
-import KVShard
 import KVRequests
+import KVShard
 import KVStorage
 import Logging
 
@@ -101,7 +101,12 @@ struct NodeOpener {
             let tablets = try store.state.tablets.ordered { $0.shard < $1.shard }.map { name in
                 HostedTablet(
                     name: name,
-                    tablet: try openOrCreate(store.path(name.directory), name, isUncut: store.state.cutIndex == 0, home)
+                    tablet: try openOrCreate(
+                        store.path(name.directory),
+                        name,
+                        isUncut: store.state.truncatedIndex == 0,
+                        home
+                    )
                 )
             }
             let machine: any GroupStateMachine
@@ -238,9 +243,9 @@ struct NodeOpener {
         bytes.append(littleEndian: identity.node.rawValue)
         bytes.append(littleEndian: identity.incarnation.rawValue)
         let cuts = stores.mapValues { store in
-            ManifestCut(
-                LogCut(index: store.state.cutIndex, term: store.state.cutTerm),
-                isInstalled: store.state.installedIndex == store.state.cutIndex
+            ManifestTruncation(
+                TruncationPoint(index: store.state.truncatedIndex, term: store.state.truncatedTerm),
+                isInstalled: store.state.installedIndex == store.state.truncatedIndex
             )
         }
         return try NodeLog.open(
@@ -248,7 +253,7 @@ struct NodeOpener {
             directory: settings.logDirectory ?? settings.dataDirectory + "/log",
             identity: bytes,
             home: environment.home,
-            lane: environment.logLane,
+            thread: environment.logThread,
             pool: environment.errands,
             options: options,
             cuts: cuts

@@ -13,7 +13,7 @@ struct RecoveredTail {
     private var bytes = 0
     private let bytesMax: Int
 
-    init(cut: LogCut, bytesMax: Int) {
+    init(cut: TruncationPoint, bytesMax: Int) {
         evictedThrough = cut.index
         self.bytesMax = bytesMax
     }

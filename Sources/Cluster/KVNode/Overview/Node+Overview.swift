@@ -7,35 +7,36 @@ package import KVService
 
 extension Node: OverviewService {
     /// A page that asks every second shows a frozen node within two.
-    private static let pulseTimeoutNanoseconds: UInt64 = 700_000_000
+    private static let summaryTimeoutNanoseconds: UInt64 = 700_000_000
     private static let sizeLifeNanoseconds: UInt64 = 5_000_000_000
 
     /// Sets the source of the numbers that only the host process knows; it is called on the home scheduler.
     ///
     /// Any thread.
-    package func setProcessReader(_ read: @escaping @Sendable () -> NodePulse.Process) {
+    package func setProcessReader(_ read: @escaping @Sendable () -> NodeSummary.Process) {
         onHome { [self] in readProcess = read }
     }
 
     package func overview(knownLayout: String?, completion: @escaping @Sendable (ClusterOverview) -> Void) {
         onHome { [self] in
             let ids = Set(members.keys)
-            pulses.keep(where: ids.contains)
+            summaries.keep(where: ids.contains)
             let peers = ids.filter { $0 != settings.node && canCall($0) }
-            for peer in pulses.begin(among: Array(peers), now: clock.monotonicNanoseconds) { askForPulse(peer) }
-            let answer: PulseRounds.Waiter = { [self] in completion(describeCluster(knownLayout: knownLayout)) }
-            if !pulses.hold(answer) { answer() }
+            for peer in summaries.begin(among: Array(peers), now: clock.monotonicNanoseconds) { askForSummary(peer) }
+            let answer: SummaryRounds.Waiter = { [self] in completion(describeCluster(knownLayout: knownLayout)) }
+            if !summaries.hold(answer) { answer() }
         }
     }
 
-    private func askForPulse(_ peer: NodeID) {
-        call(peer, .pulse, [NodePulse.version], timeoutNanoseconds: Self.pulseTimeoutNanoseconds) { [self] result in
-            let answer: PulseRounds.Answer =
+    private func askForSummary(_ peer: NodeID) {
+        call(peer, .summary, [NodeSummary.version], timeoutNanoseconds: Self.summaryTimeoutNanoseconds) {
+            [self] result in
+            let answer: SummaryRounds.Answer =
                 switch result {
-                case .success(let payload): (try? .pulse(NodePulse(decoding: payload))) ?? .refused
+                case .success(let payload): (try? .summary(NodeSummary(decoding: payload))) ?? .refused
                 case .failure(let error): error.code == .timeout ? .timedOut : .refused
                 }
-            for waiter in pulses.take(answer, from: peer) { waiter() }
+            for waiter in summaries.take(answer, from: peer) { waiter() }
         }
     }
 
@@ -57,13 +58,13 @@ extension Node: OverviewService {
     }
 
     private func describeMember(_ id: NodeID) -> ClusterOverview.Member {
-        let (known, stored, isOwn) = (pulses.known[id], controller.state.nodes[id], id == settings.node)
+        let (known, stored, isOwn) = (summaries.known[id], controller.state.nodes[id], id == settings.node)
         var member = ClusterOverview.Member(
             id: id,
             contact: !isReachable(id) ? .down : known?.isSilent == true ? .silent : .up
         )
-        if member.contact == .up { member.pulse = isOwn ? makePulse() : known?.pulse }
-        member.zone = isOwn ? settings.zone : known?.pulse?.zone ?? stored?.zone ?? ""
+        if member.contact == .up { member.summary = isOwn ? makeSummary() : known?.summary }
+        member.zone = isOwn ? settings.zone : known?.summary?.zone ?? stored?.zone ?? ""
         let addresses = isOwn ? settings.addresses : connected[id]?.addresses ?? stored?.addresses
         member.httpAddress = addresses?["http"] ?? ""
         if let stored {
@@ -92,25 +93,25 @@ extension Node: OverviewService {
         return ClusterOverview.Layout(groups: groups, owners: shardMap.owners.map(\.group), moves: moves)
     }
 
-    func makePulse(version: UInt8 = NodePulse.version) -> NodePulse {
-        var pulse = NodePulse()
-        (pulse.softwareVersion, pulse.zone, pulse.isReady) = (settings.softwareVersion, settings.zone, isReady)
-        if let readProcess { pulse.process = readProcess() }
+    func makeSummary(version: UInt8 = NodeSummary.version) -> NodeSummary {
+        var summary = NodeSummary()
+        (summary.softwareVersion, summary.zone, summary.isReady) = (settings.softwareVersion, settings.zone, isReady)
+        if let readProcess { summary.process = readProcess() }
         let now = clock.monotonicNanoseconds
-        if now >= pulses.ownSize.validUntil { pulses.ownSize = (usedBytes, now + Self.sizeLifeNanoseconds) }
-        pulse.dataBytes = pulses.ownSize.bytes
+        if now >= summaries.ownSize.validUntil { summaries.ownSize = (usedBytes, now + Self.sizeLifeNanoseconds) }
+        summary.dataBytes = summaries.ownSize.bytes
         if let disk = health.disks.first(where: { $0.location == "data" }) {
-            (pulse.diskFreeBytes, pulse.diskSizeBytes) = (disk.freeBytes, disk.sizeBytes)
+            (summary.diskFreeBytes, summary.diskSizeBytes) = (disk.freeBytes, disk.sizeBytes)
         }
         // A node with many groups repeats an alarm for each, which must not crowd out the other kinds.
         var kinds: Set<NodeAlarm> = []
         let alarms = standingAlarms.map { (isFirst: kinds.insert($0.alarm).inserted, raised: $0) }
-        pulse.alarms = (alarms.filter(\.isFirst) + alarms.filter { !$0.isFirst }).prefix(NodePulse.listedMax).map {
-            NodePulse.Alarm(name: $0.raised.alarm.rawValue, text: $0.raised.text)
+        summary.alarms = (alarms.filter(\.isFirst) + alarms.filter { !$0.isFirst }).prefix(NodeSummary.listedMax).map {
+            NodeSummary.Alarm(name: $0.raised.alarm.rawValue, text: $0.raised.text)
         }
-        pulse.snapshots = Array(outgoingSnapshots.prefix(NodePulse.listedMax))
-        pulse.slowRequests = host.timings.slow.newestFirst.prefix(NodePulse.slowMax).map { slow in
-            var shown = NodePulse.Slow(
+        summary.snapshots = Array(outgoingSnapshots.prefix(NodeSummary.listedMax))
+        summary.slowRequests = host.timings.slow.newestFirst.prefix(NodeSummary.slowMax).map { slow in
+            var shown = NodeSummary.Slow(
                 finishedAt: slow.finishedAt,
                 operation: slow.served?.command ?? slow.operationText,
                 key: slow.keyText,
@@ -120,6 +121,6 @@ extension Node: OverviewService {
             if version > 0 { shown.user = slow.served?.user ?? "" }
             return shown
         }
-        return pulse
+        return summary
     }
 }

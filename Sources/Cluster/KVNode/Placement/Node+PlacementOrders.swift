@@ -2,8 +2,8 @@ import KVBase
 import KVController
 import KVPlacement
 import KVReplication
-package import KVService
 package import KVRequests
+package import KVService
 
 // Answers administrators' questions and orders about placement. Each one begins with a new round of reports.
 

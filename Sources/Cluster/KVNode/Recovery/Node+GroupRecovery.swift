@@ -2,8 +2,8 @@ package import KVBase
 import KVController
 import KVRaft
 import KVReplication
-package import KVService
 package import KVRequests
+package import KVService
 
 // `kvctl group recover`: the leader of group 0 asks the group's nodes for their replicas, and logs its choice.
 

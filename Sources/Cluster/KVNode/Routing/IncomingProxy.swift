@@ -1,7 +1,7 @@
 import KVBase
 import KVReplication
-import KVTransport
 import KVRequests
+import KVTransport
 
 /// Waits for the replies to requests that another node sent here, and sends them back, many in one message.
 ///

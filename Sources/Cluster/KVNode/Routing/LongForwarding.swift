@@ -1,8 +1,8 @@
 import KVBase
 import KVEnvironment
 import KVReplication
-import KVService
 import KVRequests
+import KVService
 
 /// Forwards a request or a reply that is too long for one message: the sender keeps it, and the receiver fetches its parts.
 ///
@@ -23,7 +23,7 @@ struct LongForwarding: Sendable {
     init(_ node: Node) { self.node = node }
 
     /// The longest request; it leaves room for the keys that the requests of a transaction repeat.
-    private var bytesMax: Int { 2 * max(node.settings.group.lane.bytesMax, Limits.batchBytesMax) }
+    private var bytesMax: Int { 2 * max(node.settings.group.atomicLimits.bytesMax, Limits.batchBytesMax) }
 
     // MARK: Requests
 
@@ -65,7 +65,7 @@ struct LongForwarding: Sendable {
                 owned.lend { reply(.success(Self.encoded(isLong ? announce($0) : copy $0))) }
             }
         }
-        guard byteCount <= bytesMax else { return sink.complete(0, .failed(node.settings.group.lane.tooLarge)) }
+        guard byteCount <= bytesMax else { return sink.complete(0, .failed(node.settings.group.atomicLimits.tooLarge)) }
         guard node.remote.longMessages.fetchedBytes < bytesMax else { return sink.complete(0, .failed(Self.busy)) }
         node.remote.longMessages.fetchedBytes += byteCount
         Fetch(LongMessages.Handle(number: number, byteCount: byteCount), from: sender, at: node) { result in

@@ -1,7 +1,7 @@
 import KVBase
 import KVReplication
-import KVTransport
 import KVRequests
+import KVTransport
 
 // Requests between nodes: what this node sends on to a leader, and what others send here because this node leads.
 

@@ -33,7 +33,7 @@ extension Node {
             (map.shard(of: slot), map.owner(of: map.shard(of: slot)).group)
         }
         layout.isDivided = controller.state.hasFurtherGroups
-        layout.hasLane = connected.values.allSatisfy { $0.featureLevel >= FeatureLevel.applications }
+        layout.hasLeaderExecutor = connected.values.allSatisfy { $0.featureLevel >= FeatureLevel.applications }
         layout.plantedBugs = settings.plantedBugs
         sharedLayout.withLock { $0 = layout }
     }

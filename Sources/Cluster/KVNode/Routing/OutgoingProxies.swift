@@ -1,7 +1,7 @@
 import KVBase
 import KVReplication
-import KVTransport
 import KVRequests
+import KVTransport
 
 /// Requests that this node sent on to a leader and has no answer to yet.
 struct OutgoingProxies {

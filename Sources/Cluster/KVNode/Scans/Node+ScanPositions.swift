@@ -1,7 +1,7 @@
 import KVBase
 import KVReplication
-package import KVService
 package import KVRequests
+package import KVService
 
 // The node that issues a SCAN cursor stores it. Any other node accepts the cursor too, by asking that node.
 //

@@ -1,7 +1,7 @@
 package import KVBase
 import KVReplication
-import KVShard
 package import KVRequests
+import KVShard
 import KVStorage
 
 // Reads over many keys. A node reads its own tablets once they hold everything that was committed when the request came.

@@ -1,6 +1,6 @@
 import KVBase
-import KVShard
 import KVRequests
+import KVShard
 import KVStorage
 
 /// A read over many keys that one node is asked to run on some shards.

@@ -7,7 +7,7 @@ package struct NodeEnvironment: Sendable {
     /// Where all state is touched.
     package var home: any Scheduler
     /// Where the log is written and synced.
-    package var logLane: any Scheduler
+    package var logThread: any Scheduler
     /// Threads for block reads.
     package var readers: any WorkerPool
     /// For reads of many rows, which nothing else may have to wait for.
@@ -31,7 +31,7 @@ package struct NodeEnvironment: Sendable {
     package init(
         fileSystem: any FileSystem,
         home: any Scheduler,
-        logLane: any Scheduler,
+        logThread: any Scheduler,
         readers: any WorkerPool,
         scanners: (any WorkerPool)? = nil,
         sweepers: (any WorkerPool)? = nil,
@@ -43,7 +43,7 @@ package struct NodeEnvironment: Sendable {
     ) {
         self.fileSystem = fileSystem
         self.home = home
-        self.logLane = logLane
+        self.logThread = logThread
         self.readers = readers
         self.scanners = scanners ?? readers
         self.sweepers = sweepers ?? readers

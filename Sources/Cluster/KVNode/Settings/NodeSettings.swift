@@ -1,8 +1,8 @@
 package import KVBase
 package import KVReplication
-package import KVTransport
-package import KVService
 package import KVRequests
+package import KVService
+package import KVTransport
 
 /// Everything a node is told before it starts.
 package struct NodeSettings: Sendable {

@@ -1,8 +1,8 @@
 import KVBase
 import KVEnvironment
 import KVReplication
-import KVService
 package import KVRequests
+import KVService
 
 /// One blocking command at its client's node: asks leaders until one serves it, and finds out what a lost leader did.
 ///

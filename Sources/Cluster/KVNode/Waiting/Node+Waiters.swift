@@ -1,8 +1,8 @@
 import KVBase
 import KVEnvironment
 import KVReplication
-import KVService
 import KVRequests
+import KVService
 
 // A leader's side of blocking commands: carries out what `WaitQueues` decides. docs/design/scripts.md
 

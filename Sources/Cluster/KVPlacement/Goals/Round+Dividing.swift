@@ -73,7 +73,7 @@ extension Round {
         if let reason = lastingObstacle(toDividing: group) { return block(.bytes, "\(step.action): \(reason)") }
         let (links, lacking) = distribute(index, bound, &sizes)
         if links.isEmpty, let reason = state.refusalOfGroup { return block(.bytes, "\(step.action): \(reason)") }
-        let involved = [index] + Set(links.map(\.twin)).ordered()
+        let involved = [index] + Set(links.map(\.colocated)).ordered()
         division = .underWay
         defer { layout.groups[index].isBusy = true }
         guard mayBegin(step, for: .bytes), !group.isBusy else { return }
@@ -81,7 +81,7 @@ extension Round {
             return wait(.bytes, "\(step.action): not all replicas of group \(groups[unready].id) have caught up")
         }
         for _ in 0..<lacking where state.refusalOfGroup == nil {
-            if let refusal = propose(.twinAdded(state.nextGroup, like: group.id, isManual: false)) {
+            if let refusal = propose(.colocatedGroupAdded(state.nextGroup, like: group.id, isManual: false)) {
                 return wait(.bytes, "\(step.action): \(refusal)")
             }
         }
@@ -90,10 +90,10 @@ extension Round {
         if let delay = memory.delay(of: attempt, now: situation.now) {
             return wait(.bytes, "\(step.action): the last attempt was aborted; the next is in \(Words.time(delay))")
         }
-        let moves = links.map { ControllerCommand.PlannedMove($0.shard, to: groups[$0.twin].id) }
+        let moves = links.map { ControllerCommand.PlannedMove($0.shard, to: groups[$0.colocated].id) }
         guard begin(step, .movesPlanned(moves), .bytes, bound.reason) else { return }
         memory.note(attempt, now: situation.now)
-        for twin in involved { layout.groups[twin].isBusy = true }
+        for colocated in involved { layout.groups[colocated].isBusy = true }
     }
 
     /// Assigns the shards that a group cannot keep to its twins, and counts the twins that are lacking.
@@ -101,21 +101,21 @@ extension Round {
         _ index: Int,
         _ bound: Bound,
         _ sizes: inout [Double]
-    ) -> (links: [(shard: ShardID, twin: Int)], lacking: Int) {
-        let twins = groups.indices.filter {
+    ) -> (links: [(shard: ShardID, colocated: Int)], lacking: Int) {
+        let colocatedGroups = groups.indices.filter {
             sizes[$0] < bound.sizeMax && groups[$0].voters == groups[index].voters && isOwn(groups[$0])
                 && !isAheadOfTime(groups[$0])
         }
-        var links: [(shard: ShardID, twin: Int)] = []
+        var links: [(shard: ShardID, colocated: Int)] = []
         var (kept, lacking) = (0.0, [Double]())
         for shard in groups[index].shards {
             if bound.admits(shard, to: kept) {
                 kept += bound.size(shard)
-            } else if let twin = twins.first(where: { bound.admits(shard, to: sizes[$0]) }) {
-                sizes[twin] += bound.size(shard)
-                links.append((shard, twin))
-            } else if let twin = lacking.firstIndex(where: { bound.admits(shard, to: $0) }) {
-                lacking[twin] += bound.size(shard)
+            } else if let colocated = colocatedGroups.first(where: { bound.admits(shard, to: sizes[$0]) }) {
+                sizes[colocated] += bound.size(shard)
+                links.append((shard, colocated))
+            } else if let colocated = lacking.firstIndex(where: { bound.admits(shard, to: $0) }) {
+                lacking[colocated] += bound.size(shard)
             } else if Double(lacking.count) * bound.sizeMax < Double(Self.batchShardsMax) {
                 lacking.append(bound.size(shard))
             } else {

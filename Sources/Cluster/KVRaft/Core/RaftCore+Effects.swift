@@ -100,7 +100,7 @@ extension RaftCore {
     /// Entries through `index` will be gone from the disk: who needs them needs a snapshot from now on.
     ///
     /// Bounded by what is applied.
-    package mutating func cutLog(through index: LogIndex) {
+    package mutating func truncateLog(through index: LogIndex) {
         log.cut(through: index)
     }
 

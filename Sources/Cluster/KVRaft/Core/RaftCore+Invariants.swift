@@ -83,7 +83,7 @@ extension Progress {
 
 extension RaftLog {
     func checkInvariants() {
-        precondition(cutIndex <= applied, "cut \(cutIndex), applied \(applied)")
+        precondition(truncatedIndex <= applied, "cut \(truncatedIndex), applied \(applied)")
         precondition(applied <= applying, "applied \(applied), given \(applying)")
         precondition(applying <= commit, "given to apply \(applying), committed \(commit)")
         precondition(commit <= lastIndex, "committed \(commit), last \(lastIndex)")
@@ -94,11 +94,14 @@ extension RaftLog {
             "given to apply \(applying), durable \(durable)"
         )
         precondition(firstInMemory <= given + 1, "first in memory \(firstInMemory), given \(given)")
-        precondition(firstInMemory > cutIndex, "first in memory \(firstInMemory), cut \(cutIndex)")
+        precondition(firstInMemory > truncatedIndex, "first in memory \(firstInMemory), cut \(truncatedIndex)")
         precondition(entries.first?.index ?? firstInMemory == firstInMemory, "entries start elsewhere")
         precondition(entries.last?.term ?? lastTerm == lastTerm, "the last term is \(lastTerm)")
         precondition(configurations.first ?? .max > applied, "an applied configuration entry waits")
-        precondition(terms.runs[0].first == cutIndex, "terms start at \(terms.runs[0].first), cut \(cutIndex)")
+        precondition(
+            terms.runs[0].first == truncatedIndex,
+            "terms start at \(terms.runs[0].first), cut \(truncatedIndex)"
+        )
         precondition(terms.runs[terms.runs.count - 1].first <= lastIndex, "a term run past the end")
     }
 }

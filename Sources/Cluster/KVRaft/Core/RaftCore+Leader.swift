@@ -127,7 +127,7 @@ extension RaftCore {
         case .probe:
             tracker[position].becomeReplicate()
         case .snapshot:
-            if tracker[position].match >= log.cutIndex {
+            if tracker[position].match >= log.truncatedIndex {
                 // Whatever the snapshot has become: the log reaches this follower again.
                 tracker[position].becomeReplicate()
             } else if let snapshot = tracker[position].snapshotMessage, tracker[position].match >= snapshot.index {

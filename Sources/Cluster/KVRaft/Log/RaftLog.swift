@@ -14,7 +14,7 @@ package import KVBase
 /// Invariants: cut ≤ applied ≤ applying ≤ commit ≤ last, durable ≤ given ≤ last, applying ≤ durable (but for planted bugs),
 /// firstInMemory ≤ given + 1.
 package struct RaftLog: Sendable {
-    private(set) var cutIndex: LogIndex
+    private(set) var truncatedIndex: LogIndex
     private(set) var terms: TermRuns
     private(set) var entries: Deque<Entry>
     /// The last index.
@@ -37,15 +37,15 @@ package struct RaftLog: Sendable {
     init(_ restored: RestoredState, plantedBugs: PlantedBugs) throws(RaftError) {
         try restored.validate()
         let tail = restored.entries
-        cutIndex = restored.cutIndex
-        terms = TermRuns(cutIndex: restored.cutIndex, cutTerm: restored.cutTerm)
+        truncatedIndex = restored.truncatedIndex
+        terms = TermRuns(truncatedIndex: restored.truncatedIndex, truncatedTerm: restored.truncatedTerm)
         for run in restored.evictedTerms { terms.append(run.first, term: run.term) }
         for entry in tail { terms.append(entry.index, term: entry.term) }
         entries = Deque(tail)
         lastIndex = tail.last?.index ?? restored.evictedThrough
         given = lastIndex
         durable = lastIndex
-        applied = max(restored.applied, restored.cutIndex)
+        applied = max(restored.applied, restored.truncatedIndex)
         applying = applied
         commit = max(restored.hardState.commit, applied)
         let unapplied = applied
@@ -57,17 +57,17 @@ package struct RaftLog: Sendable {
         self.plantedBugs = plantedBugs
     }
 
-    var firstIndex: LogIndex { cutIndex + 1 }
+    var firstIndex: LogIndex { truncatedIndex + 1 }
 
     var firstInMemory: LogIndex { lastIndex + 1 - LogIndex(entries.count) }
 
     var lastTerm: Term { terms.lastTerm }
 
-    var cutTerm: Term { terms.runs[0].term }
+    var truncatedTerm: Term { terms.runs[0].term }
 
     /// The term at `index`, or nil where the log does not hold it (any more).
     func term(at index: LogIndex) -> Term? {
-        index >= cutIndex && index <= lastIndex ? terms.term(at: index) : nil
+        index >= truncatedIndex && index <= lastIndex ? terms.term(at: index) : nil
     }
 
     /// Whether a log that ends in (`index`, `term`) holds everything committed that this one may hold (Raft 5.4.1).
@@ -187,10 +187,10 @@ package struct RaftLog: Sendable {
     /// Forgets entries through `index` entirely; bounded by what is applied.
     mutating func cut(through index: LogIndex) {
         let index = min(index, applied, durable)
-        guard index > cutIndex else { return }
+        guard index > truncatedIndex else { return }
         evict(through: index)
         terms.cut(through: index)
-        cutIndex = index
+        truncatedIndex = index
     }
 
     /// Takes entries through `index` out of memory; bounded by what is committed and written.
@@ -212,13 +212,13 @@ package struct RaftLog: Sendable {
             terms.cut(through: index)
         } else {
             entries.removeAll()
-            terms = TermRuns(cutIndex: index, cutTerm: term)
+            terms = TermRuns(truncatedIndex: index, truncatedTerm: term)
             lastIndex = index
             given = index
             durable = index
             writes.shorten(to: 1)
         }
-        cutIndex = index
+        truncatedIndex = index
         commit = max(commit, index)
         applied = index
         applying = index

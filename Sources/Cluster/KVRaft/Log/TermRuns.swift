@@ -7,8 +7,8 @@ package import KVBase
 struct TermRuns: Sendable {
     private(set) var runs: [TermRun]
 
-    init(cutIndex: LogIndex, cutTerm: Term) {
-        runs = [TermRun(first: cutIndex, term: cutTerm)]
+    init(truncatedIndex: LogIndex, truncatedTerm: Term) {
+        runs = [TermRun(first: truncatedIndex, term: truncatedTerm)]
     }
 
     var lastTerm: Term { runs[runs.count - 1].term }

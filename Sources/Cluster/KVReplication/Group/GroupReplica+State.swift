@@ -6,7 +6,9 @@ package import KVShard
 
 extension GroupReplica {
     /// Whether a caller waits here for a write.
-    package var hasWritesInFlight: Bool { !proposals.waiters.isEmpty || !proposals.filling.isEmpty || lane.holdsWrites }
+    package var hasWritesInFlight: Bool {
+        !proposals.waiters.isEmpty || !proposals.filling.isEmpty || executor.holdsWrites
+    }
     /// Its role.
     package var role: Role { core.role }
     /// Its term.

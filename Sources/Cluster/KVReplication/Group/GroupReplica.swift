@@ -44,7 +44,7 @@ package final class GroupReplica: @unchecked Sendable {
     var reads = PendingReads()
     var expiryReads = ExpiryReads()
     var barriers = Barriers()
-    var lane = Lane()
+    var executor = LeaderExecutor()
     var longReplies = LongReplies()
 
     // The log and the tablets.
@@ -96,7 +96,7 @@ package final class GroupReplica: @unchecked Sendable {
         self.openTablet = openTablet
         self.observer = observer
         retention = LogRetention(
-            cut: LogCut(index: store.state.cutIndex, term: store.state.cutTerm),
+            cut: TruncationPoint(index: store.state.truncatedIndex, term: store.state.truncatedTerm),
             memoryBytesMax: settings.logBytesInMemoryMax
         )
         proposals = Proposals(entryBytesMax: settings.entryBytesMax, plantedBugs: settings.plantedBugs)
@@ -119,7 +119,7 @@ package final class GroupReplica: @unchecked Sendable {
         if core.role == .leader, mayBeReplaced { expireHeldRequests(at: now) }
         proposals.expire(at: now, unproposed: pressure.isFull ? diskFullError : nil)
         reads.expire(at: now)
-        lane.expire(at: now)
+        executor.expire(at: now)
         longReplies.expire(at: now)
         failLateExpiryReads(at: now)
         barriers.expire(at: now, ServiceError(.timeout, "group \(id) did not confirm the read in time; try again"))
@@ -153,9 +153,9 @@ package final class GroupReplica: @unchecked Sendable {
     package func endTurn() {
         guard stopReason == nil else { return }
         if core.role == .leader, !mayBeReplaced {
-            if lane.holdsWrites {
-                advanceLane()
-                if lane.isRunning, settings.plantedBugs.contains(.releasesLaneEarly) { proposeWrites() }
+            if executor.holdsWrites {
+                advanceExecutor()
+                if executor.isRunning, settings.plantedBugs.contains(.releasesExecutorEarly) { proposeWrites() }
             } else {
                 proposeWrites()
             }

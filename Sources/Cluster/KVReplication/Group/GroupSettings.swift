@@ -25,7 +25,7 @@ package struct GroupSettings: Sendable {
     package var uncommittedBytesMax = 64 * 1024 * 1024
     /// How many writes of the own log may be under way before the next proposal waits and grows instead.
     package var logWritesInFlightMax = 1
-    package var lane = LaneLimits()
+    package var atomicLimits = AtomicLimits()
     /// How many reads may wait for their round.
     package var readsWaitingMax = 200_000
     /// How many scans and counts may wait for their index.

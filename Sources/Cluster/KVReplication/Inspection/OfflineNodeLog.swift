@@ -10,9 +10,9 @@ package enum NodeLogRecord: Sendable {
     /// Term, vote and commit.
     case state(GroupID, HardState)
     /// What each group's state was when the segment began.
-    case segmentState([(group: GroupID, state: HardState, cut: LogCut)])
+    case segmentState([(group: GroupID, state: HardState, cut: TruncationPoint)])
     /// The group's log begins after the cut: what came before is void.
-    case reset(GroupID, LogCut)
+    case reset(GroupID, TruncationPoint)
     /// The group's replica was deleted, so all earlier records of the group are void.
     case forgotten(GroupID)
 
@@ -47,7 +47,7 @@ package enum NodeLogRecord: Sendable {
             )
         case .raftReset:
             let group = GroupID(try reader.readLittleEndian())
-            self = .reset(group, try NodeLogFormat.decodeCut(&reader))
+            self = .reset(group, try NodeLogFormat.decodeTruncationPoint(&reader))
         case .raftForgotten: self = .forgotten(GroupID(try reader.readLittleEndian()))
         default: throw .invalid(offset: 0, what: "\(kind) in a node's log")
         }
@@ -86,7 +86,7 @@ package struct OfflineNodeLog: Sendable {
         _ fileSystem: any FileSystem,
         directory: String,
         identity: [UInt8]? = nil,
-        cuts: [GroupID: LogCut] = [:]
+        cuts: [GroupID: TruncationPoint] = [:]
     ) throws(LogError) {
         var replay = LogReplay()
         let contents = try LogReader.readSegments(fileSystem, directory: directory, identity: identity) {
@@ -108,7 +108,7 @@ package struct OfflineNodeLog: Sendable {
     }
 
     /// What the log of a group lost, by the word of its manifest; nil where it holds what it has to.
-    package func loss(_ group: GroupID, _ cut: ManifestCut) -> LogDamage? {
+    package func loss(_ group: GroupID, _ cut: ManifestTruncation) -> LogDamage? {
         LogReplay.loss(group, indexes[group] ?? GroupLogIndex(), cut, contents.segments)
     }
 

@@ -10,7 +10,7 @@ import KVRaft
 ///    an overwritten suffix drops the seek points in it and begins with a seek point of its own, and so does each segment.
 struct GroupLogIndex {
     /// Where the log begins.
-    private(set) var cut = LogCut()
+    private(set) var cut = TruncationPoint()
     /// The last entry; equal to the cut where there is none.
     private(set) var lastIndex: LogIndex = 0
     private(set) var hardState = HardState()
@@ -57,7 +57,7 @@ struct GroupLogIndex {
         var replaced: LogIndex?
         if first > lastIndex + 1 {
             // Nothing before it is of use any more: a snapshot came between.
-            begin(after: LogCut(index: first - 1, term: 0))
+            begin(after: TruncationPoint(index: first - 1, term: 0))
         } else if first <= lastIndex {
             replaced = first
             truncate(from: first)
@@ -79,7 +79,7 @@ struct GroupLogIndex {
     }
 
     /// Forgets everything: the log begins after `cut`.
-    mutating func begin(after cut: LogCut) {
+    mutating func begin(after cut: TruncationPoint) {
         self.cut = cut
         lastIndex = cut.index
         seekPoints = []
@@ -87,7 +87,7 @@ struct GroupLogIndex {
     }
 
     /// Forgets the entries up to `cut`, which the log has.
-    mutating func advance(to cut: LogCut) {
+    mutating func advance(to cut: TruncationPoint) {
         if cut.index == self.cut.index && self.cut.term == 0 { self.cut = cut }
         guard cut.index > self.cut.index else { return }
         if cut.index >= lastIndex { return begin(after: cut) }
@@ -119,7 +119,7 @@ struct GroupLogIndex {
     }
 
     private mutating func truncate(from index: LogIndex) {
-        if index <= cut.index { cut = LogCut(index: index - 1, term: 0) }
+        if index <= cut.index { cut = TruncationPoint(index: index - 1, term: 0) }
         while let seekPoint = seekPoints.last, seekPoint.first >= index { seekPoints.removeLast() }
         while let start = terms.last, start.first >= index { terms.removeLast() }
         lastIndex = index - 1

@@ -12,7 +12,7 @@ package struct LogTimings: Sendable {
     package var bytes: UInt64 = 0
 
     /// Counts a batch that became durable, unless it wrote nothing.
-    mutating func record(_ batch: LogLane.Batch) {
+    mutating func record(_ batch: LogThread.Batch) {
         guard !batch.done.isEmpty, batch.times.synced >= batch.times.written else { return }
         writes.observe(batch.times.written - min(batch.times.began, batch.times.written))
         syncs.observe(batch.times.synced - batch.times.written)

@@ -4,14 +4,14 @@ package import KVLog
 package import KVRaft
 
 /// Through where a group's manifest says that its tablets hold everything.
-package struct ManifestCut: Equatable, Sendable {
+package struct ManifestTruncation: Equatable, Sendable {
     /// The place.
-    package var cut: LogCut
+    package var cut: TruncationPoint
     /// Whether a snapshot that was installed made it so: then the log may end before it, and is void.
     package var isInstalled: Bool
 
     /// A cut.
-    package init(_ cut: LogCut, isInstalled: Bool = false) {
+    package init(_ cut: TruncationPoint, isInstalled: Bool = false) {
         self.cut = cut
         self.isInstalled = isInstalled
     }
@@ -24,7 +24,7 @@ package struct RecoveredLog: Sendable {
         /// Term, vote and commit; the commit may be past the last entry where entries were cut or a snapshot came.
         package var hardState: HardState
         /// Where the log begins.
-        package var cut: LogCut
+        package var cut: TruncationPoint
         /// The last entry's index; the cut's where there is none.
         package var lastIndex: LogIndex
         /// The last entry's term; the cut's where there is none.
@@ -59,10 +59,10 @@ extension NodeLog {
         directory: String,
         identity: [UInt8],
         home: any Scheduler,
-        lane: any Scheduler,
+        thread: any Scheduler,
         pool: any WorkerPool,
         options: NodeLogOptions = NodeLogOptions(),
-        cuts: [GroupID: ManifestCut] = [:]
+        cuts: [GroupID: ManifestTruncation] = [:]
     ) throws(LogError) -> (log: NodeLog, recovered: RecoveredLog) {
         try prepareDirectory(fileSystem, directory)
         var replay = LogReplay()
@@ -104,7 +104,7 @@ extension NodeLog {
         let states = replay.groups.mapValues { GroupLogState(hardState: $0.hardState, cut: $0.cut) }
         try writer.append(.segmentState, NodeLogFormat.encodeSegmentState(states))
         for group in voided.ordered() {
-            let cut = replay.groups[group]?.cut ?? LogCut()
+            let cut = replay.groups[group]?.cut ?? TruncationPoint()
             try writer.append(.raftReset, NodeLogFormat.encodeReset(group, cut))
             replay.segments.forget(group)
         }
@@ -125,7 +125,7 @@ extension NodeLog {
             events: NodeLogEvents()
         )
         reference.log = log
-        log.start(lane: lane, writer: writer, states: states)
+        log.start(thread: thread, writer: writer, states: states)
         let groups = replay.groups.map { group, index in
             (
                 group,
@@ -212,7 +212,7 @@ struct LogReplay {
             }
         case .raftReset:
             let group = GroupID(try reader.readLittleEndian())
-            groups[group, default: GroupLogIndex()].begin(after: try NodeLogFormat.decodeCut(&reader))
+            groups[group, default: GroupLogIndex()].begin(after: try NodeLogFormat.decodeTruncationPoint(&reader))
             segments.forget(group)
         case .raftForgotten:
             let group = GroupID(try reader.readLittleEndian())
@@ -227,7 +227,7 @@ struct LogReplay {
     }
 
     /// What the log lost, by the word of the groups' manifests; nil where it holds what it has to.
-    func loss(_ cuts: [GroupID: ManifestCut], _ segments: [LogSegment]) -> LogDamage? {
+    func loss(_ cuts: [GroupID: ManifestTruncation], _ segments: [LogSegment]) -> LogDamage? {
         for (group, known) in cuts.ordered(by: { $0.key < $1.key }) {
             if let loss = Self.loss(group, groups[group] ?? GroupLogIndex(), known, segments) { return loss }
         }
@@ -241,7 +241,7 @@ struct LogReplay {
     static func loss(
         _ group: GroupID,
         _ index: GroupLogIndex,
-        _ known: ManifestCut,
+        _ known: ManifestTruncation,
         _ segments: [LogSegment]
     ) -> LogDamage? {
         guard !known.isInstalled, known.cut.index > 0 else { return nil }
@@ -257,7 +257,7 @@ struct LogReplay {
     }
 
     /// Brings the groups to their manifests' cuts; returns those whose entries are void.
-    mutating func apply(_ cuts: [GroupID: LogCut]) -> Set<GroupID> {
+    mutating func apply(_ cuts: [GroupID: TruncationPoint]) -> Set<GroupID> {
         var voided: Set<GroupID> = []
         for (group, cut) in cuts {
             var index = groups[group] ?? GroupLogIndex()

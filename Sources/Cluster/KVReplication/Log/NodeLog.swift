@@ -144,7 +144,7 @@ package final class NodeLog: @unchecked Sendable {
     private let preparer: SegmentPreparer
     private var segments: NodeLogSegments
     private var events: NodeLogEvents
-    private var lane: LogLane?
+    private var thread: LogThread?
     private var isShortOfRoom = false
     /// Whether the segment that is written now cannot be written for want of room.
     private var isStuck = false
@@ -174,8 +174,9 @@ package final class NodeLog: @unchecked Sendable {
         self.events = events
     }
 
-    func start(lane scheduler: any Scheduler, writer: LogWriter, states: [GroupID: GroupLogState]) {
-        lane = LogLane(scheduler: scheduler, writer: writer, states: states, options: options) { [weak self] batch in
+    func start(thread scheduler: any Scheduler, writer: LogWriter, states: [GroupID: GroupLogState]) {
+        thread = LogThread(scheduler: scheduler, writer: writer, states: states, options: options) {
+            [weak self] batch in
             guard let self else { return }
             home.execute { self.finish(batch) }
         }
@@ -229,26 +230,26 @@ package final class NodeLog: @unchecked Sendable {
             }
             queuedBytes += piece.size
         }
-        lane?.submit(work.map { .append($0) })
+        thread?.submit(work.map { .append($0) })
     }
 
     /// Voids everything of a group: its log begins after `cut`, where a snapshot was installed.
     ///
     /// The completion runs once that is durable. Appends that follow are kept.
-    package func reset(_ group: GroupID, to cut: LogCut, completion: @escaping @Sendable () -> Void) {
+    package func reset(_ group: GroupID, to cut: TruncationPoint, completion: @escaping @Sendable () -> Void) {
         home.preconditionIsCurrent("the node's log")
         guard failure == nil, !isClosing else { return }
-        lane?.submit(.reset(group, cut, completion: completion))
+        thread?.submit(.reset(group, cut, completion: completion))
     }
 
     /// Lets a group's entries up to and including `cut` go; the group's manifest has recorded the cut, durably.
     ///
     /// They stay readable until their segment is dropped.
-    package func cut(_ group: GroupID, to cut: LogCut) {
+    package func cut(_ group: GroupID, to cut: TruncationPoint) {
         home.preconditionIsCurrent("the node's log")
         guard cut.index > releasedThrough(group) else { return }
         released[group] = cut.index
-        lane?.submit(.cut(group, cut))
+        thread?.submit(.cut(group, cut))
         dropSegments()
     }
 
@@ -258,7 +259,7 @@ package final class NodeLog: @unchecked Sendable {
     package func forget(_ group: GroupID, completion: @escaping @Sendable () -> Void) {
         home.preconditionIsCurrent("the node's log")
         guard failure == nil, !isClosing else { return }
-        lane?.submit(.forget(group, completion: completion))
+        thread?.submit(.forget(group, completion: completion))
     }
 
     /// Ends the log cleanly after everything queued; `completion` runs on the home scheduler, with an error where the end is not on
@@ -268,7 +269,7 @@ package final class NodeLog: @unchecked Sendable {
         guard failure == nil, !isClosing else { return home.execute { [failure] in completion(failure ?? .closed) } }
         isClosing = true
         preparer.stop()
-        lane?.submit(.close(completion: completion))
+        thread?.submit(.close(completion: completion))
     }
 
     // MARK: What is there
@@ -310,7 +311,7 @@ package final class NodeLog: @unchecked Sendable {
 
     // MARK: Results
 
-    private func finish(_ batch: LogLane.Batch) {
+    private func finish(_ batch: LogThread.Batch) {
         for (number, start, bytes) in batch.begun {
             segments.begin(number, start: start, now: options.clock?.monotonicNanoseconds ?? 0, capacity: bytes)
         }
@@ -335,7 +336,7 @@ package final class NodeLog: @unchecked Sendable {
         dropSegments()
     }
 
-    private func note(_ batch: LogLane.Batch) {
+    private func note(_ batch: LogThread.Batch) {
         for done in batch.done {
             switch done {
             case .append(let work, let runs):
@@ -359,7 +360,7 @@ package final class NodeLog: @unchecked Sendable {
         }
     }
 
-    private func complete(_ batch: LogLane.Batch) {
+    private func complete(_ batch: LogThread.Batch) {
         for done in batch.done {
             switch done {
             case .append(let work, _):
@@ -384,7 +385,7 @@ package final class NodeLog: @unchecked Sendable {
 
     /// A file for the next segment is ready (nil), could not be made, or was given up.
     func preparerChanged(_ reason: FileError?) {
-        if isStuck, reason != nil { lane?.retry() }
+        if isStuck, reason != nil { thread?.retry() }
         spaceChanged(reason)
     }
 
@@ -393,7 +394,7 @@ package final class NodeLog: @unchecked Sendable {
         let changed = (reason == nil) != (spaceFailure == nil)
         spaceFailure = reason
         if changed { events.spaceChanged(reason) }
-        if reason == nil { lane?.retry() } else { scheduleRetry() }
+        if reason == nil { thread?.retry() } else { scheduleRetry() }
     }
 
     private func scheduleRetry() {
@@ -404,7 +405,7 @@ package final class NodeLog: @unchecked Sendable {
             isRetrying = false
             guard failure == nil, !isClosing, spaceFailure != nil else { return }
             if isStuck {
-                lane?.retry()
+                thread?.retry()
                 return scheduleRetry()
             }
             preparer.prepare()
@@ -427,7 +428,7 @@ package final class NodeLog: @unchecked Sendable {
         let segment = segments.dropOldest()
         for (group, last) in segment.lastIndexes {
             guard let term = groups[group]?.term(at: last) else { continue }
-            groups[group]?.advance(to: LogCut(index: last, term: term))
+            groups[group]?.advance(to: TruncationPoint(index: last, term: term))
         }
         // From now on nobody gets its entries, whatever becomes of the file.
         events.dropped()

@@ -3,7 +3,7 @@ import KVLog
 import KVRaft
 
 /// Where a group's log begins: everything up to `index` is in the tablets, durable.
-package struct LogCut: Sendable, Equatable {
+package struct TruncationPoint: Sendable, Equatable {
     /// The last index that is gone; 0: none is.
     package var index: LogIndex
     /// The term of the entry there.
@@ -53,7 +53,7 @@ enum NodeLogFormat {
         return bytes
     }
 
-    static func encodeReset(_ group: GroupID, _ cut: LogCut) -> [UInt8] {
+    static func encodeReset(_ group: GroupID, _ cut: TruncationPoint) -> [UInt8] {
         var bytes: [UInt8] = []
         bytes.append(littleEndian: group.rawValue)
         bytes.append(littleEndian: cut.index)
@@ -86,10 +86,10 @@ enum NodeLogFormat {
         return (group, HardState(term: term, vote: vote == 0 ? nil : ReplicaID(vote), commit: commit))
     }
 
-    static func decodeCut(_ reader: inout ByteReader) throws(DecodingError) -> LogCut {
+    static func decodeTruncationPoint(_ reader: inout ByteReader) throws(DecodingError) -> TruncationPoint {
         let index: LogIndex = try reader.readLittleEndian()
         let term: Term = try reader.readLittleEndian()
-        return LogCut(index: index, term: term)
+        return TruncationPoint(index: index, term: term)
     }
 
     static func decodeSegmentState(
@@ -102,7 +102,7 @@ enum NodeLogFormat {
         var groups: [(GroupID, GroupLogState)] = []
         for _ in 0..<count {
             let (group, hardState) = try decodeState(&reader)
-            groups.append((group, GroupLogState(hardState: hardState, cut: try decodeCut(&reader))))
+            groups.append((group, GroupLogState(hardState: hardState, cut: try decodeTruncationPoint(&reader))))
         }
         return groups
     }
@@ -118,7 +118,7 @@ enum NodeLogFormat {
 /// What a segment's opening record says of a group.
 struct GroupLogState: Equatable, Sendable {
     var hardState = HardState()
-    var cut = LogCut()
+    var cut = TruncationPoint()
 }
 
 /// Walks the entries of a `raftEntries` record without copying payloads it is not asked for.

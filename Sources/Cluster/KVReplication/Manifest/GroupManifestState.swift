@@ -51,9 +51,9 @@ package struct GroupManifestState: Equatable, Sendable {
     /// The index of the entry that made it so.
     package var membershipIndex: LogIndex = 0
     /// Through where the tablets hold everything durably: entries up to here are not needed for recovery.
-    package var cutIndex: LogIndex = 0
+    package var truncatedIndex: LogIndex = 0
     /// The term of the entry there.
-    package var cutTerm: Term = 0
+    package var truncatedTerm: Term = 0
     /// The index of the snapshot that was installed last: a log that ends before it is not lost but void.
     package var installedIndex: LogIndex = 0
     /// This node's replica, where it is not the one that the first membership puts on this node; else 0.
@@ -104,7 +104,7 @@ package struct GroupManifestState: Equatable, Sendable {
             bytes.append(lengthPrefixed: content + rest)
         }
         field(Tag.membership, [membershipIndex], membership)
-        field(Tag.cut, [cutIndex, cutTerm])
+        field(Tag.cut, [truncatedIndex, truncatedTerm])
         for tablet in tablets {
             field(Tag.tablet, [UInt64(tablet.shard.rawValue), tablet.epoch.rawValue, tablet.number])
         }
@@ -136,8 +136,8 @@ package struct GroupManifestState: Equatable, Sendable {
                 membershipIndex = try field.readVarint()
                 membership = Array(try field.readBytes(field.remaining))
             case Tag.cut:
-                cutIndex = try field.readVarint()
-                cutTerm = try field.readVarint()
+                truncatedIndex = try field.readVarint()
+                truncatedTerm = try field.readVarint()
             case Tag.tablet:
                 tablets.append(
                     TabletName(

@@ -6,7 +6,7 @@ package struct ShardLayout: Sendable {
     /// Whether there are several data groups, so that any shard can move to another log.
     package var isDivided = false
     /// False while a node is connected whose release cannot run requests in the lane.
-    package var hasLane = true
+    package var hasLeaderExecutor = true
     package var plantedBugs: PlantedBugs = []
 
     /// One group with one shard.

@@ -1,4 +1,3 @@
-
 /// The answer to one request, owned by whoever got it.
 package struct OwnedReply: Sendable, Equatable {
     /// How it ended; never `failed`, which is thrown instead.

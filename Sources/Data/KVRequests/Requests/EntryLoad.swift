@@ -64,8 +64,10 @@ extension RequestBatch {
             let shard = layout.locate(items[first].slot).shard
             guard parts.allSatisfy({ layout.locate($0.slot).shard == shard }) else { return false }
         }
-        if layout.hasLane, mayOutgrowChain(from: first) { return false }
-        if onlyReads(from: first) || !layout.hasLane || layout.plantedBugs.contains(.chainsWhatMayFail) { return true }
+        if layout.hasLeaderExecutor, mayOutgrowChain(from: first) { return false }
+        if onlyReads(from: first) || !layout.hasLeaderExecutor || layout.plantedBugs.contains(.chainsWhatMayFail) {
+            return true
+        }
         guard parts.count * Self.shortReplyBytesMax <= SessionLimits.transactionReplyBytesMax else { return false }
         var load = EntryLoad()
         return parts.allSatisfy { item in

@@ -25,8 +25,8 @@ extension RequestBatch {
     /// Like `joinAcrossSlots`, for requests of one slot each.
     ///
     /// The lane logs those as they are, so the feature level need not rise.
-    /// - Precondition: `ShardLayout.hasLane`.
-    package mutating func joinInLane(from first: Int, tag: UInt64) {
+    /// - Precondition: `ShardLayout.hasLeaderExecutor`.
+    package mutating func joinForExecutor(from first: Int, tag: UInt64) {
         join(from: first, in: items[first].slot, flags: [], tag: tag)
         wrapLast(.across, tag: nil) { _ in }
     }
@@ -131,7 +131,7 @@ extension Request {
     }
 
     /// Whether an encoded request must run in the leader's lane.
-    package static func isForLane(_ bytes: UnsafeRawBufferPointer, _ operation: Operation) -> Bool {
+    package static func isForExecutor(_ bytes: UnsafeRawBufferPointer, _ operation: Operation) -> Bool {
         guard operation == .claim else { return operation == .program || operation == .across }
         guard case .claim(_, let inner) = try? Request(bytes, from: .logged).body else { return false }
         return inner.first == Operation.across.rawValue

@@ -112,4 +112,3 @@ extension SlowRequest {
         return text
     }
 }
-

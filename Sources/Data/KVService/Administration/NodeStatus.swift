@@ -256,4 +256,3 @@ package struct NodeStatus: Sendable, Equatable {
         self.storage = storage
     }
 }
-

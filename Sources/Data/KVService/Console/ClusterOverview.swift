@@ -30,7 +30,7 @@ package struct ClusterOverview: Sendable, Equatable {
         /// The groups that it leads, ascending.
         package var leads: [GroupID] = []
         /// Nil if the node is not up, was not asked yet, or runs an older version.
-        package var pulse: NodePulse?
+        package var summary: NodeSummary?
 
         package init(id: NodeID, contact: Contact) {
             self.id = id

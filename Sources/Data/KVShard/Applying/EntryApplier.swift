@@ -202,8 +202,8 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
                 next += 1
             case .needsWorker:
                 var work = MissingRows(shard: machine.shard, store: machine.store, keys: [], heads: [])
-                work.prepare = { [twin = machine.twin()] in
-                    twin.prepareOnWorker(stamp, payload: entry.payload, wantsReplies: wantsReplies)
+                work.prepare = { [overlay = machine.overlay()] in
+                    overlay.prepareOnWorker(stamp, payload: entry.payload, wantsReplies: wantsReplies)
                 }
                 missing.append(work)
                 mayBeLarge = allowance.isGranted

@@ -9,7 +9,7 @@ package import KVStorage
 ///    entry did; rows are read only for commands whose result depends on them.
 /// 2. Where a row is not in memory it returns the keys that must be read, all of them, having changed nothing. They are fetched on a
 ///    worker, handed over by `deliver`, and kept until the entry is applied: however often the cache evicts, each retry knows more.
-///    If a command on collections needs the disk or much work, a worker prepares the whole entry with a `twin` instead.
+///    If a command on collections needs the disk or much work, a worker prepares the whole entry with a `overlay` instead.
 /// 3. `commit` writes everything in one batch together with the mark (index, term, revision, time, hash) that describes it.
 /// 4. The replies can be handed over once, until the next `prepare`.
 ///
@@ -107,7 +107,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     package var seed: Seed { Seed(shard: shard, store: store, mark: mark, plantedBugs: plantedBugs) }
 
     /// Any thread.
-    init(twinOf seed: Seed) {
+    init(overlaying seed: Seed) {
         (shard, store, mark, staged) = (seed.shard, seed.store, seed.mark, seed.mark)
         (plantedBugs, isOnWorker) = (seed.plantedBugs, true)
     }
@@ -115,10 +115,10 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     /// A machine in the same state for a worker, which can prepare an entry there while this one applies nothing.
     ///
     /// Home scheduler only.
-    func twin() -> ShardStateMachine {
-        let twin = ShardStateMachine(twinOf: seed)
-        (twin.commands, twin.demand, twin.allowance) = (commands, demand, allowance)
-        return twin
+    func overlay() -> ShardStateMachine {
+        let overlay = ShardStateMachine(overlaying: seed)
+        (overlay.commands, overlay.demand, overlay.allowance) = (commands, demand, allowance)
+        return overlay
     }
 
     /// What `prepare` came to.

@@ -19,7 +19,7 @@ extension Allowance {
 
 extension EntryBuilder {
     /// Raises the limits of all commands of the entry, whatever their shards are.
-    package mutating func appendAllowance(_ limits: LaneLimits) {
+    package mutating func appendAllowance(_ limits: AtomicLimits) {
         var request: [UInt8] = []
         request.reserveCapacity(24)
         request.append(Operation.allowance.rawValue)

@@ -7,13 +7,13 @@ import KVStorage
 
 extension GroupTrial: CollectionRows {
     @_specialize(where Store == Tablet)
-    func row(of key: Bytes) throws -> KeyRow? { try twin(for: key).row(of: key) }
+    func row(of key: Bytes) throws -> KeyRow? { try overlay(for: key).row(of: key) }
 
     @_specialize(where Store == Tablet)
-    func page(_ key: PageKey) throws -> [UInt8]? { try twin(for: key.slot, key: .empty).page(key) }
+    func page(_ key: PageKey) throws -> [UInt8]? { try overlay(for: key.slot, key: .empty).page(key) }
 
-    private func twin(for key: Bytes) throws -> ShardStateMachine<Store> {
-        try key.withUnsafeBytes { try twin(for: Slot(key: $0), key: $0) }
+    private func overlay(for key: Bytes) throws -> ShardStateMachine<Store> {
+        try key.withUnsafeBytes { try overlay(for: Slot(key: $0), key: $0) }
     }
 
     /// Runs a rename or a command on collections.
@@ -43,10 +43,10 @@ extension GroupTrial: CollectionRows {
     private func context(for keys: [Bytes]) throws -> CommandContext {
         var context = CommandContext(time: stamp.time)
         for key in keys {
-            let twin = try twin(for: key)
-            context.time = max(context.time, twin.staged.loggedTime)
-            context.revision = max(context.revision, twin.staged.revision)
-            context.secret = twin.mark.chainedHash
+            let overlay = try overlay(for: key)
+            context.time = max(context.time, overlay.staged.loggedTime)
+            context.revision = max(context.revision, overlay.staged.revision)
+            context.secret = overlay.mark.chainedHash
         }
         context.wallTime = context.time
         context.interruptionBytes = workBytesLeft

@@ -34,7 +34,7 @@ extension GroupTrial {
     }
 
     private func merge(of range: KeyRange) throws -> KeyMerge<Store> {
-        try KeyMerge(try firstSlotsOfShards().map { try twin(for: $0, key: .empty) }, range)
+        try KeyMerge(try firstSlotsOfShards().map { try overlay(for: $0, key: .empty) }, range)
     }
 
     /// One slot of each shard; all of them must belong to this group.

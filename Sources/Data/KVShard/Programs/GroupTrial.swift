@@ -38,9 +38,9 @@ package final class GroupTrial<Store: RowStore> {
     var pausedListing: (rest: KeyRange, merge: KeyMerge<Store>)?
     let group: GroupID
     let locate: ShardLocator
-    let limits: LaneLimits
+    let limits: AtomicLimits
     private let seeds: [ShardID: ShardStateMachine<Store>.Seed]
-    private var twins: [ShardID: ShardStateMachine<Store>] = [:]
+    private var overlays: [ShardID: ShardStateMachine<Store>] = [:]
     private var copies: [UnsafeMutableRawBufferPointer] = []
     private var copiedBytes = 0
     /// `writtenBytes` before the running job.
@@ -54,7 +54,7 @@ package final class GroupTrial<Store: RowStore> {
         _ seeds: [ShardID: ShardStateMachine<Store>.Seed],
         _ locate: @escaping ShardLocator,
         _ stamp: EntryStamp,
-        limits: LaneLimits = LaneLimits()
+        limits: AtomicLimits = AtomicLimits()
     ) {
         self.limits = limits
         (self.group, self.seeds, self.locate, self.stamp) = (group, seeds, locate, stamp)
@@ -65,7 +65,8 @@ package final class GroupTrial<Store: RowStore> {
     // MARK: Rounds
 
     package var canContinue: Bool {
-        !hasUndone && !needsParts && twins.values.reduce(copiedBytes) { $0 + $1.trialBytes } <= Self.continuedBytesMax
+        !hasUndone && !needsParts
+            && overlays.values.reduce(copiedBytes) { $0 + $1.trialBytes } <= Self.continuedBytesMax
     }
 
     /// Starts another round, whose entry will directly follow that of the last one.
@@ -73,7 +74,7 @@ package final class GroupTrial<Store: RowStore> {
         precondition(!hasUndone && next.index == stamp.index + 1, "the twins do not have the state before this entry")
         (stamp, isContinued, writtenBytes) = (next, true, 0)
         writes.removeAll(keepingCapacity: true)
-        for twin in twins.values { twin.continueTrials(next) }
+        for overlay in overlays.values { overlay.continueTrials(next) }
     }
 
     /// Whether the last job must run again, in a round that starts from the applied state.
@@ -85,8 +86,8 @@ package final class GroupTrial<Store: RowStore> {
 
     /// Ends the trial, and turns its writes into parts; the worker frees their memory, so that the home scheduler need not.
     package func takeParts() -> PartedWrite {
-        let stagedBytes = twins.mapValues(\.trialHeldBytes)
-        twins = [:]
+        let stagedBytes = overlays.mapValues(\.trialHeldBytes)
+        overlays = [:]
         var parted = PartedWrite(stamp, partBytes: limits.partBytes)
         let byShard = Dictionary(grouping: exchange(&writes, with: []), by: \.shard)
         for (shard, writes) in byShard.ordered(by: { $0.key < $1.key }) {
@@ -119,8 +120,8 @@ package final class GroupTrial<Store: RowStore> {
         hasUndone = true
         if isContinued { fail(Self.startsOver) }
         // A failure can leave half a request behind.
-        if failure != nil { twins = [:] }
-        for write in writes[before.count...] { twins[write.shard] = nil }
+        if failure != nil { overlays = [:] }
+        for write in writes[before.count...] { overlays[write.shard] = nil }
         writes.removeLast(writes.count - before.count)
         (writtenBytes, needsParts) = (before.bytes, before.needsParts)
     }
@@ -138,12 +139,12 @@ package final class GroupTrial<Store: RowStore> {
     // MARK: Shards
 
     /// The twin that has a slot; if this group does not serve the slot, the job fails.
-    func twin(for slot: Slot, key: UnsafeRawBufferPointer) throws(ServiceError) -> ShardStateMachine<Store> {
+    func overlay(for slot: Slot, key: UnsafeRawBufferPointer) throws(ServiceError) -> ShardStateMachine<Store> {
         if let failure { throw failure }
         if first == nil || (first?.key.isEmpty == true && first?.slot == slot) { first = (slot, Array(key)) }
         if first?.slot != slot { spansSlots = true }
         let (shard, owner, epoch) = locate(slot)
-        if let twin = twins[shard] { return twin }
+        if let overlay = overlays[shard] { return overlay }
         guard owner == group, let seed = seeds[shard], seed.mark.epoch == epoch else {
             let error =
                 owner == group
@@ -151,19 +152,19 @@ package final class GroupTrial<Store: RowStore> {
             fail(error)
             throw error
         }
-        let twin = ShardStateMachine(twinOf: seed)
-        twin.allowance = Allowance(bytes: limits.bytesMax)
-        twin.beginTrials(stamp)
+        let overlay = ShardStateMachine(overlaying: seed)
+        overlay.allowance = Allowance(bytes: limits.bytesMax)
+        overlay.beginTrials(stamp)
         do {
             for write in writes where write.shard == shard {
-                _ = try twin.trial(try Request(write.request, from: .logged), workEnd: .max) { _ in }
+                _ = try overlay.trial(try Request(write.request, from: .logged), workEnd: .max) { _ in }
             }
         } catch {
             throw failing(with: error)
         }
-        spend(twin.trialWork)
-        twins[shard] = twin
-        return twin
+        spend(overlay.trialWork)
+        overlays[shard] = overlay
+        return overlay
     }
 
     /// Ends the running job because of an error that was thrown, and returns the reason for its client.
@@ -191,24 +192,24 @@ package final class GroupTrial<Store: RowStore> {
         let bytes = keep(encoded)
         do {
             let request = try Request(bytes, from: .logged)
-            let twin = try twin(for: request.slot, key: request.key)
-            let savepoint = isKept ? nil : twin.savepoint()
-            let (before, held) = (twin.trialWork, twin.trialHeldBytes)
-            let isChanged = try twin.trial(request, workEnd: before + workBytesLeft) { reply in
-                if twin.allowance.use == .exceeded { fail(limits.tooLarge) }
+            let overlay = try overlay(for: request.slot, key: request.key)
+            let savepoint = isKept ? nil : overlay.savepoint()
+            let (before, held) = (overlay.trialWork, overlay.trialHeldBytes)
+            let isChanged = try overlay.trial(request, workEnd: before + workBytesLeft) { reply in
+                if overlay.allowance.use == .exceeded { fail(limits.tooLarge) }
                 // The entry is full, so only a part of the job would fit.
                 if let error = reply.error, error.code == .overloaded { fail(error) }
                 body(reply)
             }
             guard let isChanged else { throw limits.tooMuchWork }
-            if isContinued, twin.collections.hasUsedHash { throw Self.startsOver }
-            spend(twin.trialWork - before)
-            heldBytes += twin.trialHeldBytes - held
+            if isContinued, overlay.collections.hasUsedHash { throw Self.startsOver }
+            spend(overlay.trialWork - before)
+            heldBytes += overlay.trialHeldBytes - held
             if heldBytes > limits.heldBytesMax { fail(limits.tooLarge) }
             if let savepoint {
-                twin.goBack(to: savepoint)
+                overlay.goBack(to: savepoint)
             } else if isChanged {
-                note(bytes, in: request.slot, for: twin)
+                note(bytes, in: request.slot, for: overlay)
             }
             return isChanged
         } catch {
@@ -217,10 +218,10 @@ package final class GroupTrial<Store: RowStore> {
         }
     }
 
-    private func note(_ request: UnsafeRawBufferPointer, in slot: Slot, for twin: ShardStateMachine<Store>) {
-        writes.append(Write(request: request, slot: slot, shard: twin.shard, epoch: twin.mark.epoch))
+    private func note(_ request: UnsafeRawBufferPointer, in slot: Slot, for overlay: ShardStateMachine<Store>) {
+        writes.append(Write(request: request, slot: slot, shard: overlay.shard, epoch: overlay.mark.epoch))
         writtenBytes += request.count + EntryFormat.overheadBytesMax
-        if writtenBytes - jobStart > limits.entryBytesMax || twin.allowance.use == .used { needsParts = true }
+        if writtenBytes - jobStart > limits.entryBytesMax || overlay.allowance.use == .used { needsParts = true }
         if writtenBytes - jobStart > limits.writtenBytesMax { fail(limits.tooLarge) }
     }
 

@@ -4,7 +4,7 @@ import KVRequests
 /// The keys of several twins in ascending order: those in their stores, and those that were staged before the merge began.
 struct KeyMerge<Store: RowStore> {
     private struct Source {
-        let twin: ShardStateMachine<Store>
+        let overlay: ShardStateMachine<Store>
         var walk: ShardWalk<Store>
         /// Descending.
         var staged: [[UInt8]]
@@ -21,13 +21,13 @@ struct KeyMerge<Store: RowStore> {
     /// The next key of each source that has one, descending.
     private var heads: [Head] = []
 
-    init(_ twins: [ShardStateMachine<Store>], _ range: KeyRange) throws(ApplyError) {
+    init(_ overlays: [ShardStateMachine<Store>], _ range: KeyRange) throws(ApplyError) {
         let upper = range.end.map { [TabletRows.userPrefix] + $0 } ?? [TabletRows.userEnd]
-        for twin in twins {
-            let walk = try ShardWalk(twin.reader, lower: [TabletRows.userPrefix] + range.start, upper: upper)
-            let present = twin.known.compactMap { $0.value.state == .present ? Array($0.key.bytes) : nil }
+        for overlay in overlays {
+            let walk = try ShardWalk(overlay.reader, lower: [TabletRows.userPrefix] + range.start, upper: upper)
+            let present = overlay.known.compactMap { $0.value.state == .present ? Array($0.key.bytes) : nil }
             let staged = present.filter(range.contains).sorted { $1.lexicographicallyPrecedes($0) }
-            sources.append(Source(twin: twin, walk: walk, staged: staged))
+            sources.append(Source(overlay: overlay, walk: walk, staged: staged))
             try advance(sources.count - 1)
         }
     }
@@ -35,10 +35,10 @@ struct KeyMerge<Store: RowStore> {
     /// The lowest key that is left; it has no type if it is removed or expired by now.
     var first: (key: [UInt8], type: ValueType?)? {
         guard let head = heads.last else { return nil }
-        let twin = sources[head.source].twin
-        let row = head.key.withUnsafeBytes { twin.known[BorrowedKey($0)] }
+        let overlay = sources[head.source].overlay
+        let row = head.key.withUnsafeBytes { overlay.known[BorrowedKey($0)] }
         guard let row, row.state == .present || row.state == .absent else { return (head.key, head.storedType) }
-        return (head.key, twin.isLive(row) ? row.kind.type : nil)
+        return (head.key, overlay.isLive(row) ? row.kind.type : nil)
     }
 
     mutating func removeFirst() throws(ApplyError) { try advance(heads.removeLast().source) }
@@ -47,7 +47,7 @@ struct KeyMerge<Store: RowStore> {
         let stored = sources[index].walk.isInside ? Array(sources[index].walk.userKey) : nil
         if let stored, sources[index].staged.last?.lexicographicallyPrecedes(stored) != true {
             let row = try sources[index].walk.row()
-            let isExpired = row.isExpired(at: sources[index].twin.staged.loggedTime)
+            let isExpired = row.isExpired(at: sources[index].overlay.staged.loggedTime)
             insert(Head(key: stored, storedType: isExpired ? nil : row.kind.type, source: index))
             if sources[index].staged.last == stored { sources[index].staged.removeLast() }
             try sources[index].walk.step()

@@ -56,7 +56,9 @@ package struct PartedWrite {
     }
 
     /// The payload to propose now; nil if none is left, or if too many are in flight.
-    package func nextPart(applied: LogIndex) -> [UInt8]? { nextIndex <= applied + Self.partsInFlightMax ? payloads.first : nil }
+    package func nextPart(applied: LogIndex) -> [UInt8]? {
+        nextIndex <= applied + Self.partsInFlightMax ? payloads.first : nil
+    }
 
     package mutating func partProposed() {
         payloads.removeFirst()

@@ -31,7 +31,7 @@ final class PlainCallHandler: ChannelDuplexHandler, ReplySink, @unchecked Sendab
         case passed
     }
 
-    private let edge: GRPCEdge
+    private let server: GRPCServerContext
     private let eventLoop: any EventLoop
     /// The memory for the reply that is awaited.
     private let charge = Mutex<ReplyCharge?>(nil)
@@ -43,8 +43,8 @@ final class PlainCallHandler: ChannelDuplexHandler, ReplySink, @unchecked Sendab
     /// What was asked: how its reply becomes a message.
     private var plan = Asked.get
 
-    init(_ edge: GRPCEdge, on eventLoop: any EventLoop) {
-        self.edge = edge
+    init(_ server: GRPCServerContext, on eventLoop: any EventLoop) {
+        self.server = server
         self.eventLoop = eventLoop
     }
 
@@ -65,7 +65,7 @@ final class PlainCallHandler: ChannelDuplexHandler, ReplySink, @unchecked Sendab
                 break
             }
             if call.method == .pipeline {
-                state = .piping(PlainPipeline(edge, session, context))
+                state = .piping(PlainPipeline(server, session, context))
                 return
             }
             startedAt = .now()
@@ -115,8 +115,8 @@ final class PlainCallHandler: ChannelDuplexHandler, ReplySink, @unchecked Sendab
 
     /// The service as the caller may use it; nil where a look into memory does not show who that is.
     private func session(for call: PlainCall) -> ClientSession? {
-        let session = ClientSession(edge.service, edge.authenticator?.control, isForOneRequest: true)
-        guard let authenticator = edge.authenticator, authenticator.control.isRequired else { return session }
+        let session = ClientSession(server.service, server.authenticator?.control, isForOneRequest: true)
+        guard let authenticator = server.authenticator, authenticator.control.isRequired else { return session }
         guard let principal = call.authorization.flatMap(authenticator.proven) else { return nil }
         session.begin(as: principal)
         return session
@@ -149,7 +149,7 @@ final class PlainCallHandler: ChannelDuplexHandler, ReplySink, @unchecked Sendab
         guard message.readInteger(as: UInt8.self) == 0, let length = message.readInteger(as: UInt32.self),
             Int(length) == message.readableBytes
         else { return nil }
-        let (bytes, reader) = ([UInt8](message.readableBytesView), edge.reader)
+        let (bytes, reader) = ([UInt8](message.readableBytesView), server.reader)
         switch method {
         case .get: return try? reader.add(Kv_V1_GetRequest(serializedBytes: bytes), to: &batch, tag: 0)
         case .put: return try? reader.add(Kv_V1_PutRequest(serializedBytes: bytes), to: &batch, tag: 0)
@@ -187,7 +187,7 @@ final class PlainCallHandler: ChannelDuplexHandler, ReplySink, @unchecked Sendab
     /// Finds out where the leader listens, which the client is told; rare enough for a task.
     private func addLeader(to failure: GRPCFailure) {
         Task { [self] in
-            let addressed = await edge.addressed(failure)
+            let addressed = await server.addressed(failure)
             eventLoop.execute { [self] in finish(.failure(addressed)) }
         }
     }
@@ -198,19 +198,19 @@ final class PlainCallHandler: ChannelDuplexHandler, ReplySink, @unchecked Sendab
         charge.withLock { $0 = nil }
         // The deadline and the reply may both come; the first is the answer.
         guard case .serving(let call, let session) = state else { return }
-        edge.slowCalls(of: session).note(call.method.rawValue, since: startedAt)
+        server.slowCalls(of: session).note(call.method.rawValue, since: startedAt)
         state = .answered
         deadline?.cancel()
         switch result {
         case .success(let message):
-            edge.finish(call.method, RequestID.make(), nil, since: startedAt)
+            server.finish(call.method, RequestID.make(), nil, since: startedAt)
             guard let context else { return }
             context.write(Self.wrapOutboundOut(.headers(.init(headers: .answered))), promise: nil)
             context.write(Self.wrapOutboundOut(.init(message: message, context.channel.allocator)), promise: nil)
             end(.good, context)
         case .failure(let failure):
             let requestID = RequestID.make()
-            edge.finish(call.method, requestID, failure, since: startedAt)
+            server.finish(call.method, requestID, failure, since: startedAt)
             guard let context else { return }
             var headers = HPACKHeaders.answered
             failure.rpcError(requestID: requestID).write(to: &headers)

@@ -10,12 +10,12 @@ import NIOHTTP2
 
 /// A pipeline on its connection's event loop, without tasks: messages are read as they come, and what is answered in one turn is one message.
 ///
-/// What `GRPCEdge.run(pipeline:)` does for the pipelines that gRPC's own server passes on, this does for plain ones; the rules are in
+/// What `GRPCServerContext.run(pipeline:)` does for the pipelines that gRPC's own server passes on, this does for plain ones; the rules are in
 /// `PipelineInput` and `PipelineSink`.
 ///
 /// SENDABLE: touched on the channel's event loop only.
 final class PlainPipeline: @unchecked Sendable {
-    private let edge: GRPCEdge
+    private let server: GRPCServerContext
     private let eventLoop: any EventLoop
     private let sink: PipelineSink
     private var input: PipelineInput
@@ -39,12 +39,12 @@ final class PlainPipeline: @unchecked Sendable {
     private var isReadHeld = false
 
     /// Begins to answer a call that was accepted.
-    init(_ edge: GRPCEdge, _ session: ClientSession, _ context: ChannelHandlerContext) {
-        self.edge = edge
+    init(_ server: GRPCServerContext, _ session: ClientSession, _ context: ChannelHandlerContext) {
+        self.server = server
         self.context = context
         eventLoop = context.eventLoop
-        sink = edge.makePipelineSink(for: session)
-        input = PipelineInput(edge.reader, session, into: sink, redirects: false)
+        sink = server.makePipelineSink(for: session)
+        input = PipelineInput(server.reader, session, into: sink, redirects: false)
         context.writeAndFlush(NIOAny(HTTP2Frame.FramePayload.headers(.init(headers: .answered))), promise: nil)
         writeOn()
     }
@@ -126,7 +126,7 @@ final class PlainPipeline: @unchecked Sendable {
             isWriting = true
             guard answers.contains(where: \.lacksAddress) else { return write(answers) }
             Task { [self] in
-                let addressed = await edge.addressed(answers)
+                let addressed = await server.addressed(answers)
                 eventLoop.execute { [self] in write(addressed) }
             }
         }
@@ -174,7 +174,7 @@ final class PlainPipeline: @unchecked Sendable {
         isFinished = true
         // A call whose client is gone, or that was no call, is counted as one that ended early.
         let failure = error.map { $0 as? GRPCFailure ?? .endedEarly }
-        edge.finish(.pipeline, requestID, failure, since: startedAt)
+        server.finish(.pipeline, requestID, failure, since: startedAt)
         var trailers = HPACKHeaders()
         if let error = error as? RPCError {
             error.write(to: &trailers)

@@ -8,7 +8,7 @@ struct Gatekeeper: ServerInterceptor {
     /// The service as the client of the call under way may use it; nil where nobody is asked.
     @TaskLocal static var admitted: ClientSession?
 
-    let edge: GRPCEdge
+    let server: GRPCServerContext
 
     func intercept<Input: Sendable, Output: Sendable>(
         request: StreamingServerRequest<Input>,
@@ -16,7 +16,7 @@ struct Gatekeeper: ServerInterceptor {
         next:
             @Sendable (StreamingServerRequest<Input>, ServerContext) async throws -> StreamingServerResponse<Output>
     ) async throws -> StreamingServerResponse<Output> {
-        guard let authenticator = edge.authenticator, authenticator.control.isRequired,
+        guard let authenticator = server.authenticator, authenticator.control.isRequired,
             let method = GRPCMethod(context.descriptor), !method.isOpen
         else { return try await next(request, context) }
         let started = NIODeadline.now()
@@ -24,7 +24,7 @@ struct Gatekeeper: ServerInterceptor {
         do throws(GRPCFailure) {
             session = try await prove(request.metadata, context, authenticator)
         } catch {
-            return StreamingServerResponse(error: edge.refused(method, request.metadata, error, since: started))
+            return StreamingServerResponse(error: server.refused(method, request.metadata, error, since: started))
         }
         return try await Self.$admitted.withValue(session) { try await next(request, context) }
     }
@@ -35,13 +35,13 @@ struct Gatekeeper: ServerInterceptor {
         _ authenticator: Authenticator
     ) async throws(GRPCFailure) -> ClientSession {
         let address = Self.host(of: context.remotePeer)
-        let session = ClientSession(edge.service, authenticator.control, isForOneRequest: true)
+        let session = ClientSession(server.service, authenticator.control, isForOneRequest: true)
         let field = metadata.first("authorization")
         do throws(ServiceError) {
             guard let field else { throw Self.isMissing }
             session.begin(as: try await authenticator.prove(Credentials(authorization: field), from: address))
         } catch {
-            edge.logger.notice(
+            server.logger.notice(
                 "authentication failed",
                 metadata: .keys([.address: address, .user: authenticator.knownName(inField: field ?? "")])
             )

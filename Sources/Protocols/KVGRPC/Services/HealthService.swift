@@ -13,17 +13,17 @@ final class HealthService: Grpc_Health_V1_Health.ServiceProtocol {
     static let services: Set<String> = ["", Kv_V1_KV.descriptor.fullyQualifiedService]
     private static let freshness = TimeAmount.milliseconds(100)
 
-    private let edge: GRPCEdge
+    private let server: GRPCServerContext
     private let watches = Atomic(0)
     private let last = Mutex<(isReady: Bool, until: NIODeadline)?>(nil)
 
-    init(_ edge: GRPCEdge) { self.edge = edge }
+    init(_ server: GRPCServerContext) { self.server = server }
 
     func check(
         request: ServerRequest<Grpc_Health_V1_HealthCheckRequest>,
         context: ServerContext
     ) async throws -> ServerResponse<Grpc_Health_V1_HealthCheckResponse> {
-        await edge.serve(.check, request.metadata, context) { _ throws(GRPCFailure) in
+        await server.serve(.check, request.metadata, context) { _ throws(GRPCFailure) in
             guard Self.services.contains(request.message.service) else {
                 throw GRPCFailure(
                     .notFound,
@@ -42,9 +42,9 @@ final class HealthService: Grpc_Health_V1_Health.ServiceProtocol {
         context: ServerContext
     ) async throws -> StreamingServerResponse<Grpc_Health_V1_HealthCheckResponse> {
         let isKnown = Self.services.contains(request.message.service)
-        return await edge.stream(.watch, request.metadata, context) { [self] call, writer in
+        return await server.stream(.watch, request.metadata, context) { [self] call, writer in
             defer { watches.subtract(1, ordering: .relaxed) }
-            guard watches.add(1, ordering: .relaxed).newValue <= edge.settings.watchesMax else {
+            guard watches.add(1, ordering: .relaxed).newValue <= server.settings.watchesMax else {
                 throw GRPCFailure(
                     .resourceExhausted,
                     "OVERLOADED",
@@ -71,7 +71,7 @@ final class HealthService: Grpc_Health_V1_Health.ServiceProtocol {
                 try await writer.write(response)
                 told = status
             }
-            try await Task.sleep(for: edge.settings.healthInterval)
+            try await Task.sleep(for: server.settings.healthInterval)
         }
     }
 
@@ -83,7 +83,7 @@ final class HealthService: Grpc_Health_V1_Health.ServiceProtocol {
     private func isReady() async -> Bool {
         let now = NIODeadline.now()
         if let last = last.withLock({ $0 }), now < last.until { return last.isReady }
-        let isReady = await edge.service.status().isReady
+        let isReady = await server.service.status().isReady
         last.withLock { $0 = (isReady, now + Self.freshness) }
         return isReady
     }

@@ -9,11 +9,11 @@ final class ReflectionService: RegistrableRPCService, Grpc_Reflection_V1_ServerR
     /// The service's older name, with the same messages, which some tools still ask for.
     private static let olderService = "grpc.reflection.v1alpha.ServerReflection"
 
-    private let edge: GRPCEdge
+    private let server: GRPCServerContext
     private let index: DescriptorIndex
 
-    init(_ edge: GRPCEdge) {
-        self.edge = edge
+    init(_ server: GRPCServerContext) {
+        self.server = server
         index = DescriptorIndex(Base64.decode(servedDescriptors) ?? [])
     }
 
@@ -35,7 +35,7 @@ final class ReflectionService: RegistrableRPCService, Grpc_Reflection_V1_ServerR
         request: StreamingServerRequest<Grpc_Reflection_V1_ServerReflectionRequest>,
         context: ServerContext
     ) async throws -> StreamingServerResponse<Grpc_Reflection_V1_ServerReflectionResponse> {
-        await edge.stream(.reflection, request.metadata, context) { [index] call, writer in
+        await server.stream(.reflection, request.metadata, context) { [index] call, writer in
             for try await message in request.messages {
                 if context.cancellation.isCancelled { throw call.endedEarly }
                 try await writer.write(index.answer(message))

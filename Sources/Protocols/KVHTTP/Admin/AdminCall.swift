@@ -1,8 +1,8 @@
 import HTTPTypes
 import Hummingbird
 import KVBase
-import KVService
 import KVRequests
+import KVService
 import KVTelemetry
 import Logging
 import Synchronization
@@ -32,11 +32,16 @@ final class AdminCall: Sendable {
     }
 
     /// Writes one line if the request made a change or tried to; `sender` is the node that forwarded it.
-    func audit(_ request: Request, _ edge: HTTPEdge, _ result: Result<Response, HTTPFailure>, sender: NodeID? = nil) {
+    func audit(
+        _ request: Request,
+        _ server: HTTPServerContext,
+        _ result: Result<Response, HTTPFailure>,
+        sender: NodeID? = nil
+    ) {
         guard request.method != .get, request.method != .head else { return }
         let target = (request.head.path ?? "/").prefix(Self.auditedCharactersMax)
         var metadata = Logger.Metadata.keys([
-            .user: edge.user, .action: "\(request.method) \(target)", .requestID: edge.requestID, .address: address,
+            .user: server.user, .action: "\(request.method) \(target)", .requestID: server.requestID, .address: address,
         ])
         switch result {
         case .success(let response): metadata["status"] = "\(response.status.code)"
@@ -49,6 +54,6 @@ final class AdminCall: Sendable {
         if found.isDryRun { metadata["dry_run"] = "true" }
         if let node = found.forwardedTo { metadata["forwarded_to"] = "\(node)" }
         if let sender { metadata["forwarded_by"] = "\(sender)" }
-        edge.logger.audit(metadata)
+        server.logger.audit(metadata)
     }
 }

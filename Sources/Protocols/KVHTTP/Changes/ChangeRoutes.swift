@@ -1,8 +1,8 @@
 import HTTPTypes
 import Hummingbird
 import KVBase
-import KVService
 import KVRequests
+import KVService
 import NIOCore
 
 // The change stream. docs/use/changes.md
@@ -13,7 +13,7 @@ import NIOCore
 //     PUT    /admin/v1/changes?time=&bytes=      turns the stream on, or sets its retention
 //     DELETE /admin/v1/changes                   turns the stream off
 
-extension HTTPEdge {
+extension HTTPServerContext {
     /// Finds and runs one of these routes; nil if the path is another's.
     func changeRoute(
         _ request: Request,

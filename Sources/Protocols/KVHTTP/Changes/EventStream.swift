@@ -1,7 +1,7 @@
 import HTTPTypes
 import Hummingbird
-import KVService
 import KVRequests
+import KVService
 import NIOCore
 import Synchronization
 

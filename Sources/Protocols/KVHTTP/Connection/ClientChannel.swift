@@ -11,25 +11,25 @@ import NIOHTTPTypesHTTP1
 struct ClientChannel: ServerChildChannel {
     typealias Value = HTTP1Channel.Value
 
-    private let edge: HTTPEdge
+    private let server: HTTPServerContext
     /// Serves what `PlainRequestHandler` passes on.
-    private let server: HTTP1Channel
+    private let http: HTTP1Channel
     private let unexpectedTLS: UnexpectedTLS.Notice
 
-    init(_ edge: HTTPEdge, _ responder: @escaping HTTP1Channel.Responder) {
-        self.edge = edge
-        server = HTTP1Channel(responder: responder)
-        unexpectedTLS = UnexpectedTLS.Notice(edge.logger, "http.tls")
+    init(_ server: HTTPServerContext, _ responder: @escaping HTTP1Channel.Responder) {
+        self.server = server
+        http = HTTP1Channel(responder: responder)
+        unexpectedTLS = UnexpectedTLS.Notice(server.logger, "http.tls")
     }
 
     func setup(channel: any Channel, logger: Logger) -> EventLoopFuture<Value> {
         channel.eventLoop.makeCompletedFuture {
             try KeepAlive.start(on: channel, after: KeepAlive.usualDelay)
-            if let budget = edge.settings.replies {
+            if let budget = server.settings.replies {
                 let output = QueuedOutput(count: { _ = budget.unread.add($0) }, evicts: { budget.needsRoom })
                 try channel.pipeline.syncOperations.addHandler(output)
             }
-            if let secure = edge.settings.secure {
+            if let secure = server.settings.secure {
                 try secure(channel)
             } else {
                 try channel.pipeline.syncOperations.addHandler(UnexpectedTLS(unexpectedTLS))
@@ -44,21 +44,21 @@ struct ClientChannel: ServerChildChannel {
 
     /// What stands between the bytes and the server, in the order in which requests pass it.
     private func handlers(_ eventLoop: any EventLoop, _ logger: Logger) -> [any ChannelHandler] {
-        let settings = edge.settings
+        let settings = server.settings
         let stalledReader = StalledReader(timeout: TimeAmount(settings.writeTimeout))
         let idleConnection = IdleConnection(settings)
         let decoder = RequestDecoder(idleConnection)
         return [
             HTTPResponseEncoder(), ByteToMessageHandler(decoder),
-            PlainRequestHandler(edge, on: eventLoop, decoder, stalledReader, idleConnection),
+            PlainRequestHandler(server, on: eventLoop, decoder, stalledReader, idleConnection),
             stalledReader, ChangeConnection(on: eventLoop), idleConnection, ConnectionPersistence(), HostField(),
             HTTP1ToHTTPServerCodec(secure: false),
-            ContinueHandler(bytesMax: edge.service.requestLimits.valueBytesMax),
+            ContinueHandler(bytesMax: server.service.requestLimits.valueBytesMax),
             LingeringClose(patience: TimeAmount(settings.lingerTimeout)),
-            ConnectionCounter(edge.registry), MalformedRequest(edge.metrics),
+            ConnectionCounter(server.registry), MalformedRequest(server.metrics),
             HTTPConnectionStateHandler(logger: logger),
         ]
     }
 
-    func handle(value: Value, logger: Logger) async { await server.handle(value: value, logger: logger) }
+    func handle(value: Value, logger: Logger) async { await http.handle(value: value, logger: logger) }
 }

@@ -2,11 +2,11 @@ import HTTPTypes
 import Hummingbird
 import KVAccess
 import KVBase
-import KVService
 import KVRequests
+import KVService
 import NIOCore
 
-extension HTTPEdge {
+extension HTTPServerContext {
     /// `POST /v1/commands`: runs Redis commands with the client's permissions. docs/use/console.md
     func runCommands(
         _ request: Request,

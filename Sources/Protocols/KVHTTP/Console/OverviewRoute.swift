@@ -4,7 +4,7 @@ import KVAccess
 import KVBase
 import KVService
 
-extension HTTPEdge {
+extension HTTPServerContext {
     /// `GET /v1/overview?layout=`: the whole cluster in one answer, for the console.
     func overview(_ target: Target) async throws(HTTPFailure) -> Response {
         try target.check(["layout"])
@@ -29,10 +29,10 @@ extension HTTPEdge {
                 json.field("http", member.httpAddress)
                 json.field("change", member.change)
                 json.field("leads", strings: member.leads)
-                guard let pulse = member.pulse else { return }
+                guard let summary = member.summary else { return }
                 json.key("pulse")
                 // Slow requests name keys.
-                json.object { $0.write(pulse, withSlowRequests: isAdministrator) }
+                json.object { $0.write(summary, withSlowRequests: isAdministrator) }
             }
             json.field("layoutTag", overview.layoutTag)
             guard let layout = overview.layout else { return }
@@ -48,25 +48,25 @@ extension JSONText {
         field(name, number: "[\(numbers.map { String($0) }.joined(separator: ","))]")
     }
 
-    fileprivate mutating func write(_ pulse: NodePulse, withSlowRequests: Bool) {
-        field("version", pulse.softwareVersion)
-        field("ready", pulse.isReady)
-        field("uptimeMs", pulse.process.uptimeMilliseconds)
-        field("processorUs", pulse.process.processorMicroseconds)
-        field("residentBytes", pulse.process.residentBytes)
-        field("requests", pulse.process.requests)
-        field("failures", pulse.process.failures)
-        field("latency", numbers: pulse.process.latencyCounts)
-        field("dataBytes", pulse.dataBytes)
-        field("diskFreeBytes", pulse.diskFreeBytes)
-        field("diskSizeBytes", pulse.diskSizeBytes)
-        field("alarms", objects: pulse.alarms) { json, alarm in
+    fileprivate mutating func write(_ summary: NodeSummary, withSlowRequests: Bool) {
+        field("version", summary.softwareVersion)
+        field("ready", summary.isReady)
+        field("uptimeMs", summary.process.uptimeMilliseconds)
+        field("processorUs", summary.process.processorMicroseconds)
+        field("residentBytes", summary.process.residentBytes)
+        field("requests", summary.process.requests)
+        field("failures", summary.process.failures)
+        field("latency", numbers: summary.process.latencyCounts)
+        field("dataBytes", summary.dataBytes)
+        field("diskFreeBytes", summary.diskFreeBytes)
+        field("diskSizeBytes", summary.diskSizeBytes)
+        field("alarms", objects: summary.alarms) { json, alarm in
             json.field("name", alarm.name)
             json.field("text", alarm.text)
         }
         key("snapshots")
-        array(pulse.snapshots) { $1.write(to: &$0) }
-        field("slowRequests", objects: withSlowRequests ? pulse.slowRequests : []) { json, slow in
+        array(summary.snapshots) { $1.write(to: &$0) }
+        field("slowRequests", objects: withSlowRequests ? summary.slowRequests : []) { json, slow in
             json.field("finishedAtMs", slow.finishedAt)
             json.field("operation", slow.operation)
             json.field("key", slow.key)

@@ -4,7 +4,7 @@ import KVListening
 import KVRequests
 import NIOCore
 
-/// The answer to a request for one key, the same that `HTTPEdge` would give, as it goes over the connection.
+/// The answer to a request for one key, the same that `HTTPServerContext` would give, as it goes over the connection.
 struct PlainAnswer {
     private static let headBytes = 352
 
@@ -12,26 +12,26 @@ struct PlainAnswer {
     private(set) var bytes: ByteBuffer
 
     /// What the service replied to `request`.
-    init(_ reply: borrowing Reply, to request: PlainRequest, _ edge: HTTPEdge, requestID: String) {
+    init(_ reply: borrowing Reply, to request: PlainRequest, _ server: HTTPServerContext, requestID: String) {
         switch (request.operation, reply.outcome) {
         case (_, .failed):
             let error = reply.error ?? ServiceError(.internalError, "a request failed without a reason")
-            self.init(HTTPFailure(error), edge, requestID)
+            self.init(HTTPFailure(error), server, requestID)
         case (.get, .found):
             let value = reply.value ?? UnsafeRawBufferPointer(start: nil, count: 0)
             self.init(.ok, "application/octet-stream", reply.version, bodyBytes: value.count)
             if reply.expiresAt != 0 { add(.expiresAt, String(reply.expiresAt)) }
-            end(edge, requestID, bodyBytes: value.count)
+            end(server, requestID, bodyBytes: value.count)
             bytes.writeBytes(value)
-        case (.get, _): self.init(.noSuchKey, edge, requestID)
+        case (.get, _): self.init(.noSuchKey, server, requestID)
         case (.put, _):
             var json = JSONText()
             json.object { $0.receipt(reply.version, expiresAt: reply.expiresAt) }
             self.init(.ok, "application/json", reply.version, bodyBytes: json.text.utf8.count + 1)
-            end(edge, requestID, text: json.text)
+            end(server, requestID, text: json.text)
         case (.delete, _):
             self.init(.noContent, nil, nil, bodyBytes: 0)
-            end(edge, requestID, bodyBytes: nil)
+            end(server, requestID, bodyBytes: nil)
         }
     }
 
@@ -42,30 +42,30 @@ struct PlainAnswer {
             bytes.writeStaticString("HTTP/1.1 200 OK\r\nCache-Control: no-store\r\n")
         } else {
             bytes.writeString("HTTP/1.1 \(status.code) \(status.reasonPhrase)\r\n")
-            add(.cacheControl, HTTPEdge.cacheControl)
+            add(.cacheControl, HTTPServerContext.cacheControl)
         }
         if let contentType { add(.contentType, contentType) }
         if let version { add(.eTag, entityTag(version)) }
     }
 
-    private init(_ failure: HTTPFailure, _ edge: HTTPEdge, _ requestID: String) {
-        edge.metrics.reject(failure.code)
+    private init(_ failure: HTTPFailure, _ server: HTTPServerContext, _ requestID: String) {
+        server.metrics.reject(failure.code)
         self.init(failure.status, "application/json", nil, bodyBytes: 256)
         for (name, value) in failure.headers { add(name, value) }
-        end(edge, requestID, text: failure.json(requestID: requestID))
+        end(server, requestID, text: failure.json(requestID: requestID))
     }
 
-    private mutating func end(_ edge: HTTPEdge, _ requestID: String, text: String) {
-        end(edge, requestID, bodyBytes: text.utf8.count + 1)
+    private mutating func end(_ server: HTTPServerContext, _ requestID: String, text: String) {
+        end(server, requestID, bodyBytes: text.utf8.count + 1)
         bytes.writeString(text)
         bytes.writeStaticString("\n")
     }
 
     /// Ends the headers; the body follows.
-    private mutating func end(_ edge: HTTPEdge, _ requestID: String, bodyBytes: Int?) {
+    private mutating func end(_ server: HTTPServerContext, _ requestID: String, bodyBytes: Int?) {
         if let bodyBytes { add(.contentLength, String(bodyBytes)) }
         add(.requestID, requestID)
-        if edge.crossOrigin.isOpen { add(.vary, CrossOrigin.varies) }
+        if server.crossOrigin.isOpen { add(.vary, CrossOrigin.varies) }
         add(.date, httpDate())
         bytes.writeStaticString("\r\n")
     }

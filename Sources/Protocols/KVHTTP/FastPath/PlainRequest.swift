@@ -5,7 +5,7 @@ import NIOHTTP1
 
 /// A request for one key as nearly all of them are: it asks for nothing but the key.
 ///
-/// What has a query, a condition or a header that is not known to change nothing is none; `HTTPEdge` answers it, and everything else.
+/// What has a query, a condition or a header that is not known to change nothing is none; `HTTPServerContext` answers it, and everything else.
 struct PlainRequest {
     /// What is done with the key.
     enum Operation {

@@ -33,7 +33,7 @@ final class PlainRequestHandler: ChannelDuplexHandler, ReplySink, @unchecked Sen
     /// How much memory a connection keeps for its next request, in bytes.
     private static let keptBytesMax = 4_096
 
-    private let edge: HTTPEdge
+    private let server: HTTPServerContext
     /// The service as this client may use it.
     private let session: ClientSession
     private let eventLoop: any EventLoop
@@ -66,18 +66,18 @@ final class PlainRequestHandler: ChannelDuplexHandler, ReplySink, @unchecked Sen
 
     /// A handler that tells the others, of the same connection, what they do not see.
     init(
-        _ edge: HTTPEdge,
+        _ server: HTTPServerContext,
         on eventLoop: any EventLoop,
         _ decoder: RequestDecoder,
         _ stalledReader: StalledReader,
         _ idleConnection: IdleConnection
     ) {
-        self.edge = edge
+        self.server = server
         self.decoder = decoder
         self.stalledReader = stalledReader
         self.idleConnection = idleConnection
         self.eventLoop = eventLoop
-        session = ClientSession(edge.service, edge.authenticator?.control)
+        session = ClientSession(server.service, server.authenticator?.control)
     }
 
     func handlerAdded(context: ChannelHandlerContext) {
@@ -130,7 +130,7 @@ final class PlainRequestHandler: ChannelDuplexHandler, ReplySink, @unchecked Sen
     private func take(_ part: HTTPServerRequestPart, _ context: ChannelHandlerContext) {
         switch part {
         case .head(let head):
-            if passed == 0, !isLast, !edge.settings.servesMetricsOnly, context.channel.isWritable,
+            if passed == 0, !isLast, !server.settings.servesMetricsOnly, context.channel.isWritable,
                 let found = PlainRequest(head, session.requestLimits), isProven(found)
             {
                 request = found
@@ -170,7 +170,7 @@ final class PlainRequestHandler: ChannelDuplexHandler, ReplySink, @unchecked Sen
 
     /// Whether the client need not say who it is, or said so rightly with this request, as a look into memory shows.
     private func isProven(_ request: PlainRequest) -> Bool {
-        guard let authenticator = edge.authenticator, authenticator.control.isRequired else { return true }
+        guard let authenticator = server.authenticator, authenticator.control.isRequired else { return true }
         guard let field = request.authorization.map({ [UInt8]($0.utf8) }) else { return false }
         let generation = authenticator.control.generation
         if let proven, proven.generation == generation, isEqualInConstantTime(proven.field, field) { return true }
@@ -213,7 +213,7 @@ final class PlainRequestHandler: ChannelDuplexHandler, ReplySink, @unchecked Sen
     func complete(_ tag: UInt64, _ reply: borrowing Reply) {
         guard let request else { preconditionFailure("received a reply without a matching request") }
         let requestID = request.requestID ?? RequestID.make()
-        let answer = PlainAnswer(reply, to: request, edge, requestID: requestID)
+        let answer = PlainAnswer(reply, to: request, server, requestID: requestID)
         if eventLoop.inEventLoop {
             send(answer, request, requestID)
         } else {
@@ -223,9 +223,9 @@ final class PlainRequestHandler: ChannelDuplexHandler, ReplySink, @unchecked Sen
 
     private func send(_ answer: PlainAnswer, _ request: PlainRequest, _ requestID: String) {
         let elapsed = UInt64(max(0, (NIODeadline.now() - startedAt).nanoseconds))
-        edge.metrics.record(.key, request.operation.method, answer.status, nanoseconds: elapsed)
-        edge.noteIfSlow(request.operation.method, .key, session, elapsed, key: KeyStart(request.key))
-        edge.logIfNotable(request.operation.method, .key, answer.status, requestID, elapsed)
+        server.metrics.record(.key, request.operation.method, answer.status, nanoseconds: elapsed)
+        server.noteIfSlow(request.operation.method, .key, session, elapsed, key: KeyStart(request.key))
+        server.logIfNotable(request.operation.method, .key, answer.status, requestID, elapsed)
         self.request = nil
         charge.withLock { $0 = nil }
         isServing = false

@@ -34,7 +34,7 @@ private func withRefusals(_ paths: String) -> String {
         text += piece
         // The last path that begins in this piece is that of the next operation.
         let begun = piece.split(separator: "\n").last { $0.drop { $0 == " " }.hasPrefix("\"/") }
-        if let begun { isOpen = HTTPEdge.openPaths.contains { begun.contains("\"\($0)\"") } }
+        if let begun { isOpen = HTTPServerContext.openPaths.contains { begun.contains("\"\($0)\"") } }
     }
     return text
 }

@@ -2,8 +2,8 @@ import FoundationEssentials
 import HTTPTypes
 import Hummingbird
 import KVBase
-import KVService
 import KVRequests
+import KVService
 import Synchronization
 
 // Administration of members and leadership: what `kvctl member` uses. Ids are strings; numbers are taken, too.
@@ -20,7 +20,7 @@ import Synchronization
 //
 // A change is answered with 202 when it is written down, `"changed":false` where it was so already; `GET /admin/v1/members` shows how far it is.
 
-extension HTTPEdge {
+extension HTTPServerContext {
     private static let bodyBytesMax = 64 * 1024
     private static let bodyTimeout = Duration.seconds(5)
 
@@ -306,7 +306,7 @@ extension ClusterMembers.Member {
             $0.field("reachable", isReachable)
             $0.key("addresses")
             $0.object { json in
-                for (edge, address) in addresses.ordered(by: { $0.key < $1.key }) { json.field(edge, address) }
+                for (server, address) in addresses.ordered(by: { $0.key < $1.key }) { json.field(server, address) }
             }
             $0.key("replicas")
             $0.array(replicas) { json, replica in

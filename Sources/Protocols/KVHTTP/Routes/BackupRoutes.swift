@@ -11,7 +11,7 @@ import NIOCore
 //     DELETE /admin/v1/snapshots/{id}                      ends it
 //     GET    /admin/v1/log?group=&from=&count=             applied entries: u32 CRC32C of the rest · u64 last · u64 applied · entries
 
-extension HTTPEdge {
+extension HTTPServerContext {
     private static let pieceBytes = 4 << 20
 
     /// Whether a path is one of these, and as what metrics know it.

@@ -10,7 +10,7 @@ import KVRequests
 //
 // Keys and values are base64, or text with the suffix Utf8, as answers have them.
 
-extension HTTPEdge {
+extension HTTPServerContext {
     func batch(_ request: Request, _ context: HTTPContext, _ target: Target) async throws(HTTPFailure) -> Response {
         try target.check([])
         let bytes = try await readBody(

@@ -7,7 +7,7 @@ import KVRequests
 //
 // Keys may contain slashes, so the operation is in the query or the body, never at the end of the path.
 
-extension HTTPEdge {
+extension HTTPServerContext {
     private static let readParameters: Set<String> = [
         "type", "member", "start", "stop", "min", "max", "offset", "limit", "cursor", "reverse",
     ]

@@ -5,7 +5,7 @@ import KVRequests
 
 // The routes beside those of single keys: batches, sessions, the query routes, the description of the interface.
 
-extension HTTPEdge {
+extension HTTPServerContext {
     /// Finds and runs one of these routes; nil where the path is another's.
     func dataRoute(
         _ request: Request,

@@ -1,12 +1,12 @@
 import Hummingbird
 import KVBase
-import KVService
 import KVRequests
+import KVService
 import Synchronization
 
 //     POST   /admin/v1/groups/recovery             {"group","acceptDataLoss"}; without the flag nothing is changed
 
-extension HTTPEdge {
+extension HTTPServerContext {
     /// Answers `kvctl group recover`.
     func recoverGroup(
         _ request: Request,

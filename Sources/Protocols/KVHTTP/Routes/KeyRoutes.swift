@@ -1,10 +1,10 @@
 import HTTPTypes
 import Hummingbird
-import KVService
 import KVRequests
+import KVService
 import NIOCore
 
-extension HTTPEdge {
+extension HTTPServerContext {
     func get(_ key: [UInt8], _ request: Request, _ target: Target) async throws(HTTPFailure) -> Response {
         try target.check(["consistency"])
         let consistency = try consistency(target)

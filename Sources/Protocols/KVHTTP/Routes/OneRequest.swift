@@ -6,7 +6,7 @@ import KVRequests
 
 // One request to the service for one of HTTP, with what its headers say about retries and redirects.
 
-extension HTTPEdge {
+extension HTTPServerContext {
     /// Sends a read.
     func read(
         _ request: Request,

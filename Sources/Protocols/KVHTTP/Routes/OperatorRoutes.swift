@@ -2,8 +2,8 @@ import HTTPTypes
 import Hummingbird
 import KVAccess
 import KVBase
-import KVService
 import KVRequests
+import KVService
 import KVTelemetry
 import Logging
 
@@ -13,7 +13,7 @@ import Logging
 //     PUT  /admin/v1/config?name=&value=   changes one that can change, until the process ends
 //     POST /admin/v1/compact?shard=        rewrites this node's own tablets; answered when that is done
 
-extension HTTPEdge {
+extension HTTPServerContext {
     /// Answers where the path is one of these; nil where it is not.
     func operatorRoute(
         _ path: Substring,

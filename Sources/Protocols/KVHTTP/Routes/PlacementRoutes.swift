@@ -1,8 +1,8 @@
 import HTTPTypes
 import Hummingbird
 import KVBase
-import KVService
 import KVRequests
+import KVService
 
 // The routes behind `kvctl placement`, `kvctl group move` and `kvctl member drain`.
 //
@@ -15,7 +15,7 @@ enum PlacementOrder: String, CaseIterable {
     case on, pause, resume, divide, move, pin, unpin, addGroup, removeGroup, drain, cancelDrain
 
     /// The fields that the order takes besides `change` and `dryRun`.
-    var fields: [HTTPEdge.AdminBody.CodingKeys] {
+    var fields: [HTTPServerContext.AdminBody.CodingKeys] {
         switch self {
         case .on: [.replicas]
         case .pause, .resume, .divide: []
@@ -27,7 +27,7 @@ enum PlacementOrder: String, CaseIterable {
     }
 }
 
-extension HTTPEdge {
+extension HTTPServerContext {
     /// Answers a request to one of these routes.
     func administer(
         placement endpoint: Endpoint,

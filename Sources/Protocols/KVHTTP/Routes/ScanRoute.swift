@@ -1,7 +1,7 @@
 import Hummingbird
 import KVRequests
 
-extension HTTPEdge {
+extension HTTPServerContext {
     /// `GET /v1/kv`: a page of keys in order.
     func scan(_ target: Target) async throws(HTTPFailure) -> Response {
         try target.check(["prefix", "start", "end", "limit", "cursor", "keys_only", "reverse", "consistency"])

@@ -1,7 +1,7 @@
 import Hummingbird
 import KVBase
-import KVService
 import KVRequests
+import KVService
 
 // Groups and the shards that they own: what `kvctl group add` and `kvctl shard` use.
 //
@@ -12,7 +12,7 @@ import KVRequests
 //
 // Like changes of members, these are answered when they are written down.
 
-extension HTTPEdge {
+extension HTTPServerContext {
     /// Answers a request to one of these routes.
     func administer(
         shards endpoint: Endpoint,

@@ -1,9 +1,9 @@
 import Hummingbird
 import KVBase
-import KVService
 import KVRequests
+import KVService
 
-extension HTTPEdge {
+extension HTTPServerContext {
     func digest() async throws(HTTPFailure) -> Response {
         let digests = try await serve { service throws(ServiceError) in try await service.digest() }
         var json = JSONText()
@@ -65,8 +65,8 @@ extension NodeStatus {
                     $0.field("connected", peer.isConnected)
                     $0.key("addresses")
                     $0.object { json in
-                        for (edge, address) in peer.addresses.ordered(by: { $0.key < $1.key }) {
-                            json.field(edge, address)
+                        for (server, address) in peer.addresses.ordered(by: { $0.key < $1.key }) {
+                            json.field(server, address)
                         }
                     }
                 }

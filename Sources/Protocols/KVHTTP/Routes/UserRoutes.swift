@@ -2,8 +2,8 @@ import HTTPTypes
 import Hummingbird
 import KVAccess
 import KVBase
-import KVService
 import KVRequests
+import KVService
 import Synchronization
 
 // What administrators do with users; see docs/operations/security.md.
@@ -20,7 +20,7 @@ import Synchronization
 //   POST   /admin/v1/users/{name}/tokens                  a new one, shown this once
 //   DELETE /admin/v1/users/{name}/tokens/{id}
 
-extension HTTPEdge {
+extension HTTPServerContext {
     /// Answers where the path is one of these; nil where it is not.
     func userRoute(
         _ request: Request,
@@ -54,7 +54,7 @@ extension HTTPEdge {
             let user = String(decoding: name, as: UTF8.self)
             if let fault = AccessLimits.fault(ofName: user) { throw .badRequest(fault) }
             let change = UserChange(
-                edge: self,
+                server: self,
                 request: request,
                 context: context,
                 target: target,
@@ -95,7 +95,7 @@ extension HTTPEdge {
 
 /// One request about one user.
 private struct UserChange {
-    let edge: HTTPEdge
+    let server: HTTPServerContext
     let request: Request
     let context: HTTPContext
     let target: Target
@@ -153,7 +153,7 @@ private struct UserChange {
             try target.check([])
             guard let id = UInt64(rest[1], radix: 16) else { throw .badRequest("'\(rest[1])' is not a token id") }
             return try await done(.removeToken(name, id: id))
-        default: throw edge.notAllowed("PUT, DELETE; see docs/operations/security.md")
+        default: throw server.notAllowed("PUT, DELETE; see docs/operations/security.md")
         }
     }
 
@@ -175,13 +175,13 @@ private struct UserChange {
             secret: (0..<32).map { _ in UInt8.random(in: 0...255, using: &random) }
         )
         try await Self.apply(.addToken(name, id: token.id, digest: token.digest), users)
-        edge.adminCall?.findings.withLock { $0.subject = "id=\(hexadecimal(token.id))" }
+        server.adminCall?.findings.withLock { $0.subject = "id=\(hexadecimal(token.id))" }
         var text = JSONText()
         text.object {
             $0.field("id", hexadecimal(token.id))
             $0.field("token", token.text)
         }
-        return edge.json(.created, text.text)
+        return server.json(.created, text.text)
     }
 
     private func done(_ command: AccessCommand) async throws(HTTPFailure) -> Response {
@@ -194,11 +194,11 @@ private struct UserChange {
         let password = try await readBody(
             request,
             context,
-            edge.bodies,
+            server.bodies,
             bytesMax: AccessLimits.passwordBytesMax,
-            timeout: edge.settings.bodyTimeout
+            timeout: server.settings.bodyTimeout
         )
-        edge.adminCall?.findings.withLock { $0.body = password }
+        server.adminCall?.findings.withLock { $0.body = password }
         guard !password.isEmpty else { return nil }
         do throws(ServiceError) {
             return try await authenticator.hash(password)

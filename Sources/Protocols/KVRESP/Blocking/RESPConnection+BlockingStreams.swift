@@ -1,6 +1,6 @@
 import KVBase
-import KVService
 import KVRequests
+import KVService
 import NIOCore
 
 // XREAD and XREADGROUP with BLOCK: the whole command runs once, and only then does the client wait for each stream.

@@ -1,6 +1,6 @@
 import KVBase
-import KVService
 import KVRequests
+import KVService
 
 /// The cluster as clients of Redis Cluster know one: masters, which have slots, and each master's replicas.
 ///

@@ -1,7 +1,7 @@
 import KVAccess
 import KVListening
-import KVService
 import KVRequests
+import KVService
 import KVTelemetry
 import NIOCore
 

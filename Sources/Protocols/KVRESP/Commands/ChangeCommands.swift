@@ -1,6 +1,6 @@
 import KVBase
-import KVService
 import KVRequests
+import KVService
 import NIOCore
 
 // KV.CHANGES: one page of the change stream. docs/use/changes.md

@@ -17,7 +17,7 @@ final class LoopContext: @unchecked Sendable {
 
     let eventLoop: any EventLoop
     /// Made for the first subscriber or tracking client.
-    var station: MessageStation?
+    var station: LoopSubscribers?
     let scripts: ScriptPace
     private let operations: [OperationMetrics]
     private let isCounting: Bool

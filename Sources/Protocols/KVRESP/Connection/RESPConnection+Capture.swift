@@ -82,8 +82,8 @@ extension RESPConnection {
         detail.capture = capture
         guard hasOneSlot, isSimple, !isLong else {
             let tag = expect(.transaction, .write, detail)
-            if layout?.hasLane == true {
-                batch.joinInLane(from: first, tag: tag)
+            if layout?.hasLeaderExecutor == true {
+                batch.joinForExecutor(from: first, tag: tag)
             } else {
                 batch.joinAcrossSlots(from: first, tag: tag)
             }

@@ -1,7 +1,7 @@
 import KVAccess
 import KVBase
-import KVService
 import KVRequests
+import KVService
 import NIOCore
 
 /// Runs commands for other protocols through an ordinary `RESPConnection` that has no socket.

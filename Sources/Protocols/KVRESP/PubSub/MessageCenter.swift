@@ -14,7 +14,7 @@ final class MessageCenter: Sendable {
     let revokedClients: Counter
     /// The connections that have a subscription.
     let subscriberCount = Atomic(0)
-    private let allStations = Mutex<[MessageStation]>([])
+    private let allSubscribers = Mutex<[LoopSubscribers]>([])
 
     init(_ hub: MessageHub, _ settings: RESPSettings, _ registry: MetricRegistry) {
         self.hub = hub
@@ -37,9 +37,9 @@ final class MessageCenter: Sendable {
         }
     }
 
-    var stations: [MessageStation] { allStations.withLock { $0 } }
+    var stations: [LoopSubscribers] { allSubscribers.withLock { $0 } }
 
-    func add(_ station: MessageStation) { allStations.withLock { $0.append(station) } }
+    func add(_ station: LoopSubscribers) { allSubscribers.withLock { $0.append(station) } }
 
     /// Has every event loop give up tracked keys until the totals are within their limits.
     func trimTrackedKeys() {

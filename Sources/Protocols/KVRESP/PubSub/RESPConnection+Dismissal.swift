@@ -1,6 +1,6 @@
 import KVAccess
-import KVService
 import KVRequests
+import KVService
 import KVTelemetry
 import NIOCore
 

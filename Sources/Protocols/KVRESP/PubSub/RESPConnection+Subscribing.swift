@@ -1,7 +1,7 @@
 import KVAccess
 import KVBase
-import KVService
 import KVRequests
+import KVService
 import NIOCore
 
 // SUBSCRIBE, UNSUBSCRIBE and their variants for patterns and shard channels.

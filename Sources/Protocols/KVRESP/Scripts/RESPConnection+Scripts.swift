@@ -1,8 +1,8 @@
 import KVAccess
 import KVBase
 import KVListening
-import KVService
 import KVRequests
+import KVService
 import KVTelemetry
 import NIOCore
 

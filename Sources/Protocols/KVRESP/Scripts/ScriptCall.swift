@@ -1,9 +1,9 @@
 import KVAccess
 import KVBase
 import KVListening
+import KVRequests
 import KVScript
 import KVService
-import KVRequests
 import KVTelemetry
 import NIOCore
 import Synchronization

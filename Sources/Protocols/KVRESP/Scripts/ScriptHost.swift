@@ -1,6 +1,6 @@
 import KVBase
-import KVScript
 import KVRequests
+import KVScript
 import KVTelemetry
 import NIOCore
 

@@ -1,7 +1,7 @@
 import Dispatch
 import KVBase
-import KVService
 import KVRequests
+import KVService
 import NIOCore
 import Synchronization
 

@@ -1,7 +1,7 @@
 import KVAccess
 import KVBase
-import KVScript
 import KVRequests
+import KVScript
 import NIOCore
 
 /// Runs scripts at the leader, where all keys of the group are at hand and nothing changes meanwhile.

@@ -1,7 +1,7 @@
 import KVBase
+import KVRequests
 import KVScript
 import KVService
-import KVRequests
 import Synchronization
 
 /// Writes INFO: the sections and names that Redis's exporters read, from how the node stands.

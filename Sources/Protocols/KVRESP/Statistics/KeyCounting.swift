@@ -1,6 +1,6 @@
 import KVBase
-import KVService
 import KVRequests
+import KVService
 
 /// Decides when the keys are counted for INFO, which monitors ask again and again: counting reads all data.
 ///

@@ -1,10 +1,10 @@
-import KVService
 import KVRequests
+import KVService
 
 /// The keys that the clients of one event loop may have cached.
 ///
 /// As in Redis, a key is known by its name alone, so a change in any database invalidates it.
-/// Owned by a `MessageStation`, touched on its event loop only.
+/// Owned by a `LoopSubscribers`, touched on its event loop only.
 final class TrackedKeys {
     private static let keyOverheadBytes = 128
     private static let itemBytes = 16

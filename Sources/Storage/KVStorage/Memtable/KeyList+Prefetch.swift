@@ -7,7 +7,7 @@ import CMemory
 
 extension KeyList {
     /// How many searches are under way at once.
-    static let lanes = 8
+    static let walksMax = 8
 
     /// Walks to where each key belongs in its list, all in turns, so that insertions there find in the cache what they look at.
     ///
@@ -22,30 +22,30 @@ extension KeyList {
         guess: (Int) -> UInt32 = { _ in 0 },
         found: (Int, UInt32) -> Void
     ) {
-        withUnsafeTemporaryAllocation(of: Walk.self, capacity: Self.lanes) { walks in
+        withUnsafeTemporaryAllocation(of: Walk.self, capacity: Self.walksMax) { walks in
             guard let base = walks.baseAddress else { return }
             var begun = 0
             var count = 0
-            while count < Self.lanes, let (list, key) = next() {
+            while count < Self.walksMax, let (list, key) = next() {
                 (base + count).initialize(to: Walk(begun, key, in: list, guess: guess(begun)))
                 begun &+= 1
                 count &+= 1
             }
             while count > 0 {
-                var lane = 0
-                while lane < count {
-                    if base[lane].step() {
-                        lane &+= 1
+                var walk = 0
+                while walk < count {
+                    if base[walk].step() {
+                        walk &+= 1
                         continue
                     }
-                    if base[lane].anchor != 0 { found(base[lane].number, base[lane].anchor) }
+                    if base[walk].anchor != 0 { found(base[walk].number, base[walk].anchor) }
                     if let (list, key) = next() {
-                        base[lane] = Walk(begun, key, in: list, guess: guess(begun))
+                        base[walk] = Walk(begun, key, in: list, guess: guess(begun))
                         begun &+= 1
-                        lane &+= 1
+                        walk &+= 1
                     } else {
                         count &-= 1
-                        base[lane] = base[count]
+                        base[walk] = base[count]
                     }
                 }
             }

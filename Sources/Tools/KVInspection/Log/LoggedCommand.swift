@@ -1,8 +1,8 @@
 import KVBase
 import KVCollections
 import KVRaft
-import KVShard
 import KVRequests
+import KVShard
 
 /// A command of a log entry as people read it.
 struct LoggedCommand {

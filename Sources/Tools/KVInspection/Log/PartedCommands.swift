@@ -1,8 +1,8 @@
 import KVBase
 import KVCollections
 import KVRaft
-import KVShard
 import KVRequests
+import KVShard
 
 /// Finds the commands of writes that were logged in parts; it must see a group's entries in order.
 struct PartedCommands {

@@ -128,11 +128,11 @@ extension WALReplay {
             output.row(
                 "record",
                 location + [
-                    ("cut", .number(state.cutIndex)), ("cutTerm", .number(state.cutTerm)),
+                    ("cut", .number(state.truncatedIndex)), ("cutTerm", .number(state.truncatedTerm)),
                     ("membershipIndex", .number(state.membershipIndex)), ("installed", .number(state.installedIndex)),
                     ("tablets", .list(state.tablets.map { .text($0.directory) })),
                 ],
-                "\(head): cut \(state.cutIndex) (term \(state.cutTerm)), membership of index \(state.membershipIndex), tablets "
+                "\(head): cut \(state.truncatedIndex) (term \(state.truncatedTerm)), membership of index \(state.membershipIndex), tablets "
                     + state.tablets.map(\.directory).joined(separator: " ")
             )
         case .versionEdit:

@@ -256,9 +256,9 @@ struct NodeLook {
 
     private mutating func verifyTablets(_ group: GroupID, _ manifest: GroupManifestReport, _ offline: OfflineNodeLog?) {
         guard let state = manifest.state else { return }
-        let cut = ManifestCut(
-            LogCut(index: state.cutIndex, term: state.cutTerm),
-            isInstalled: state.installedIndex == state.cutIndex
+        let cut = ManifestTruncation(
+            TruncationPoint(index: state.truncatedIndex, term: state.truncatedTerm),
+            isInstalled: state.installedIndex == state.truncatedIndex
         )
         if let loss = offline?.loss(group, cut) {
             findings.append(lostLog(logDirectory, "\(loss), according to \(manifest.path)"))
@@ -269,7 +269,7 @@ struct NodeLook {
             let path = groupDirectory + "/" + name.directory
             // A tablet is there once it has a CURRENT; a first start may have been killed before.
             let isMade = ManifestInspection.isTablet(fileSystem, path)
-            guard isMade && fileSystem.exists(path + "/CURRENT") || state.cutIndex > 0 || hasTables(path) else {
+            guard isMade && fileSystem.exists(path + "/CURRENT") || state.truncatedIndex > 0 || hasTables(path) else {
                 notes.append("\(path) has not been created yet; all its data is in the log")
                 continue
             }
@@ -281,7 +281,7 @@ struct NodeLook {
             notes += report.notes
             fileCount += report.tableCount + 2
             byteCount += report.byteCount
-            let end = max(logEnd ?? 0, state.cutIndex)
+            let end = max(logEnd ?? 0, state.truncatedIndex)
             // A running node writes on between the look at its log and that at its tablets.
             if logEnd != nil, !isHeld, report.findings.isEmpty, report.mark.appliedIndex > end {
                 findings.append(

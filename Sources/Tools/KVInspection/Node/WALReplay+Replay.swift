@@ -136,7 +136,10 @@ private struct ReplaySource {
         manifest = GroupManifestInspection.read(fileSystem, directory + "/groups/\(group)")
         if let finding = manifest.findings.first { throw Self.failure(finding) }
         do throws(LogError) {
-            let cut = LogCut(index: manifest.state?.cutIndex ?? 0, term: manifest.state?.cutTerm ?? 0)
+            let cut = TruncationPoint(
+                index: manifest.state?.truncatedIndex ?? 0,
+                term: manifest.state?.truncatedTerm ?? 0
+            )
             log = try OfflineNodeLog(
                 fileSystem,
                 directory: options.logDirectory ?? directory + "/log",
@@ -175,7 +178,7 @@ private struct ReplaySource {
                 report = ManifestInspection.read(fileSystem, path)
                 let whole = JournalInspection.verifyTablet(fileSystem, path)
                 if let finding = whole.findings.first { throw Self.failure(finding) }
-            } else if manifest.state?.cutIndex != 0 {
+            } else if manifest.state?.truncatedIndex != 0 {
                 throw ToolFailure(.damage, "\(path): the tablet is missing, and the log no longer holds all its data")
             }
             if report.path == nil { report.mark.epoch = name.epoch }
@@ -189,7 +192,7 @@ private struct ReplaySource {
         _ end: WALReplay.ReplayEnd,
         _ tablets: [Tablet]
     ) throws(ToolFailure) -> (LogIndex, [String]) {
-        let held = max(tablets.map(\.report.mark.appliedIndex).max() ?? 0, manifest.state?.cutIndex ?? 0)
+        let held = max(tablets.map(\.report.mark.appliedIndex).max() ?? 0, manifest.state?.truncatedIndex ?? 0)
         let state = log.groups[group]
         let logEnd = max(state?.lastIndex ?? 0, held)
         let committed = max(held, min(state?.hardState.commit ?? 0, logEnd))
@@ -233,7 +236,7 @@ private struct ReplaySource {
 
     /// A damaged log may end before what the youngest tablet holds: then the others cannot be brought as far.
     private func checkReach(_ tablets: [Tablet], _ held: LogIndex, _ logEnd: LogIndex) throws(ToolFailure) {
-        let cut = manifest.state?.cutIndex ?? 0
+        let cut = manifest.state?.truncatedIndex ?? 0
         let older = tablets.filter { max($0.report.mark.appliedIndex, cut) < held }
         guard !log.contents.verdict.isUsable, logEnd < held, !older.isEmpty else { return }
         let shards = older.map { "\($0.name.shard)" }.joined(separator: ", ")
@@ -293,7 +296,7 @@ private struct ReplaySource {
             var entries: UInt64 = 0
             var failure: ApplyError?
             // Through the group's cut every tablet has what concerns it, though its mark may be older.
-            let held = max(mark.appliedIndex, manifest.state?.cutIndex ?? 0)
+            let held = max(mark.appliedIndex, manifest.state?.truncatedIndex ?? 0)
             if held < index {
                 try log.forEachEntry(group, from: held + 1, through: index) { entry throws(LogReadError) in
                     do throws(ApplyError) {

@@ -1,7 +1,7 @@
 import KVBase
 package import KVCollections
-import KVShard
 import KVRequests
+import KVShard
 import KVStorage
 
 /// Where a tool's results go: text for a person or lines of JSON, the verdict always first.

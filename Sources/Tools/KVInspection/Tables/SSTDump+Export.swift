@@ -2,8 +2,8 @@ import KVBase
 import KVCollections
 import KVEnvironment
 import KVReplication
-import KVShard
 import KVRequests
+import KVShard
 import KVStorage
 
 extension SSTDump {

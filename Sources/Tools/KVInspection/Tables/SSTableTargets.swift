@@ -158,7 +158,7 @@ struct Paths {
         return groups.flatMap { group -> [SSTableLook] in
             // Before the first cut the log holds all of a tablet, which may not be made yet.
             guard fileSystem.exists(group + "/MANIFEST"),
-                let state = GroupManifestInspection.read(fileSystem, group).state, state.cutIndex > 0
+                let state = GroupManifestInspection.read(fileSystem, group).state, state.truncatedIndex > 0
             else { return [] }
             return state.tablets.map { group + "/" + $0.directory }.filter { !fileSystem.exists($0) }.map { path in
                 let failure = InspectionFinding(file: path, offset: 0, length: 0, what: "the tablet is missing")

@@ -1,6 +1,6 @@
 import KVBase
-import KVShard
 import KVRequests
+import KVShard
 
 extension StoredRow {
     /// The time and the number of a history row's changes; with `listsChanges`, the changes instead.

@@ -1,8 +1,8 @@
 import KVBase
 import KVCollections
 import KVNode
-import KVShard
 import KVRequests
+import KVShard
 import KVStorage
 
 /// Reads the tablets of every replica, and compares the pages on disk with the pages that the keys use.

@@ -1,9 +1,9 @@
 import KVBase
 import KVNode
 import KVRaft
-import KVShard
-import KVService
 import KVRequests
+import KVService
+import KVShard
 import KVSimulation
 
 /// A cluster whose clients ask for collections while one member, chosen by the seed, does not support them yet.

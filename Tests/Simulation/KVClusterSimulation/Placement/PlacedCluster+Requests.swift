@@ -1,7 +1,7 @@
 package import KVBase
 package import KVNode
-import KVService
 package import KVRequests
+import KVService
 
 // Requests of clients and operators. Each method lets time pass until the answer has come.
 

@@ -86,16 +86,16 @@ final class PlacementOperator: @unchecked Sendable {
 
     private func moveShard(of group: GroupID) {
         guard let shard = randomness.pick(state.shardMap?.shards(of: group) ?? []),
-            let target = (randomness.chance(0.6) ? twin(of: group) : nil) ?? randomness.pick(state.dataGroups)
+            let target = (randomness.chance(0.6) ? colocated(of: group) : nil) ?? randomness.pick(state.dataGroups)
         else { return }
         ask { $0.place(.move(shard, to: target), isDryRun: false, completion: $1) }
     }
 
     /// Gives a group's shards to a twin, and tries to remove the group as early as possible.
     private func dissolve(_ group: GroupID) {
-        if let twin = twin(of: group) {
+        if let colocated = colocated(of: group) {
             for shard in state.shardMap?.shards(of: group) ?? [] {
-                ask { $0.place(.move(shard, to: twin), isDryRun: false, completion: $1) }
+                ask { $0.place(.move(shard, to: colocated), isDryRun: false, completion: $1) }
             }
         }
         for attempt in 0..<UInt64(5) {
@@ -103,7 +103,7 @@ final class PlacementOperator: @unchecked Sendable {
         }
     }
 
-    private func twin(of group: GroupID) -> GroupID? {
+    private func colocated(of group: GroupID) -> GroupID? {
         randomness.pick(state.dataGroups.filter { $0 != group && state.nodes(of: $0) == state.nodes(of: group) })
     }
 

@@ -1,8 +1,8 @@
 import KVBase
 import KVController
 import KVNode
-import KVService
 import KVRequests
+import KVService
 import KVSimulation
 
 /// One random run of a placed cluster, whose size, settings and faults follow from the seed.

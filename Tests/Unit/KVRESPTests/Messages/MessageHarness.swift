@@ -1,8 +1,8 @@
 import KVAccess
 import KVBase
 import KVFakeService
-import KVService
 import KVRequests
+import KVService
 import NIOCore
 import NIOEmbedded
 import Testing

@@ -71,8 +71,8 @@ final class InteractionNode {
                 replica: replica,
                 hardState: hardState,
                 configuration: configuration,
-                cutIndex: index,
-                cutTerm: term,
+                truncatedIndex: index,
+                truncatedTerm: term,
                 applied: index
             ),
             seed: replica.rawValue
@@ -213,7 +213,7 @@ final class InteractionNode {
     /// Forgets the log through `index`; returns whether there was any of it.
     func compact(through index: LogIndex) -> Bool {
         guard index > cut else { return false }
-        core.cutLog(through: index)
+        core.truncateLog(through: index)
         let count = min(entries.count, Int(clamping: index - cut))
         entries.removeFirst(count)
         cut += LogIndex(count)
@@ -275,8 +275,8 @@ final class InteractionNode {
                 replica: replica,
                 hardState: hardState,
                 configuration: base.configuration,
-                cutIndex: cut,
-                cutTerm: base.term,
+                truncatedIndex: cut,
+                truncatedTerm: base.term,
                 entries: entries,
                 applied: cut
             ),

@@ -4,8 +4,8 @@ import KVRaft
 /// What one replica keeps on its simulated disk.
 struct TestDisk {
     var hardState = HardState()
-    var cutIndex: LogIndex = 0
-    var cutTerm: Term = 0
+    var truncatedIndex: LogIndex = 0
+    var truncatedTerm: Term = 0
     /// The log above the cut.
     var entries: [Entry] = []
     /// What was applied, as far as it is flushed: the state machine is the list of all entries, entry 1 first.
@@ -13,37 +13,37 @@ struct TestDisk {
     var applied: LogIndex = 0
     var configuration = Configuration()
 
-    var lastIndex: LogIndex { cutIndex + LogIndex(entries.count) }
+    var lastIndex: LogIndex { truncatedIndex + LogIndex(entries.count) }
 
     mutating func write(_ new: [Entry], _ hardState: HardState?) throws {
         if let hardState { self.hardState = hardState }
         guard let first = new.first?.index else { return }
-        guard first > cutIndex, first <= lastIndex + 1 else {
-            throw ChaosFailure(description: "writing \(first), the log on disk is \(cutIndex + 1)…\(lastIndex)")
+        guard first > truncatedIndex, first <= lastIndex + 1 else {
+            throw ChaosFailure(description: "writing \(first), the log on disk is \(truncatedIndex + 1)…\(lastIndex)")
         }
         entries.removeLast(Int(lastIndex + 1 - first))
         entries += new
     }
 
     mutating func cut(through index: LogIndex, term: Term) {
-        guard index > cutIndex else { return }
-        entries.removeFirst(min(entries.count, Int(index - cutIndex)))
-        cutIndex = index
-        cutTerm = term
+        guard index > truncatedIndex else { return }
+        entries.removeFirst(min(entries.count, Int(index - truncatedIndex)))
+        truncatedIndex = index
+        truncatedTerm = term
     }
 
     /// Starts as `RestoredState.founding` does; the place of the entry that never was is taken.
     mutating func found() {
         let founding = RestoredState.founding(ReplicaID(1), configuration: configuration)
-        cutIndex = founding.cutIndex
-        cutTerm = founding.cutTerm
+        truncatedIndex = founding.truncatedIndex
+        truncatedTerm = founding.truncatedTerm
         applied = founding.applied
         hardState = founding.hardState
         state = [Entry(index: 1, term: 0, kind: .empty, time: 0, checksum: 0, payload: [])]
     }
 
     func entry(at index: LogIndex) -> Entry? {
-        index > cutIndex && index <= lastIndex ? entries[Int(index - cutIndex) - 1] : nil
+        index > truncatedIndex && index <= lastIndex ? entries[Int(index - truncatedIndex) - 1] : nil
     }
 
     /// Throws where a message promises what this disk does not hold.
@@ -63,8 +63,8 @@ struct TestDisk {
     }
 
     func read(_ request: EntryRequest) -> [Entry] {
-        guard request.first > cutIndex, request.first <= lastIndex else { return [] }
-        let start = Int(request.first - cutIndex) - 1
+        guard request.first > truncatedIndex, request.first <= lastIndex else { return [] }
+        let start = Int(request.first - truncatedIndex) - 1
         let end = min(entries.count, start + Int(request.last - request.first) + 1)
         return Array(entries[start..<min(end, start + 3)])
     }
@@ -126,10 +126,10 @@ final class TestHost {
                 replica: replica,
                 hardState: disk.hardState,
                 configuration: disk.configuration,
-                cutIndex: disk.cutIndex,
-                cutTerm: disk.cutTerm,
+                truncatedIndex: disk.truncatedIndex,
+                truncatedTerm: disk.truncatedTerm,
                 evictedTerms: runs,
-                evictedThrough: disk.cutIndex + LogIndex(evicted.count),
+                evictedThrough: disk.truncatedIndex + LogIndex(evicted.count),
                 evictedConfigurations: evicted.filter { $0.kind == .configuration }.map(\.index),
                 entries: Array(disk.entries.dropFirst(evicting)),
                 applied: disk.applied,
@@ -204,10 +204,10 @@ final class TestHost {
         disk.configuration = core.configuration
     }
 
-    func cutLog(through index: LogIndex) {
+    func truncateLog(through index: LogIndex) {
         let index = min(index, disk.applied)
         guard let term = core.term(at: index) else { return }
-        core.cutLog(through: index)
+        core.truncateLog(through: index)
         disk.cut(through: index, term: term)
     }
 
@@ -222,8 +222,8 @@ final class TestHost {
         state = data.state
         disk.cut(through: offer.index, term: offer.term)
         if core.lastIndex == offer.index { disk.entries = [] }
-        disk.cutIndex = offer.index
-        disk.cutTerm = offer.term
+        disk.truncatedIndex = offer.index
+        disk.truncatedTerm = offer.term
         flush()
     }
 

@@ -1,8 +1,8 @@
 import KVBase
 import KVRaft
 import KVReplication
-import KVShard
 import KVRequests
+import KVShard
 import KVStorage
 import Testing
 

@@ -1,7 +1,7 @@
 import KVBase
 import KVReplication
-import KVShard
 import KVRequests
+import KVShard
 import Testing
 
 /// Numbers from a seed (a linear congruential generator, the upper bits).

@@ -1,6 +1,6 @@
 import KVBase
-import KVShard
 import KVRequests
+import KVShard
 import KVStorage
 import Testing
 

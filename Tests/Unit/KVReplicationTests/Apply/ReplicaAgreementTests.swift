@@ -1,7 +1,7 @@
 import KVBase
 import KVRaft
-import KVShard
 import KVRequests
+import KVShard
 import KVStorage
 import Testing
 

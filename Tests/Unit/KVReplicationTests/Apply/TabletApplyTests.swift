@@ -2,8 +2,8 @@ import KVBase
 import KVEnvironment
 import KVRaft
 import KVReplication
-import KVShard
 import KVRequests
+import KVShard
 import KVSimulation
 import KVStorage
 import Testing

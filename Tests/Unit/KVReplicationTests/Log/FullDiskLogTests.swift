@@ -44,7 +44,7 @@ struct FullDiskLogTests {
         #expect(node.seen.states[GroupID(1)]?.term == 2)
 
         let cut = last
-        node.onHome { $0.cut(GroupID(1), to: LogCut(index: cut, term: 1)) }
+        node.onHome { $0.cut(GroupID(1), to: TruncationPoint(index: cut, term: 1)) }
         pass(node, 3)
         var isRefused = true
         node.onHome { isRefused = $0.takesNoEntries(600) }

@@ -33,7 +33,7 @@ struct NodeLogSweepTests {
                 let through = (last[group] ?? 0) > 4 ? (last[group] ?? 0) - 4 : 0
                 let term = node.log?.term(GroupID(group), at: through)
                 guard let term, through > cut(node, group), node.seen.failures.isEmpty else { continue }
-                let point = LogCut(index: through, term: term)
+                let point = TruncationPoint(index: through, term: term)
                 // The manifest is written first; here it is memory that survives.
                 node.cuts[GroupID(group)] = point
                 node.onHome { $0.cut(GroupID(group), to: point) }

@@ -13,14 +13,14 @@ final class LogNode {
     let world: SimulatedWorld
     let disk: SimulatedFileSystem
     var options = NodeLogOptions()
-    var cuts: [GroupID: LogCut] = [:]
+    var cuts: [GroupID: TruncationPoint] = [:]
     /// Whether snapshots that were installed made the cuts.
     var cutsAreInstalled = false
 
     private(set) var log: NodeLog?
     private(set) var recovered: RecoveredLog?
     private(set) var home: SimulatedScheduler
-    private(set) var lane: SimulatedScheduler
+    private(set) var thread: SimulatedScheduler
     private var pool: SimulatedWorkerPool
     private var domain = SimulatedDomain("n1")
     let seen = Seen()
@@ -41,7 +41,7 @@ final class LogNode {
         options.segmentBytes = 4096
         options.retainedBytes = 0
         home = world.makeScheduler("home", in: domain)
-        lane = world.makeScheduler("lane", in: domain)
+        thread = world.makeScheduler("lane", in: domain)
         pool = world.makeWorkerPool("pool", in: domain)
     }
 
@@ -51,10 +51,10 @@ final class LogNode {
             directory: "data/log",
             identity: [7],
             home: home,
-            lane: lane,
+            thread: thread,
             pool: pool,
             options: options,
-            cuts: cuts.mapValues { ManifestCut($0, isInstalled: cutsAreInstalled) }
+            cuts: cuts.mapValues { ManifestTruncation($0, isInstalled: cutsAreInstalled) }
         )
         let seen = seen
         log.setEvents(
@@ -72,7 +72,7 @@ final class LogNode {
         if let survival { disk.crash(survival) }
         domain = SimulatedDomain("n1")
         home = world.makeScheduler("home", in: domain)
-        lane = world.makeScheduler("lane", in: domain)
+        thread = world.makeScheduler("lane", in: domain)
         pool = world.makeWorkerPool("pool", in: domain)
     }
 

@@ -50,7 +50,7 @@ struct NodeLogTests {
         node.options.segmentBytes = 1 << 20
         try node.start()
         node.run()
-        node.lane.jobCost = { 100_000 }
+        node.thread.jobCost = { 100_000 }
         node.append(1, 1...1)
         node.world.run(until: node.world.now + 1000)
         let before = node.disk.statistics.fileSyncs
@@ -131,20 +131,20 @@ struct NodeLogTests {
         }
         node.run()
         let before = try #require(node.log?.segmentCount)
-        node.onHome { $0.cut(GroupID(1), to: LogCut(index: 280, term: 1)) }
-        node.onHome { $0.cut(GroupID(2), to: LogCut(index: 50, term: 1)) }
+        node.onHome { $0.cut(GroupID(1), to: TruncationPoint(index: 280, term: 1)) }
+        node.onHome { $0.cut(GroupID(2), to: TruncationPoint(index: 50, term: 1)) }
         node.run()
         #expect(node.log?.segmentCount == before)
         #expect(node.log?.oldestPinned.map(\.group) == [GroupID(3)])
-        node.onHome { $0.cut(GroupID(3), to: LogCut(index: 2, term: 1)) }
+        node.onHome { $0.cut(GroupID(3), to: TruncationPoint(index: 2, term: 1)) }
         node.run()
         let after = try #require(node.log?.segmentCount)
         #expect(after < before / 2)
         #expect(node.log?.segmentsDropped == before - after)
         node.kill(.random)
         node.cuts = [
-            GroupID(1): LogCut(index: 280, term: 1), GroupID(2): LogCut(index: 50, term: 1),
-            GroupID(3): LogCut(index: 2, term: 1),
+            GroupID(1): TruncationPoint(index: 280, term: 1), GroupID(2): TruncationPoint(index: 50, term: 1),
+            GroupID(3): TruncationPoint(index: 2, term: 1),
         ]
         try node.start()
         #expect(node.recovered?.groups[GroupID(3)]?.hardState == idle)
@@ -168,7 +168,7 @@ struct NodeLogTests {
         let before = try #require(node.log?.segmentCount)
         node.disk.faults.failAt = node.disk.operationCount + operation
         node.disk.faults.reason = reason
-        node.onHome { $0.cut(GroupID(1), to: LogCut(index: 280, term: 1)) }
+        node.onHome { $0.cut(GroupID(1), to: TruncationPoint(index: 280, term: 1)) }
         node.run()
         #expect(node.seen.failures.count == (isFatal ? 1 : 0))
         #expect(node.log?.segmentsDropped == (isFatal ? 0 : before - (node.log?.segmentCount ?? 0)))
@@ -181,7 +181,7 @@ struct NodeLogTests {
         try node.start()
         for batch in 0..<200 { node.append(1, LogIndex(batch * 5 + 1)...LogIndex(batch * 5 + 5)) }
         node.run()
-        node.onHome { $0.cut(GroupID(1), to: LogCut(index: 1000, term: 1)) }
+        node.onHome { $0.cut(GroupID(1), to: TruncationPoint(index: 1000, term: 1)) }
         node.run()
         let bytes = try #require(node.log?.retainedBytes)
         #expect(bytes <= 20_000 && bytes > 12_000)
@@ -203,7 +203,7 @@ struct NodeLogTests {
         for batch in 0..<200 { node.append(1, LogIndex(batch * 5 + 1)...LogIndex(batch * 5 + 5)) }
         node.run()
         #expect(node.log?.firstIndex(GroupID(1)) == 1)
-        node.onHome { $0.cut(GroupID(1), to: LogCut(index: 1000, term: 1)) }
+        node.onHome { $0.cut(GroupID(1), to: TruncationPoint(index: 1000, term: 1)) }
         node.run()
         let first = try #require(node.log?.firstIndex(GroupID(1)))
         // Whole segments go, of some fifty entries.
@@ -219,7 +219,7 @@ struct NodeLogTests {
         try node.start()
         for batch in 0..<100 { node.append(1, LogIndex(batch * 5 + 1)...LogIndex(batch * 5 + 5)) }
         node.run()
-        node.onHome { $0.cut(GroupID(1), to: LogCut(index: 500, term: 1)) }
+        node.onHome { $0.cut(GroupID(1), to: TruncationPoint(index: 500, term: 1)) }
         node.run()
         #expect(node.log?.firstIndex(GroupID(1)) == 1)
         _ = node.home.schedule(afterNanoseconds: 61_000_000_000) {}
@@ -236,8 +236,8 @@ struct NodeLogTests {
         node.append(1, 20...20, term: 2)
         for batch in 0..<40 { node.append(2, LogIndex(batch * 5 + 1)...LogIndex(batch * 5 + 5)) }
         node.run()
-        node.onHome { $0.cut(GroupID(1), to: LogCut(index: 20, term: 2)) }
-        node.onHome { $0.cut(GroupID(2), to: LogCut(index: 200, term: 1)) }
+        node.onHome { $0.cut(GroupID(1), to: TruncationPoint(index: 20, term: 2)) }
+        node.onHome { $0.cut(GroupID(2), to: TruncationPoint(index: 200, term: 1)) }
         node.run()
         #expect(node.log?.segmentCount == 1)
     }
@@ -247,20 +247,20 @@ struct NodeLogTests {
         try node.start()
         node.append(1, 1...30)
         let seen = node.seen
-        node.onHome { $0.reset(GroupID(1), to: LogCut(index: 20, term: 5)) { seen.order.append(99) } }
+        node.onHome { $0.reset(GroupID(1), to: TruncationPoint(index: 20, term: 5)) { seen.order.append(99) } }
         node.append(1, 21...22, term: 6)
         node.run()
         node.kill(.loseAll)
-        node.cuts = [GroupID(1): LogCut(index: 20, term: 5)]
+        node.cuts = [GroupID(1): TruncationPoint(index: 20, term: 5)]
         try node.start()
         #expect(node.seen.order == [0, 99, 0])
         #expect(try node.entries(1) == [entry(21, term: 6), entry(22, term: 6)])
         #expect(node.log?.term(GroupID(1), at: 20) == 5)
     }
 
-    @Test(arguments: [LogCut(index: 50, term: 4), LogCut(index: 20, term: 4)])
+    @Test(arguments: [TruncationPoint(index: 50, term: 4), TruncationPoint(index: 20, term: 4)])
     func `a log behind the cut of an installed snapshot, or of another term there, is voided for good`(
-        cut: LogCut
+        cut: TruncationPoint
     ) throws {
         let node = LogNode(seed: 9)
         try node.start()
@@ -279,8 +279,8 @@ struct NodeLogTests {
         #expect(try node.entries(1).map(\.index) == [cut.index + 1, cut.index + 2, cut.index + 3])
     }
 
-    @Test(arguments: [LogCut(index: 50, term: 4), LogCut(index: 20, term: 4)])
-    func `a log that lacks what its manifest's cut was made of is refused, each time`(cut: LogCut) throws {
+    @Test(arguments: [TruncationPoint(index: 50, term: 4), TruncationPoint(index: 20, term: 4)])
+    func `a log that lacks what its manifest's cut was made of is refused, each time`(cut: TruncationPoint) throws {
         let node = LogNode(seed: 9)
         try node.start()
         node.append(1, 1...30)
@@ -292,7 +292,7 @@ struct NodeLogTests {
             let expected = cut.index == 50 ? "once held entry 50" : ", expected 4"
             #expect("\(error.map { "\($0)" } ?? "")".contains(expected))
         }
-        node.cuts = [GroupID(1): LogCut(index: 30, term: 1)]
+        node.cuts = [GroupID(1): TruncationPoint(index: 30, term: 1)]
         try node.start()
         #expect(node.log?.lastIndex(GroupID(1)) == 30)
     }

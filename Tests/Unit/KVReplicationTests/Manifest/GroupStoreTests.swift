@@ -201,8 +201,8 @@ struct GroupStoreTests {
         var state = GroupManifestState()
         state.membership = (0..<UInt8(number)).map { $0 }
         state.membershipIndex = number * 10
-        state.cutIndex = number * 100
-        state.cutTerm = number
+        state.truncatedIndex = number * 100
+        state.truncatedTerm = number
         state.tablets = (0..<number).map {
             .init(shard: ShardID(UInt32($0)), epoch: Epoch(1), number: $0 + 1)
         }

@@ -13,7 +13,7 @@ extension GroupReplica {
         applyCommitted(bytesMax: settings.applyBytesMax - exchange(&pipeline.bytesInRounds, with: 0))
         serveReads()
         dropAppliedTrial()
-        if lane.holdsWrites { advanceLane() }
+        if executor.holdsWrites { advanceExecutor() }
         if expirySweep.hasWork { continueSweep() }
         // The core may now hand over the next page of entries, or leave a joint configuration.
         if core.peek({ $0.hasEffects }) { host.turnEnd.ask() }

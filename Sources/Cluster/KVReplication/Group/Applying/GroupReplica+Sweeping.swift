@@ -28,7 +28,7 @@ extension GroupReplica {
         else { return expirySweep.reset() }
         expirySweep.applied(through: core.log.applied)
         // The lane waits until the whole log is applied, so removals follow its entry, like other writes.
-        if !lane.holdsWrites { proposeRemovals() }
+        if !executor.holdsWrites { proposeRemovals() }
         guard expirySweep.wantsRound else { return }
         let seeds = shards.seeds.values.filter { TabletRows.expiry.applies(to: $0.mark) }.ordered {
             $0.shard < $1.shard
@@ -95,7 +95,7 @@ extension GroupReplica {
 
     /// Proposes a collection or a trim; if the log refuses the entry, a later round finds the same rows again.
     func proposeUpkeep(_ payload: [UInt8]) {
-        guard !lane.isRunning else { return lane.postpone(payload) }
+        guard !executor.isRunning else { return executor.postpone(payload) }
         _ = try? propose(.commands, payload)
         host.turnEnd.ask()
     }

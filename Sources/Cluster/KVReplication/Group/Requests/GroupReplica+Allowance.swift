@@ -11,17 +11,17 @@ extension GroupReplica {
 
     /// The allowance comes last, so that the requests keep the ordinals of their callers.
     func addingAllowance(to payload: [UInt8], of filled: Proposals.Filling) -> [UInt8] {
-        guard filled.hasCompound, settings.lane.raisesFixedLimits, observer?.hasLargeWrites == true else {
+        guard filled.hasCompound, settings.atomicLimits.raisesFixedLimits, observer?.hasLargeWrites == true else {
             return payload
         }
         var last = EntryBuilder()
-        last.appendAllowance(settings.lane)
+        last.appendAllowance(settings.atomicLimits)
         return payload + last.payload
     }
 
     /// Raises the feature level after a refusal for size, so that the client's next attempt gets an allowance.
     func requestAllowances() {
-        guard settings.lane.raisesFixedLimits, observer?.hasLargeWrites == false else { return }
+        guard settings.atomicLimits.raisesFixedLimits, observer?.hasLargeWrites == false else { return }
         // Deferred, because an entry is being applied.
         host.home.execute { [weak self] in _ = try? self?.observer?.requestLargeWrites() }
     }

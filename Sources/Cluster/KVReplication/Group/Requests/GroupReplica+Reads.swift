@@ -97,10 +97,10 @@ extension GroupReplica {
         now: UInt64?,
         isAlone: Bool = false
     ) {
-        let (origin, working, largeReads) = (held.origin, settings.lane.working, host.largeReads)
+        let (origin, working, largeReads) = (held.origin, settings.atomicLimits.working, host.largeReads)
         var limited = reader
         limited.heldBytesMax = isAlone ? working.bytesMax : working.sharedBytesMax
-        limited.allowance = settings.lane.allowance
+        limited.allowance = settings.atomicLimits.allowance
         // A view of many rows must not occupy the workers that applying depends on.
         let workers = held.mayReadManyRows ? host.scanners : host.readers
         host.answerGate.submit(to: workers, home: host.home) { [limited] in
@@ -172,7 +172,7 @@ extension GroupReplica {
         } else if expiryReads.isTimeLogged(applied: core.log.applied) {
             for read in expiryReads.takeCovered() { read.judged.withRequest { submit($0, origin: read.origin) } }
             host.turnEnd.ask()
-        } else if !lane.isRunning, let payload = expiryReads.entryToPropose {
+        } else if !executor.isRunning, let payload = expiryReads.entryToPropose {
             // Overloaded: the next turn tries again.
             guard let proposed = try? propose(.commands, payload) else { return }
             expiryReads.timeProposed(at: proposed.index)

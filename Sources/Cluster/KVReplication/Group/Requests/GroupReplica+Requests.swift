@@ -20,8 +20,8 @@ extension GroupReplica {
             guard pressure.admitWrite(fits: fits, joinsPrevious: request.item.joinsPrevious) else {
                 return origin.fail(writeRefusal)
             }
-            if request.item.operation.isCompound, Request.isForLane(request.bytes, request.item.operation) {
-                lane.add(HeldRequest(request, origin))
+            if request.item.operation.isCompound, Request.isForExecutor(request.bytes, request.item.operation) {
+                executor.add(HeldRequest(request, origin))
             } else if request.bytes.count > RequestBatch.wholeBytesMax {
                 origin.fail(RequestBatch.outgrownError(bytes: request.bytes.count))
             } else {
@@ -125,8 +125,8 @@ extension GroupReplica {
             proposals.forget(bytes: filled.bytes)
             filled.forEachRequest { bytes, item, origin in observer?.reroute(bytes, item: item, origin: origin) }
         }
-        lane.stopLogging()
-        for program in lane.takeWaiting() { reroute(program) }
+        executor.stopLogging()
+        for program in executor.takeWaiting() { reroute(program) }
         for batch in reads.takeUnconfirmed() { returnToRouter(batch) }
         rerouteExpiryReads()
     }

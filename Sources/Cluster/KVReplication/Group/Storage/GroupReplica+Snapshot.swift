@@ -207,8 +207,8 @@ extension GroupReplica {
         store.change { state in
             state.tablets = tablets.map(\.name)
             state.nextNumber = max(state.nextNumber, (tablets.map(\.name.number).max() ?? 0) + 1)
-            state.cutIndex = manifest.index
-            state.cutTerm = manifest.term
+            state.truncatedIndex = manifest.index
+            state.truncatedTerm = manifest.term
             state.installedIndex = manifest.index
             state.membership = manifest.membership
             state.membershipIndex = manifest.index
@@ -221,7 +221,7 @@ extension GroupReplica {
                 self.stop("its manifest cannot be written: \(error.map { "\($0)" } ?? "the group stopped")")
                 return completion(false)
             }
-            let cut = LogCut(index: manifest.index, term: manifest.term)
+            let cut = TruncationPoint(index: manifest.index, term: manifest.term)
             self.retention.manifestRecorded(cut)
             let finish: @Sendable () -> Void = { [weak self] in
                 self?.finishInstall(tablets, received, on: workers)

@@ -4,17 +4,17 @@ import KVBase
 /// Decides which entries of a replica's log may leave memory, and which may leave the disk.
 struct LogRetention {
     /// Whether a new cut is being written to the manifest.
-    private(set) var isCutting = false
+    private(set) var isTruncating = false
     /// The tablets hold everything through this entry, and the manifest durably says so.
-    private(set) var durableCut: LogCut
+    private(set) var durableTruncation: TruncationPoint
     /// The durable entries that are still in memory, one element for each write.
     private var inMemory: Deque<(last: LogIndex, bytes: Int)> = []
     private var memoryBytes = 0
     /// How many bytes of entries may stay in memory.
     var memoryBytesMax: Int
 
-    init(cut: LogCut, memoryBytesMax: Int) {
-        durableCut = cut
+    init(cut: TruncationPoint, memoryBytesMax: Int) {
+        durableTruncation = cut
         self.memoryBytesMax = memoryBytesMax
     }
 
@@ -42,17 +42,17 @@ struct LogRetention {
 
     // MARK: Disk
 
-    mutating func beginCutting() { isCutting = true }
+    mutating func beginTruncating() { isTruncating = true }
 
-    mutating func endCutting() { isCutting = false }
+    mutating func endTruncating() { isTruncating = false }
 
-    mutating func manifestRecorded(_ cut: LogCut) { durableCut = cut }
+    mutating func manifestRecorded(_ cut: TruncationPoint) { durableTruncation = cut }
 
     /// How far the log may be dropped if a snapshot transfer needs the entries from `needed` on.
-    func allowedCut(keepingFrom needed: LogIndex?, termAt: (LogIndex) -> Term?) -> LogCut? {
-        guard durableCut.index > 0 else { return nil }
-        guard let needed, needed <= durableCut.index else { return durableCut }
+    func allowedTruncation(keepingFrom needed: LogIndex?, termAt: (LogIndex) -> Term?) -> TruncationPoint? {
+        guard durableTruncation.index > 0 else { return nil }
+        guard let needed, needed <= durableTruncation.index else { return durableTruncation }
         guard needed > 1, let term = termAt(needed - 1) else { return nil }
-        return LogCut(index: needed - 1, term: term)
+        return TruncationPoint(index: needed - 1, term: term)
     }
 }

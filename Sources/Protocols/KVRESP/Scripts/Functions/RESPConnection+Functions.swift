@@ -1,7 +1,7 @@
 import KVAccess
 import KVRedisFormat
-import KVScript
 import KVRequests
+import KVScript
 import NIOCore
 import Synchronization
 

@@ -3,7 +3,7 @@ import KVRequests
 
 // The calls of kv.v1.KV on the elements of collections.
 
-extension GRPCEdge {
+extension GRPCServerContext {
     func readElements(
         request: ServerRequest<Kv_V1_ReadElementsRequest>,
         context: ServerContext

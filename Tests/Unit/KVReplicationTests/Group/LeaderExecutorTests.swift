@@ -23,13 +23,13 @@ extension GroupTrial {
 }
 
 /// Two shards of group 1 with the slots below 8,192 and from there on; the tags `b` and `a` are in them, in that order.
-private final class LaneBench {
+private final class ExecutorBench {
     let stores = [MemoryRowStore(), MemoryRowStore()]
     let bench: ApplyBench<MemoryRowStore>
     /// The owner of the second shard, by the shard map.
     var owner = (group: GroupID(1), epoch: Epoch(1))
 
-    var limits = LaneLimits()
+    var limits = AtomicLimits()
 
     init() { bench = ApplyBench(stores) }
 
@@ -57,7 +57,7 @@ private final class LaneBench {
         var (batch, entry) = (RequestBatch(), EntryBuilder())
         let trial = given ?? makeTrial()
         fill(&batch)
-        let answer = batch.bytes.withUnsafeBytes(LaneJob(trial, nil, millisecondsAhead: 0).run)
+        let answer = batch.bytes.withUnsafeBytes(ExecutorJob(trial, nil, millisecondsAhead: 0).run)
         for write in trial.writes { entry.append(write.request, shard: write.shard, epoch: write.epoch) }
         return (answer, entry.take())
     }
@@ -90,73 +90,73 @@ private final class LaneBench {
 }
 
 @Suite struct `the lane` {
-    private let lane = LaneBench()
+    private let executor = ExecutorBench()
     private let many = (0..<300).map { "m\($0)" }.joined(separator: " ")
 
     @Test func `no shard shows an entry while another has no room for it`() throws {
-        try lane.call(.sadd, "{a}from m")
-        let payload = lane.decide { $0.across(.smove, "{a}from {b}to m") }.payload
+        try executor.call(.sadd, "{a}from m")
+        let payload = executor.decide { $0.across(.smove, "{a}from {b}to m") }.payload
         let entry = Entry(index: 2, term: 3, kind: .commands, time: 1_000, checksum: 0, payload: payload)
-        let before = lane.stores.map(\.rows)
-        for store in lane.stores {
+        let before = executor.stores.map(\.rows)
+        for store in executor.stores {
             store.change { $0.isFull = true }
-            _ = try lane.bench.applier.apply(entry, wantsReplies: true)
-            #expect(lane.stores.map(\.rows) == before)
+            _ = try executor.bench.applier.apply(entry, wantsReplies: true)
+            #expect(executor.stores.map(\.rows) == before)
             store.change { $0.isFull = false }
         }
     }
 
     @Test func `a shard that recovers from further back repeats its part without the other shard`() throws {
-        try lane.call(.sadd, "{a}set \(many)")
-        lane.stores[0].flush()
-        let payload = lane.decide { $0.across(.sunionstore, "{b}copy {a}set") }.payload
-        try lane.bench.apply(payload)
-        let index = lane.bench.index
-        try lane.call(.spop, "{a}set 300")
-        let recovered = [lane.stores[0].reopened(), lane.stores[1]]
+        try executor.call(.sadd, "{a}set \(many)")
+        executor.stores[0].flush()
+        let payload = executor.decide { $0.across(.sunionstore, "{b}copy {a}set") }.payload
+        try executor.bench.apply(payload)
+        let index = executor.bench.index
+        try executor.call(.spop, "{a}set 300")
+        let recovered = [executor.stores[0].reopened(), executor.stores[1]]
         try ApplyBench(recovered).apply(payload, at: index)
-        #expect(recovered[0].rows == lane.stores[0].rows && recovered[0].mark == lane.stores[0].mark)
-        #expect(try lane.call(.scard, "{b}copy") == .integer(300))
+        #expect(recovered[0].rows == executor.stores[0].rows && recovered[0].mark == executor.stores[0].mark)
+        #expect(try executor.call(.scard, "{b}copy") == .integer(300))
     }
 
     @Test func `a command over several slots reports the expiry of the key that it replaces`() throws {
-        try lane.call(.sadd, "{a}set m")
-        try lane.run { $0.put("{b}old", "1", .none, .after(milliseconds: 5)) }
-        lane.bench.time += 10
-        lane.bench.applier.demand = [.changes, .expiries]
-        try lane.run { $0.across(.sunionstore, "{b}old {a}set") }
+        try executor.call(.sadd, "{a}set m")
+        try executor.run { $0.put("{b}old", "1", .none, .after(milliseconds: 5)) }
+        executor.bench.time += 10
+        executor.bench.applier.demand = [.changes, .expiries]
+        try executor.run { $0.across(.sunionstore, "{b}old {a}set") }
         var found: [String] = []
-        lane.bench.applier.takeEvents().visit { found.append("\($0.name) \(String(decoding: $1, as: UTF8.self))") }
+        executor.bench.applier.takeEvents().visit { found.append("\($0.name) \(String(decoding: $1, as: UTF8.self))") }
         #expect(found.first == "expired {b}old")
-        #expect(lane.bench.applier.expiredCount == 1)
+        #expect(executor.bench.applier.expiredCount == 1)
     }
 
     @Test func `a collection from another shard never shares its id with a later one`() throws {
-        for round in 0..<5 { try lane.call(.rpush, "{a}list \(round)") }
-        try lane.call(.sadd, "{a}set \(many)")
-        try lane.run { $0.across(.sunionstore, "{b}copy {a}set") }
-        for round in 0..<12 { try lane.call(.sadd, "{b}other\(round) \(many) own") }
-        #expect(lane.stores[0].rows.keys.count { $0[0] == CollectionFormat.headPrefix } == 13)
-        #expect(try lane.call(.sismember, "{b}copy own") == .integer(0))
+        for round in 0..<5 { try executor.call(.rpush, "{a}list \(round)") }
+        try executor.call(.sadd, "{a}set \(many)")
+        try executor.run { $0.across(.sunionstore, "{b}copy {a}set") }
+        for round in 0..<12 { try executor.call(.sadd, "{b}other\(round) \(many) own") }
+        #expect(executor.stores[0].rows.keys.count { $0[0] == CollectionFormat.headPrefix } == 13)
+        #expect(try executor.call(.sismember, "{b}copy own") == .integer(0))
     }
 
     @Test(arguments: [3, 300]) func `RENAME takes a collection and its expiry to another shard`(count: Int) throws {
-        try lane.call(.rpush, "{a}list " + (0..<count).map(String.init).joined(separator: " "))
-        try lane.run { $0.expire("{a}list", .at(milliseconds: 9_000)) }
-        let before = try lane.call(.lrange, "{a}list 0 -1")
-        try lane.run {
+        try executor.call(.rpush, "{a}list " + (0..<count).map(String.init).joined(separator: " "))
+        try executor.run { $0.expire("{a}list", .at(milliseconds: 9_000)) }
+        let before = try executor.call(.lrange, "{a}list 0 -1")
+        try executor.run {
             $0.rename("{a}list", "{b}list", [])
             $0.makeLastSpanSlots()
         }
-        #expect(try lane.call(.lrange, "{b}list 0 -1") == before && lane.call(.llen, "{a}list") == .integer(0))
-        #expect(try lane.run { $0.collection(.llen, words("{b}list"), tag: 0) }.expiresAt == 9_000)
+        #expect(try executor.call(.lrange, "{b}list 0 -1") == before && executor.call(.llen, "{a}list") == .integer(0))
+        #expect(try executor.run { $0.collection(.llen, words("{b}list"), tag: 0) }.expiresAt == 9_000)
     }
 
     @Test(arguments: [1, 2, 9]) func `keys are listed in order, with the changes of the round`(count: Int) throws {
-        for key in ["1{a}", "2{b}", "4{a}", "5{b}", "6{a}"] { try lane.call(.sadd, "\(key) m") }
-        let trial = lane.makeTrial()
-        for line in ["3{b} m", "5{b} n", "7{a} m"] { _ = lane.decide(on: trial) { $0.across(.sadd, line) } }
-        _ = lane.decide(on: trial) { $0.across(.srem, "4{a} m") }
+        for key in ["1{a}", "2{b}", "4{a}", "5{b}", "6{a}"] { try executor.call(.sadd, "\(key) m") }
+        let trial = executor.makeTrial()
+        for line in ["3{b} m", "5{b} n", "7{a} m"] { _ = executor.decide(on: trial) { $0.across(.sadd, line) } }
+        _ = executor.decide(on: trial) { $0.across(.srem, "4{a} m") }
         var listed: [[UInt8]] = []
         for page in 1...7 {
             try trial.visitKeys(in: KeyRange(start: listed.last.map { $0 + [0] } ?? [], end: nil)) { key, _ in
@@ -176,19 +176,19 @@ private final class LaneBench {
     }
 
     @Test func `a condition on one shard decides the writes to both`() throws {
-        let refused = lane.decide { transfer(&$0, if: .present) }
+        let refused = executor.decide { transfer(&$0, if: .present) }
         #expect(try refused.answer.get().outcome == .conditionFailed && refused.payload.isEmpty)
-        try lane.run { transfer(&$0, if: .absent) }
-        #expect(try lane.bench.get("{b}to")?.value == Array("1".utf8))
-        #expect(try lane.bench.get("{a}from", shard: 1)?.value == Array("-1".utf8))
+        try executor.run { transfer(&$0, if: .absent) }
+        #expect(try executor.bench.get("{b}to")?.value == Array("1".utf8))
+        #expect(try executor.bench.get("{a}from", shard: 1)?.value == Array("-1".utf8))
     }
 
     @Test(arguments: [
         (GroupID(2), Epoch(1), "'{b}to' is in group 1 and '{a}from' is in group 2"), (GroupID(1), Epoch(2), "moving"),
     ])
     func `a key that the group does not serve undoes the earlier writes`(group: GroupID, epoch: Epoch, text: String) {
-        lane.owner = (group, epoch)
-        let (answer, payload) = lane.decide {
+        executor.owner = (group, epoch)
+        let (answer, payload) = executor.decide {
             $0.increment("{b}to")
             $0.increment("{a}from")
             $0.joinAcrossSlots(from: 0, tag: 0)
@@ -201,14 +201,14 @@ private final class LaneBench {
         destination: String
     ) throws {
         func claim(_ sequence: UInt64) throws -> OwnedReply {
-            try lane.run {
+            try executor.run {
                 $0.collection(.lmove, words("{a}from \(destination) LEFT RIGHT"), tag: 0)
                 if destination == "{b}to" { $0.makeLastSpanSlots() }
                 $0.claimLast(ClaimStamp(client: 7, sequence: sequence))
             }
         }
         func settle(_ sequence: UInt64) throws -> OwnedReply {
-            try lane.run {
+            try executor.run {
                 $0.settle(
                     ClaimStamp(client: 7, sequence: sequence),
                     as: Reply(.absent),
@@ -218,17 +218,17 @@ private final class LaneBench {
             }
         }
         #expect(try claim(1).isEmptyHanded)
-        try lane.call(.rpush, "{a}from x y z")
+        try executor.call(.rpush, "{a}from x y z")
         for reply in [try claim(1), try claim(1), try settle(1)] {
             #expect(try CollectionResult(reply) == .bytes(words("x")[0]))
         }
         #expect(try [settle(2), claim(2), claim(1)].map(\.outcome) == [.absent, .absent, .absent])
         #expect(try CollectionResult(claim(3)) == .bytes(words("y")[0]))
-        #expect(try lane.call(.llen, "{a}from") == .integer(1) && lane.call(.llen, destination) == .integer(2))
+        #expect(try executor.call(.llen, "{a}from") == .integer(1) && executor.call(.llen, destination) == .integer(2))
     }
 
     @Test func `an undone attempt keeps the writes before it, for the requests that follow`() throws {
-        let trial = lane.makeTrial()
+        let trial = executor.makeTrial()
         var batch = RequestBatch()
         batch.increment("a")
         var sums: [Int64] = []
@@ -242,9 +242,9 @@ private final class LaneBench {
     @Test(arguments: [0, 1, 40]) func `a continued trial answers as the replicas do, however far they lag`(
         lag: Int
     ) throws {
-        let other = LaneBench()
-        for bench in [lane, other] { try bench.call(.rpush, "{a}list \(many)") }
-        let trial = lane.makeTrial()
+        let other = ExecutorBench()
+        for bench in [executor, other] { try bench.call(.rpush, "{a}list \(many)") }
+        let trial = executor.makeTrial()
         var unapplied: [[UInt8]] = []
         for round in 0..<40 {
             func fill(_ batch: inout RequestBatch) {
@@ -255,24 +255,24 @@ private final class LaneBench {
                 default: batch.collection(.lrange, words(round % 8 == 3 ? "{a}list 0 -1" : "{b}taken 0 -1"), tag: 0)
                 }
             }
-            let (answer, payload) = lane.decide(on: trial, fill)
+            let (answer, payload) = executor.decide(on: trial, fill)
             #expect(try answer.get().value == other.run(fill).value, "round \(round)")
             unapplied.append(payload)
-            if unapplied.count > lag { try lane.bench.apply(unapplied.removeFirst()) }
+            if unapplied.count > lag { try executor.bench.apply(unapplied.removeFirst()) }
             try #require(trial.canContinue)
             trial.continueWithNextEntry()
         }
-        for payload in unapplied { try lane.bench.apply(payload) }
-        #expect(lane.stores.map(\.rows) == other.stores.map(\.rows))
+        for payload in unapplied { try executor.bench.apply(payload) }
+        #expect(executor.stores.map(\.rows) == other.stores.map(\.rows))
     }
 
     @Test(arguments: [true, false])
     func `a continued trial hands back a change that depends on the hash of the last entry`(isDraw: Bool) throws {
-        try lane.call(.sadd, "{a}set x y z")
-        let trial = lane.makeTrial()
-        _ = lane.decide(on: trial) { $0.increment("{a}count") }
+        try executor.call(.sadd, "{a}set x y z")
+        let trial = executor.makeTrial()
+        _ = executor.decide(on: trial) { $0.increment("{a}count") }
         trial.continueWithNextEntry()
-        let (answer, payload) = lane.decide(on: trial) {
+        let (answer, payload) = executor.decide(on: trial) {
             $0.collection(isDraw ? .spop : .sadd, words(isDraw ? "{a}set" : "{a}set \(many)"), tag: 0)
         }
         #expect((try? answer.get()) == nil && payload.isEmpty && trial.needsAppliedState && !trial.canContinue)
@@ -289,7 +289,7 @@ private final class LaneBench {
 }
 
 @Suite struct `large writes in the lane` {
-    private let lane = LaneBench()
+    private let executor = ExecutorBench()
     private let many = (0..<300).map { "m\($0)" }.joined(separator: " ")
 
     private func rename(_ batch: inout RequestBatch) {
@@ -298,87 +298,89 @@ private final class LaneBench {
     }
 
     @Test func `parts change no key, survive a restart, and leave no rows behind`() throws {
-        try lane.call(.sadd, "{a}key \(many)")
-        (lane.limits.entryBytesMax, lane.limits.partBytes) = (500, 100)
-        let last = try lane.storeParts(rename).payload
-        #expect(try lane.call(.scard, "{a}key") == .integer(300) && lane.call(.scard, "{b}key") == .integer(0))
-        lane.stores[0].flush()
-        try lane.bench.apply(last)
-        let recovered = [lane.stores[0].reopened(), lane.stores[1]]
-        try ApplyBench(recovered).apply(last, at: lane.bench.index)
-        #expect(recovered[0].rows == lane.stores[0].rows && recovered[0].mark == lane.stores[0].mark)
-        #expect(try lane.call(.scard, "{a}key") == .integer(0) && lane.call(.scard, "{b}key") == .integer(300))
-        #expect(Set(lane.stores[0].rows.keys.compactMap { $0.withUnsafeBytes(PageKey.init(rowKey:))?.id }).count == 1)
+        try executor.call(.sadd, "{a}key \(many)")
+        (executor.limits.entryBytesMax, executor.limits.partBytes) = (500, 100)
+        let last = try executor.storeParts(rename).payload
+        #expect(try executor.call(.scard, "{a}key") == .integer(300) && executor.call(.scard, "{b}key") == .integer(0))
+        executor.stores[0].flush()
+        try executor.bench.apply(last)
+        let recovered = [executor.stores[0].reopened(), executor.stores[1]]
+        try ApplyBench(recovered).apply(last, at: executor.bench.index)
+        #expect(recovered[0].rows == executor.stores[0].rows && recovered[0].mark == executor.stores[0].mark)
+        #expect(try executor.call(.scard, "{a}key") == .integer(0) && executor.call(.scard, "{b}key") == .integer(300))
+        #expect(
+            Set(executor.stores[0].rows.keys.compactMap { $0.withUnsafeBytes(PageKey.init(rowKey:))?.id }).count == 1
+        )
     }
 
     @Test func `the collector finds parts that never ran`() throws {
-        lane.limits.entryBytesMax = 0
-        _ = try lane.storeParts { $0.increment("{b}count") }
+        executor.limits.entryBytesMax = 0
+        _ = try executor.storeParts { $0.increment("{b}count") }
         var collector = Collector()
-        #expect(try collector.round(lane.bench.applier.shards[0].pin()).map(\.pages?.count) == [1])
+        #expect(try collector.round(executor.bench.applier.shards[0].pin()).map(\.pages?.count) == [1])
     }
 
     @Test func `replicas pop the members that the lane has answered with`() throws {
-        try lane.call(.sadd, "{a}key \(many)")
-        lane.limits.entryBytesMax = 0
-        let (answer, last) = try lane.storeParts { $0.collection(.spop, words("{a}key 20"), tag: 0) }
-        #expect(try lane.bench.apply(last).first?.reply.value == answer.value)
+        try executor.call(.sadd, "{a}key \(many)")
+        executor.limits.entryBytesMax = 0
+        let (answer, last) = try executor.storeParts { $0.collection(.spop, words("{a}key 20"), tag: 0) }
+        #expect(try executor.bench.apply(last).first?.reply.value == answer.value)
     }
 
     @Test func `short commands may rewrite more than one entry allows, up to the setting`() throws {
-        try lane.run { $0.put("{b}key", String(repeating: "x", count: 1 << 20)) }
-        lane.limits.bytesMax = 4 << 20
+        try executor.run { $0.put("{b}key", String(repeating: "x", count: 1 << 20)) }
+        executor.limits.bytesMax = 4 << 20
         func grow(_ batch: inout RequestBatch) {
             for round: UInt64 in 1...17 { batch.expire("{b}key", .at(milliseconds: 9_000 + round)) }
             batch.joinAcrossSlots(from: 0, tag: 0)
         }
-        let refusal = #expect(throws: ServiceError.self) { try lane.run(grow) }
+        let refusal = #expect(throws: ServiceError.self) { try executor.run(grow) }
         #expect(refusal?.message.contains("limits.atomic_bytes") == true)
-        lane.limits.bytesMax = 64 << 20
-        try lane.bench.apply(try lane.storeParts(grow).payload)
-        #expect(try lane.bench.get("{b}key")?.expiresAt == 9_017)
+        executor.limits.bytesMax = 64 << 20
+        try executor.bench.apply(try executor.storeParts(grow).payload)
+        #expect(try executor.bench.get("{b}key")?.expiresAt == 9_017)
     }
 
     @Test(arguments: [CollectionCommand.hset, .zadd, .sadd, .rpush])
     func `RENAME copies every page, and reads little more`(command: CollectionCommand) throws {
         let pairs = (0..<400).map { "\($0) \($0)" + String(repeating: "x", count: $0 % 4 * 200) }
-        try lane.call(command, "{a}key " + pairs.joined(separator: " "))
-        lane.limits.readBytesMax = 10_000
-        let refusal = #expect(throws: ServiceError.self) { try lane.run(rename) }
+        try executor.call(command, "{a}key " + pairs.joined(separator: " "))
+        executor.limits.readBytesMax = 10_000
+        let refusal = #expect(throws: ServiceError.self) { try executor.run(rename) }
         #expect(refusal?.message.contains("limits.atomic_read_bytes") == true)
-        lane.limits.readBytesMax = 800_000
-        try lane.run(rename)
-        let (trial, key) = (lane.makeTrial(), Array("{b}key".utf8)[...])
+        executor.limits.readBytesMax = 800_000
+        try executor.run(rename)
+        let (trial, key) = (executor.makeTrial(), Array("{b}key".utf8)[...])
         let pages = try CollectionEngine.verify(try #require(try trial.row(of: key)), of: key, on: trial)
-        #expect(pages.count == lane.stores[0].rows.count - 1 && pages.count == lane.stores[1].rows.count)
+        #expect(pages.count == executor.stores[0].rows.count - 1 && pages.count == executor.stores[1].rows.count)
     }
 
     @Test func `only an allowance in the entry lets it pass the fixed limits`() throws {
-        try lane.run { $0.put("{b}key", String(repeating: "x", count: 1 << 20)) }
+        try executor.run { $0.put("{b}key", String(repeating: "x", count: 1 << 20)) }
         func grow(allowing bytes: Int?) throws -> ServiceError.Code? {
             var (batch, entry) = (RequestBatch(), EntryBuilder())
             for round: UInt64 in 1...17 { batch.expire("{b}key", .at(milliseconds: 9_000 + round)) }
             _ = batch.joinAsTransaction(from: 0, tag: 0)
             entry.append(batch.items[0], of: batch, shard: ShardID(0), epoch: Epoch(1))
             if let bytes {
-                lane.limits.bytesMax = bytes
-                entry.appendAllowance(lane.limits)
+                executor.limits.bytesMax = bytes
+                entry.appendAllowance(executor.limits)
             }
-            return try lane.bench.apply(entry.take()).first?.code
+            return try executor.bench.apply(entry.take()).first?.code
         }
         #expect(try [8 << 20, 9 << 20, nil].map(grow) == [.overloaded, nil, .overloaded])
     }
 
     @Test func `puts still fit after other commands have used up the allowance`() throws {
         let value = String(repeating: "x", count: 1 << 20)
-        try lane.run { $0.put("{b}key", value) }
+        try executor.run { $0.put("{b}key", value) }
         var (batch, entry) = (RequestBatch(), EntryBuilder())
         for round: UInt64 in 1...50 { batch.expire("{b}key", .at(milliseconds: 9_000 + round)) }
         for key in ["{b}one", "{b}two"] { batch.put(key, value) }
         for item in batch.items { entry.append(item, of: batch, shard: ShardID(0), epoch: Epoch(1)) }
-        lane.limits.bytesMax = 25 << 20
-        entry.appendAllowance(lane.limits)
-        #expect(try lane.bench.apply(entry.take()).suffix(3).map(\.code) == [.overloaded, nil, nil])
+        executor.limits.bytesMax = 25 << 20
+        entry.appendAllowance(executor.limits)
+        #expect(try executor.bench.apply(entry.take()).suffix(3).map(\.code) == [.overloaded, nil, nil])
     }
 
     @Test func `a slow entry pauses elections in proportion, and for a bounded time`() {

@@ -1,15 +1,15 @@
 import HTTPTypes
 import Hummingbird
 import KVAccess
-import KVService
 import KVRequests
+import KVService
 import KVTelemetry
 import Logging
 import NIOCore
 
 // Who asks, and whether they may: before any route runs.
 
-extension HTTPEdge {
+extension HTTPServerContext {
     /// What everybody may ask: load balancers have no password.
     static let openPaths: Set<String> = ["/livez", "/readyz", "/healthz"]
 
@@ -39,7 +39,7 @@ extension HTTPEdge {
         let session = ClientSession(service, authenticator?.control, isForOneRequest: true)
         let (started, method) = (NIODeadline.now(), request.method)
         defer { noteIfSlow(method, endpoint, session, UInt64(max(0, (NIODeadline.now() - started).nanoseconds))) }
-        var edge = self
+        var server = self
         let isLoginRequired = authenticator?.control.isRequired == true
         var proven: Principal?
         if let authenticator, isLoginRequired {
@@ -54,38 +54,40 @@ extension HTTPEdge {
                         request
                     )
                 }
-                edge.isKnown = false
+                server.isKnown = false
             }
         }
-        edge.service = session
+        server.service = session
         // Who removes itself is nobody afterwards.
-        edge.user = session.name
-        edge.requestID = requestID
+        server.user = session.name
+        server.requestID = requestID
         if path.hasPrefix("/admin/") {
             let address = context.channel?.remoteAddress?.ipAddress ?? "?"
-            edge.adminCall = AdminCall(address: address, principal: proven)
+            server.adminCall = AdminCall(address: address, principal: proven)
         }
         // HEAD of a page is GET without what it says; a key has one of its own, which reads no value.
         let isHead = request.method == .head && !path.hasPrefix("/v1/kv/")
         let request = isHead ? request.asking(.get) : request
         let result: Result<Response, HTTPFailure>
         do throws(HTTPFailure) {
-            if isLoginRequired, edge.adminCall != nil, !session.isAdministrator, path != Self.passwordPath(edge.user) {
+            if isLoginRequired, server.adminCall != nil, !session.isAdministrator,
+                path != Self.passwordPath(server.user)
+            {
                 throw refused(ServiceError(.permissionDenied, "only administrators may use this route"), request)
             }
             // Taken for the whole, a part would replace it (RFC 9110, 14.4).
             if request.method == .put, request.headers[.contentRange] != nil {
                 throw .badRequest("Content-Range is not supported: PUT replaces the whole value, so send all of it")
             }
-            if let call = edge.adminCall {
-                result = .success(try await edge.routeOrForward(call, request, context, target, &endpoint))
+            if let call = server.adminCall {
+                result = .success(try await server.routeOrForward(call, request, context, target, &endpoint))
             } else {
-                result = .success(try await edge.route(request, context, target, &endpoint))
+                result = .success(try await server.route(request, context, target, &endpoint))
             }
         } catch {
             result = .failure(error)
         }
-        edge.adminCall?.audit(request, edge, result)
+        server.adminCall?.audit(request, server, result)
         let response = try result.get()
         return isHead ? Response(status: response.status, headers: response.headers) : response
     }

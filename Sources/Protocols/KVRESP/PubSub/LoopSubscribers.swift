@@ -1,7 +1,7 @@
 import KVAccess
 import KVListening
-import KVService
 import KVRequests
+import KVService
 import KVTelemetry
 import NIOCore
 
@@ -11,12 +11,12 @@ import NIOCore
 /// hop, and encodes each of them once. Successive messages on one channel form a *run*, which a subscriber gets in one copy.
 ///
 /// SENDABLE: touched on its event loop only, but for the constants.
-final class MessageStation: @unchecked Sendable {
+final class LoopSubscribers: @unchecked Sendable {
     /// Wakes a station that does not exist yet when its outlet is made.
     ///
     /// SENDABLE: touched on the station's event loop only.
     private final class Bell: @unchecked Sendable {
-        weak var station: MessageStation?
+        weak var station: LoopSubscribers?
     }
 
     /// The subscribers that get a channel's messages in the same form.
@@ -144,9 +144,9 @@ final class MessageStation: @unchecked Sendable {
 
 extension RESPConnection {
     /// The station of this connection's event loop; scripts' connections must not use it.
-    var station: MessageStation {
+    var station: LoopSubscribers {
         if let station = loop.station { return station }
-        let station = MessageStation(loop.eventLoop, shared.messages)
+        let station = LoopSubscribers(loop.eventLoop, shared.messages)
         loop.station = station
         return station
     }

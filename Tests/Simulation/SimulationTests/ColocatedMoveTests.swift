@@ -2,14 +2,14 @@ import KVBase
 import KVClusterSimulation
 import KVController
 import KVNode
-import KVService
 import KVRequests
+import KVService
 import Testing
 
 @testable import KVReplication
 
 /// Shard moves in a cluster whose leader of group 0 holds neither group.
-struct TwinMoveTests {
+struct ColocatedMoveTests {
     private let source = GroupID(1)
     private let target = GroupID(2)
     private let placed: PlacedCluster

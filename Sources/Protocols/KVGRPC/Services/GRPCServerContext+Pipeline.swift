@@ -6,7 +6,7 @@ import NIOCore
 
 // Many requests over one stream: one task reads and submits, another writes what is answered. `PlainPipeline` does it without tasks where it can.
 
-extension GRPCEdge {
+extension GRPCServerContext {
     /// How many bytes of answers may wait before a pipeline is ended.
     private static let answerBytesMax = 64 << 20
 

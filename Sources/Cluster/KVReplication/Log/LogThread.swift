@@ -9,14 +9,14 @@ import Synchronization
 /// What arrives while a write or a sync is under way joins the next batch: batching follows the load by itself, and no timer
 /// delays anything. Work is done strictly in the order it was given; where the next segment cannot be made, work waits.
 // SENDABLE: `writer`, `states` and what follows them are touched on the lane's scheduler only; the queue is under its mutex.
-final class LogLane: @unchecked Sendable {
+final class LogThread: @unchecked Sendable {
     /// One thing to do, in order.
     enum Work: Sendable {
         case append(NodeLogWork)
         /// The group's log begins anew after the cut.
-        case reset(GroupID, LogCut, completion: @Sendable () -> Void)
+        case reset(GroupID, TruncationPoint, completion: @Sendable () -> Void)
         /// What the next segment's opening record is to say; nothing is written now.
-        case cut(GroupID, LogCut)
+        case cut(GroupID, TruncationPoint)
         case forget(GroupID, completion: @Sendable () -> Void)
         case close(completion: @Sendable (LogError?) -> Void)
     }
@@ -32,7 +32,7 @@ final class LogLane: @unchecked Sendable {
         }
         enum Done: Sendable {
             case append(NodeLogWork, [Run])
-            case reset(GroupID, LogCut, completion: @Sendable () -> Void)
+            case reset(GroupID, TruncationPoint, completion: @Sendable () -> Void)
             case forget(GroupID, completion: @Sendable () -> Void)
         }
         var done: [Done] = []

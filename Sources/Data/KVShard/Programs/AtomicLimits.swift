@@ -3,7 +3,7 @@ package import KVCollections
 package import KVRequests
 
 /// The limits of one command, transaction or script; for writes, only the leader's count.
-package struct LaneLimits: Sendable {
+package struct AtomicLimits: Sendable {
     /// `limits.atomic_bytes`.
     package var bytesMax = Limits.valueBytesMax
     /// `limits.atomic_read_bytes`.
@@ -19,7 +19,9 @@ package struct LaneLimits: Sendable {
     /// For commands outside the lane, which keep their fixed limits if those are higher.
     package var allowance: Allowance { Allowance(bytes: bytesMax, readBytes: readBytesMax) }
     /// Whether the allowance makes any difference.
-    package var raisesFixedLimits: Bool { bytesMax > Limits.valueBytesMax || readBytesMax > CollectionFormat.workBytesMax }
+    package var raisesFixedLimits: Bool {
+        bytesMax > Limits.valueBytesMax || readBytesMax > CollectionFormat.workBytesMax
+    }
     var replyBytesMax: Int { max(bytesMax, SessionLimits.transactionReplyBytesMax) }
 
     /// A value of `bytesMax` still fits with its key.

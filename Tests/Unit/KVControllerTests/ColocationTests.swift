@@ -3,7 +3,7 @@ import KVController
 import Testing
 
 /// Shard moves between groups on the same nodes, and groups that are added and removed.
-struct TwinTests {
+struct ColocationTests {
     @Test func `shards move only between groups that stay on the same nodes`() throws {
         var state = try ControllerState.grown()
         try state.accept(.move(group: 2, from: 3, to: 4))

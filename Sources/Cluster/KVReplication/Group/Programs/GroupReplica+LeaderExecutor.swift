@@ -12,14 +12,14 @@ import KVStorage
 
 extension GroupReplica {
     /// Starts a round once everything in the log is applied, or everything but the last round's entry.
-    func advanceLane() {
-        if let round = lane.logging?.round { return logParts(of: round) }
-        guard !lane.isRunning, isLeader, !mayBeReplaced, takesWrites, core.log.applied + 1 >= core.lastIndex,
+    func advanceExecutor() {
+        if let round = executor.logging?.round { return logParts(of: round) }
+        guard !executor.isRunning, isLeader, !mayBeReplaced, takesWrites, core.log.applied + 1 >= core.lastIndex,
             let shards = machine as? ShardGroupMachine
         else { return }
         let continued = core.log.applied == core.lastIndex ? nil : trialOfLastEntry
         guard continued != nil || core.log.applied == core.lastIndex else { return }
-        let programs = lane.takeRound().filter { program in
+        let programs = executor.takeRound().filter { program in
             if !shards.serves(program.shard, program.epoch) { returnMoving(program) }
             return shards.serves(program.shard, program.epoch)
         }
@@ -27,13 +27,13 @@ extension GroupReplica {
             for program in programs { program.origin.fail(ServiceError(.unavailable, "the leader is still starting")) }
             return host.turnEnd.ask()
         }
-        lane.beginRound()
+        executor.beginRound()
         let stamp = EntryStamp(index: core.lastIndex + 1, term: core.term, time: logTime)
-        lane.lastTrial = nil
+        executor.lastTrial = nil
         continued?.continueRound(stamp)
-        let round = LaneRound(
+        let round = ExecutorRound(
             programs,
-            continued ?? GroupTrial(id, shards.seeds, locate, stamp, limits: settings.lane),
+            continued ?? GroupTrial(id, shards.seeds, locate, stamp, limits: settings.atomicLimits),
             millisecondsAhead: millisecondsAhead
         )
         host.readers.submit { [weak self, home = host.home, clock = host.clock, runner = host.programRunner] in
@@ -47,13 +47,15 @@ extension GroupReplica {
 
     /// The trial that the next round can continue; reads that wait for an entry with the time need a pause between two rounds.
     private var trialOfLastEntry: GroupTrial<Tablet>? {
-        guard expiryReads.isEmpty, lane.isWorthContinuing else { return nil }
-        return lane.lastTrial.flatMap { $0.stamp.index == core.lastIndex && $0.stamp.term == core.term ? $0 : nil }
+        guard expiryReads.isEmpty, executor.isWorthContinuing else { return nil }
+        return executor.lastTrial.flatMap { $0.stamp.index == core.lastIndex && $0.stamp.term == core.term ? $0 : nil }
     }
 
     /// Frees the last round's twins once the tablets have caught up with them.
     func dropAppliedTrial() {
-        if let trial = lane.lastTrial, trial.stamp.index <= core.log.applied || !isLeader { lane.lastTrial = nil }
+        if let trial = executor.lastTrial, trial.stamp.index <= core.log.applied || !isLeader {
+            executor.lastTrial = nil
+        }
     }
 
     private func returnMoving(_ program: HeldRequest) {
@@ -61,20 +63,20 @@ extension GroupReplica {
     }
 
     /// Whether the round's next entry would meet the state that its programs saw.
-    private func mayPropose(_ round: LaneRound<Tablet>) -> Bool {
-        let isNext = core.lastIndex + 1 == round.nextIndex || settings.plantedBugs.contains(.releasesLaneEarly)
+    private func mayPropose(_ round: ExecutorRound<Tablet>) -> Bool {
+        let isNext = core.lastIndex + 1 == round.nextIndex || settings.plantedBugs.contains(.releasesExecutorEarly)
         let followsState =
-            core.term == round.stamp.term ? isNext : settings.plantedBugs.contains(.proposesLaneInLaterTerm)
+            core.term == round.stamp.term ? isNext : settings.plantedBugs.contains(.proposesRoundInLaterTerm)
         return isLeader && !mayBeReplaced && followsState
     }
 
-    private func renewLogging(of round: LaneRound<Tablet>) {
-        lane.logging = (round, host.clock.monotonicNanoseconds + settings.requestTimeoutNanoseconds)
+    private func renewLogging(of round: ExecutorRound<Tablet>) {
+        executor.logging = (round, host.clock.monotonicNanoseconds + settings.requestTimeoutNanoseconds)
         host.turnEnd.ask()
     }
 
     /// Proposes the parts that may be in flight now, and after the last one the round's own entry.
-    private func logParts(of round: LaneRound<Tablet>) {
+    private func logParts(of round: ExecutorRound<Tablet>) {
         guard mayPropose(round) else { return finish(round) }
         do {
             guard try observer?.requestLargeWrites() == true, takesWrites else { return }
@@ -93,24 +95,25 @@ extension GroupReplica {
         if round.parted?.hasParts == false, core.log.commit == core.lastIndex { finish(round) }
     }
 
-    private func finish(_ round: LaneRound<Tablet>) {
+    private func finish(_ round: ExecutorRound<Tablet>) {
         if round.parted?.hasParts == true, mayPropose(round) { return renewLogging(of: round) }
         let isValid = mayPropose(round) && takesWrites
         end(round, isValid: isValid, unfinished: round.programs.dropFirst(isValid ? round.outcomes.count : 0))
     }
 
-    private func end(_ round: LaneRound<Tablet>, isValid: Bool, unfinished: ArraySlice<HeldRequest>) {
+    private func end(_ round: ExecutorRound<Tablet>, isValid: Bool, unfinished: ArraySlice<HeldRequest>) {
         defer { host.turnEnd.ask() }
-        let postponed = lane.endRound(unfinished: unfinished)
+        let postponed = executor.endRound(unfinished: unfinished)
         guard isLeader, !isQuarantined else { return giveBack() }
         if isValid { proposeEntry(of: round) }
         for payload in postponed { proposeUpkeep(payload) }
         proposeRemovals()
         if !mayBeReplaced { proposeWrites(isUrgent: true) }
-        lane.lastCount = lane.lastTrial != nil && core.lastIndex == round.stamp.index ? round.outcomes.count : nil
+        executor.lastCount =
+            executor.lastTrial != nil && core.lastIndex == round.stamp.index ? round.outcomes.count : nil
     }
 
-    private func proposeEntry(of round: LaneRound<Tablet>) {
+    private func proposeEntry(of round: ExecutorRound<Tablet>) {
         for (program, outcome) in zip(round.programs, round.outcomes) where outcome.isMoving { returnMoving(program) }
         let filled = round.entry()
         guard !filled.entry.isEmpty else { return }
@@ -120,7 +123,7 @@ extension GroupReplica {
             return
         }
         proposals.wait(filled, index: proposed.index, term: proposed.term)
-        if round.trial.canContinue, proposed.index == round.stamp.index { lane.lastTrial = round.trial }
+        if round.trial.canContinue, proposed.index == round.stamp.index { executor.lastTrial = round.trial }
         counters.programs += UInt64(filled.origins.count)
         observer?.spannedSlots(self, count: round.outcomes.count(where: \.spansSlots))
     }

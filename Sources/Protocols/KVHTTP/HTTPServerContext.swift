@@ -2,14 +2,14 @@ import HTTPTypes
 import Hummingbird
 import KVAccess
 import KVBase
-import KVService
 import KVRequests
+import KVService
 import KVTelemetry
 import Logging
 import NIOCore
 
 /// Answers requests: finds the route, runs it, and gives every failure its one shape.
-struct HTTPEdge: HTTPResponder {
+struct HTTPServerContext: HTTPResponder {
     typealias Context = HTTPContext
 
     /// The service; within a request, as its client may use it.

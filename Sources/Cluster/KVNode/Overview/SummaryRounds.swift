@@ -5,12 +5,12 @@ import KVService
 ///
 /// All callers share one round, and a round asks a bounded number of peers. So the work between nodes grows neither with the
 /// number of open consoles nor with the cluster.
-struct PulseRounds {
+struct SummaryRounds {
     typealias Waiter = @Sendable () -> Void
 
     /// How a question ended.
     enum Answer {
-        case pulse(NodePulse)
+        case summary(NodeSummary)
         case timedOut
         /// The connection was lost, or the peer runs an older version.
         case refused
@@ -18,7 +18,7 @@ struct PulseRounds {
 
     /// The outcome of the last question to a peer.
     struct Known {
-        var pulse: NodePulse?
+        var summary: NodeSummary?
         var isSilent = false
         var askedAt: UInt64
     }
@@ -55,8 +55,8 @@ struct PulseRounds {
     /// Takes one peer's answer, and returns the callers if that ends the round.
     mutating func take(_ answer: Answer, from peer: NodeID) -> [Waiter] {
         switch answer {
-        case .pulse(let pulse):
-            known[peer]?.pulse = pulse
+        case .summary(let summary):
+            known[peer]?.summary = summary
             known[peer]?.isSilent = false
         case .timedOut: known[peer]?.isSilent = true
         case .refused: known[peer] = known[peer].map { Known(askedAt: $0.askedAt) }

@@ -5,7 +5,7 @@ import KVRequests
 @testable import KVShard
 
 /// Requests that hold other requests for the lane or for a claim, and the rows that the lane logs.
-enum LaneTargets {
+enum ExecutorTargets {
     static let all = [
         FuzzTarget(name: "lane-requests", seeds: { requestSeeds() + rowSeeds() + [partsSeed] }, run: read)
     ]
@@ -22,7 +22,7 @@ enum LaneTargets {
         else { return }
         require(logged != nil, "a request is accepted that no replica could apply")
         require(!batch.items[0].operation.isInternal, "a client has sent an internal request")
-        consume(Request.isForLane(bytes, batch.items[0].operation))
+        consume(Request.isForExecutor(bytes, batch.items[0].operation))
         guard let moved = Request.movingMoments(of: bytes, by: 1_000) else { return }
         require(
             moved.withUnsafeBytes { (try? Request($0, from: .logged)) != nil },

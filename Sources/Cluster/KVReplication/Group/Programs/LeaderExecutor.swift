@@ -8,7 +8,7 @@ import KVStorage
 /// While the lane has programs, the leader logs no other writes. Once the log is applied, a worker runs the programs on exactly
 /// the state that their entry will meet. The waiting writes follow that entry, so neither kind can starve the other.
 /// If no write follows, the next round need not wait for the entry: it continues on the same twins.
-struct Lane {
+struct LeaderExecutor {
     static let countMax = 4_096
     static let bytesMax = 64 << 20
     /// Fewer programs take less time than a commit, so they are not divided.
@@ -24,7 +24,7 @@ struct Lane {
     /// The number of programs in the last round; nil if the next round could not continue it.
     var lastCount: Int?
     /// The running round while its parts are being logged; it is given up if no part follows by the deadline.
-    var logging: (round: LaneRound<Tablet>, deadline: UInt64)?
+    var logging: (round: ExecutorRound<Tablet>, deadline: UInt64)?
 
     var hasWaiting: Bool { !waiting.isEmpty }
     var holdsWrites: Bool { isRunning || hasWaiting }

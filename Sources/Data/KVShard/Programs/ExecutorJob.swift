@@ -3,7 +3,7 @@ package import KVRequests
 import KVStorage
 
 /// One client's request in the lane: a program, a request whose keys are in several slots, or one that is too long for an entry.
-package final class LaneJob<Store: RowStore>: ProgramKeys {
+package final class ExecutorJob<Store: RowStore>: ProgramKeys {
     /// To be run once the job's writes are applied.
     package private(set) var afterCommit: [@Sendable () -> Void] = []
     private let trial: GroupTrial<Store>

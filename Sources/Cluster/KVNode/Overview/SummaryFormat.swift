@@ -1,9 +1,9 @@
 import KVBase
 import KVService
 
-// The answer to a call of the topic `pulse`. docs/formats/peer-call.md
+// The answer to a call of the topic `summary`. docs/formats/peer-call.md
 
-extension NodePulse {
+extension NodeSummary {
     /// The question names the newest version that its sender reads; version 1 adds the users of slow requests.
     static let version: UInt8 = 1
 
@@ -41,27 +41,27 @@ extension NodePulse {
     /// Decodes all of `payload`.
     init(decoding payload: [UInt8]) throws(DecodingError) {
         self = try ByteReader.decode(payload) { reader throws(DecodingError) in
-            var pulse = NodePulse()
-            (pulse.softwareVersion, pulse.zone) = try (reader.readText(), reader.readText())
-            pulse.isReady = try reader.readBits().0
-            pulse.dataBytes = try reader.readVarint()
-            (pulse.diskFreeBytes, pulse.diskSizeBytes) = try (reader.readVarint(), reader.readVarint())
-            pulse.process = try reader.readProcess()
+            var summary = NodeSummary()
+            (summary.softwareVersion, summary.zone) = try (reader.readText(), reader.readText())
+            summary.isReady = try reader.readBits().0
+            summary.dataBytes = try reader.readVarint()
+            (summary.diskFreeBytes, summary.diskSizeBytes) = try (reader.readVarint(), reader.readVarint())
+            summary.process = try reader.readProcess()
             for _ in 0..<(try reader.readListCount()) {
-                pulse.alarms.append(try Alarm(name: reader.readText(), text: reader.readText()))
+                summary.alarms.append(try Alarm(name: reader.readText(), text: reader.readText()))
             }
-            for _ in 0..<(try reader.readListCount()) { pulse.snapshots.append(try reader.readSnapshot()) }
-            for _ in 0..<(try reader.readListCount()) { pulse.slowRequests.append(try reader.readSlow()) }
-            if reader.isAtEnd { return pulse }
-            for index in pulse.slowRequests.indices { pulse.slowRequests[index].user = try reader.readText() }
-            return pulse
+            for _ in 0..<(try reader.readListCount()) { summary.snapshots.append(try reader.readSnapshot()) }
+            for _ in 0..<(try reader.readListCount()) { summary.slowRequests.append(try reader.readSlow()) }
+            if reader.isAtEnd { return summary }
+            for index in summary.slowRequests.indices { summary.slowRequests[index].user = try reader.readText() }
+            return summary
         }
     }
 }
 
 extension ByteReader {
-    fileprivate mutating func readProcess() throws(DecodingError) -> NodePulse.Process {
-        var process = NodePulse.Process()
+    fileprivate mutating func readProcess() throws(DecodingError) -> NodeSummary.Process {
+        var process = NodeSummary.Process()
         (process.uptimeMilliseconds, process.processorMicroseconds) = try (readVarint(), readVarint())
         (process.residentBytes, process.requests, process.failures) = try (readVarint(), readVarint(), readVarint())
         for _ in 0..<(try readListCount()) { process.latencyCounts.append(try readVarint()) }
@@ -80,8 +80,8 @@ extension ByteReader {
         )
     }
 
-    fileprivate mutating func readSlow() throws(DecodingError) -> NodePulse.Slow {
-        try NodePulse.Slow(
+    fileprivate mutating func readSlow() throws(DecodingError) -> NodeSummary.Slow {
+        try NodeSummary.Slow(
             finishedAt: readVarint(),
             operation: readText(),
             key: readText(),

@@ -1,8 +1,8 @@
 import GRPCCore
 import KVAccess
 import KVBase
-import KVService
 import KVRequests
+import KVService
 import KVTelemetry
 import Logging
 import NIOCore
@@ -10,7 +10,7 @@ import NIOCore
 /// Answers calls: finds out who makes one, has it done by the service as that client may use it, gives every failure its one shape.
 ///
 /// Any thread; a call stays on the event loop of its connection.
-final class GRPCEdge: Sendable {
+final class GRPCServerContext: Sendable {
     let service: any KeyValueService
     /// Who finds out whether clients are who they say; nil where nobody is asked.
     let authenticator: Authenticator?

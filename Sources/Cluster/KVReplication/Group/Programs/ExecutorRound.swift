@@ -6,7 +6,7 @@ import KVShard
 /// Requests that run one after the other, each seeing the writes of those before it, and that share one log entry.
 ///
 /// SENDABLE: made on the home scheduler, then touched by one worker, and then on the home scheduler again.
-final class LaneRound<Store: RowStore>: @unchecked Sendable {
+final class ExecutorRound<Store: RowStore>: @unchecked Sendable {
     /// The end of one request.
     struct Outcome {
         let answer: Result<OwnedReply, ServiceError>
@@ -42,7 +42,7 @@ final class LaneRound<Store: RowStore>: @unchecked Sendable {
     func run(_ runner: (any ProgramRunner)?, _ clock: some Clock) {
         let end = clock.monotonicNanoseconds + Self.nanosecondsMax
         for program in programs {
-            let job = LaneJob(trial, runner, millisecondsAhead: millisecondsAhead)
+            let job = ExecutorJob(trial, runner, millisecondsAhead: millisecondsAhead)
             let writeCount = trial.writes.count
             let answer = program.bytes.withUnsafeBytes(job.run)
             if trial.needsAppliedState { return }
@@ -80,7 +80,7 @@ private final class HeldAnswer: ReplySink {
     private let afterCommit: [@Sendable () -> Void]
     private let changesNothing: Bool
 
-    init<Store>(origin: Origin, _ outcome: LaneRound<Store>.Outcome) {
+    init<Store>(origin: Origin, _ outcome: ExecutorRound<Store>.Outcome) {
         (self.origin, answer, afterCommit) = (origin, outcome.answer, outcome.afterCommit)
         changesNothing = outcome.changesNothing
     }

@@ -1,12 +1,12 @@
 import FoundationEssentials
 import GRPCCore
 import KVBase
-import KVService
 import KVRequests
+import KVService
 
 // The change stream over gRPC. docs/use/changes.md
 
-extension GRPCEdge {
+extension GRPCServerContext {
     func watch(
         request: ServerRequest<Kv_V1_WatchRequest>,
         context: ServerContext

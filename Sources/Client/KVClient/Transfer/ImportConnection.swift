@@ -1,7 +1,7 @@
 import NIOCore
 
 /// What happened to one of an import's connections.
-enum LaneEvent: Sendable {
+enum ImportConnectionEvent: Sendable {
     case connected(RESPConnection)
     case connectFailed(String)
     /// Replies in the order of the requests, and when the last of them came.
@@ -12,11 +12,11 @@ enum LaneEvent: Sendable {
 /// Gathers one connection's replies and posts them in one go.
 ///
 /// SENDABLE: `gathered` is touched only on the connection's event loop.
-final class LaneSink: RESPReplySink, @unchecked Sendable {
-    private let post: @Sendable (LaneEvent) -> Void
+final class ImportReplySink: RESPReplySink, @unchecked Sendable {
+    private let post: @Sendable (ImportConnectionEvent) -> Void
     private var gathered: [RESPValue] = []
 
-    init(post: @escaping @Sendable (LaneEvent) -> Void) {
+    init(post: @escaping @Sendable (ImportConnectionEvent) -> Void) {
         self.post = post
     }
 
@@ -39,11 +39,11 @@ final class LaneSink: RESPReplySink, @unchecked Sendable {
 /// One endpoint's part in an import: at most one connection, and what is in flight on it.
 ///
 /// Belongs to the import's thread.
-struct ImportLane {
+struct ImportConnection {
     enum State {
         case down(until: ContinuousClock.Instant)
         case connecting
-        case up(RESPConnection, LaneSink)
+        case up(RESPConnection, ImportReplySink)
     }
 
     let endpoint: Endpoint
@@ -54,7 +54,7 @@ struct ImportLane {
     private(set) var inFlight = CircularBuffer<UInt64>()
     private(set) var lastFailure: String?
     private(set) var failures = 0
-    private var backOff = ImportLane.freshBackOff
+    private var backOff = ImportConnection.freshBackOff
     private var nextNumber: UInt64 = 0
 
     init(_ endpoint: Endpoint, at now: ContinuousClock.Instant) {
@@ -76,7 +76,7 @@ struct ImportLane {
         return generation
     }
 
-    mutating func connected(_ connection: RESPConnection, _ sink: LaneSink) {
+    mutating func connected(_ connection: RESPConnection, _ sink: ImportReplySink) {
         state = .up(connection, sink)
     }
 

@@ -6,7 +6,7 @@ import KVStorage
 
 extension GroupReplica {
     /// The applied state never falls behind this index, even after a crash or a rebuild.
-    package var durableCutIndex: LogIndex { retention.durableCut.index }
+    package var durableTruncatedIndex: LogIndex { retention.durableTruncation.index }
 
     /// Advances the cut; called after each flush and periodically.
     ///
@@ -15,22 +15,22 @@ extension GroupReplica {
     package func noteFlushes() {
         noteStorage()
         host.turnEnd.ask()
-        guard stopReason == nil, !pipeline.isInstalling, !retention.isCutting else { return }
+        guard stopReason == nil, !pipeline.isInstalling, !retention.isTruncating else { return }
         let unflushed = machine.tablets.compactMap { $0.tablet.firstUnflushedIndex }.min()
         let index = unflushed.map { $0 - 1 } ?? core.log.applied
-        guard index > store.state.cutIndex, let term = core.term(at: index) else {
+        guard index > store.state.truncatedIndex, let term = core.term(at: index) else {
             releaseLog()
             return
         }
-        retention.beginCutting()
+        retention.beginTruncating()
         store.change { state in
-            state.cutIndex = index
-            state.cutTerm = term
+            state.truncatedIndex = index
+            state.truncatedTerm = term
         } completion: { [weak self] error in
             guard let self else { return }
-            self.retention.endCutting()
+            self.retention.endTruncating()
             if let error { return self.stop("its manifest cannot be written: \(error)") }
-            self.retention.manifestRecorded(LogCut(index: index, term: term))
+            self.retention.manifestRecorded(TruncationPoint(index: index, term: term))
             self.releaseLog()
         }
     }
@@ -38,7 +38,7 @@ extension GroupReplica {
     /// Lets the log drop flushed entries, except those that must follow a snapshot in transfer.
     private func releaseLog() {
         let needed = observer?.retainFrom(self)
-        guard let cut = retention.allowedCut(keepingFrom: needed, termAt: { core.term(at: $0) }) else { return }
+        guard let cut = retention.allowedTruncation(keepingFrom: needed, termAt: { core.term(at: $0) }) else { return }
         host.log.cut(id, to: cut)
     }
 
@@ -46,7 +46,7 @@ extension GroupReplica {
     package func logDropped() {
         let first = host.log.firstIndex(id)
         guard stopReason == nil, first > core.firstIndex else { return }
-        core.cutLog(through: first - 1)
+        core.truncateLog(through: first - 1)
     }
 
     /// Flushes the tablets that keep the log from dropping entries up to `index`.

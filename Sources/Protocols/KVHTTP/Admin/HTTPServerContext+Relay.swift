@@ -2,8 +2,8 @@ import HTTPTypes
 import Hummingbird
 import KVAccess
 import KVBase
-import KVService
 import KVRequests
+import KVService
 import NIOCore
 import Synchronization
 
@@ -11,7 +11,7 @@ import Synchronization
 //
 //     /admin/v1/members/{id}/relay/PATH    has that member answer /PATH
 
-extension HTTPEdge {
+extension HTTPServerContext {
     /// Answers a request under `/admin`, and forwards it if it needs a leader or names another node.
     func routeOrForward(
         _ call: AdminCall,
@@ -84,19 +84,19 @@ extension HTTPEdge {
         let request = Request(head: head, body: RequestBody(buffer: ByteBuffer(bytes: relayed.body)))
         let claimed = relayed.user.isEmpty ? nil : Principal(relayed.user, credentialVersion: relayed.credentialVersion)
         let call = AdminCall(address: relayed.address, principal: claimed)
-        var edge = self
-        (edge.adminCall, edge.requestID) = (call, relayed.requestID)
-        if let claimed { edge.user = claimed.name }
+        var server = self
+        (server.adminCall, server.requestID) = (call, relayed.requestID)
+        if let claimed { server.user = claimed.name }
         var endpoint = Endpoint.unknown
         let result: Result<Response, HTTPFailure>
         do throws(HTTPFailure) {
             let target = try Target(relayed.target)
             try permit(String(target.path), to: claimed)
-            result = .success(try await edge.route(request, HTTPContext(logger: logger), target, &endpoint))
+            result = .success(try await server.route(request, HTTPContext(logger: logger), target, &endpoint))
         } catch {
             result = .failure(error)
         }
-        call.audit(request, edge, result, sender: sender)
+        call.audit(request, server, result, sender: sender)
         let response =
             switch result {
             case .success(let response): response

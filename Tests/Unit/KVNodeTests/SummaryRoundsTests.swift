@@ -4,12 +4,12 @@ import Testing
 
 @testable import KVNode
 
-@Suite struct PulseRoundsTests {
+@Suite struct SummaryRoundsTests {
     private let second: UInt64 = 1_000_000_000
     private let peers = [NodeID(2), NodeID(3)]
 
     @Test func `callers share a round, and the next one begins only after a pause`() {
-        var rounds = PulseRounds()
+        var rounds = SummaryRounds()
         #expect(rounds.begin(among: peers, now: second) == peers)
         #expect(rounds.begin(among: peers, now: 9 * second) == [])
         let held = (0..<300).count { _ in rounds.hold {} }
@@ -23,12 +23,12 @@ import Testing
     }
 
     @Test func `in a cluster of 100, four rounds of 32 reach every peer`() {
-        var (rounds, reached) = (PulseRounds(), Set<NodeID>())
+        var (rounds, reached) = (SummaryRounds(), Set<NodeID>())
         let all = (2...100).map { NodeID(UInt64($0)) }
         for number in 1...UInt64(4) {
             let asked = rounds.begin(among: all, now: number * second)
             #expect(asked.count == 32)
-            for peer in asked { _ = rounds.take(.pulse(NodePulse()), from: peer) }
+            for peer in asked { _ = rounds.take(.summary(NodeSummary()), from: peer) }
             reached.formUnion(asked)
         }
         #expect(reached == Set(all))
@@ -37,9 +37,11 @@ import Testing
     }
 
     @Test func `a peer is silent from a timeout until its next answer, but an older version is not`() {
-        var rounds = PulseRounds()
+        var rounds = SummaryRounds()
         var silence: [Bool?] = []
-        for (number, answer) in [PulseRounds.Answer.timedOut, .pulse(NodePulse()), .timedOut, .refused].enumerated() {
+        for (number, answer) in [SummaryRounds.Answer.timedOut, .summary(NodeSummary()), .timedOut, .refused]
+            .enumerated()
+        {
             _ = rounds.begin(among: [peers[0]], now: UInt64(number + 1) * second)
             _ = rounds.take(answer, from: peers[0])
             silence.append(rounds.known[peers[0]]?.isSilent)
@@ -48,22 +50,22 @@ import Testing
     }
 
     @Test func `the users of slow requests follow a pulse of version 0`() throws {
-        var pulse = NodePulse()
-        pulse.slowRequests = [.init(finishedAt: 1, operation: "get", key: "k", microseconds: 2, stage: "")]
-        let older = pulse.encoded
-        #expect(try NodePulse(decoding: older) == pulse)
-        pulse.slowRequests[0].user = "a"
-        #expect(pulse.encoded == older + [1, 97])
-        #expect(try NodePulse(decoding: pulse.encoded) == pulse)
+        var summary = NodeSummary()
+        summary.slowRequests = [.init(finishedAt: 1, operation: "get", key: "k", microseconds: 2, stage: "")]
+        let older = summary.encoded
+        #expect(try NodeSummary(decoding: older) == summary)
+        summary.slowRequests[0].user = "a"
+        #expect(summary.encoded == older + [1, 97])
+        #expect(try NodeSummary(decoding: summary.encoded) == summary)
     }
 
     @Test func `a pulse has the documented bytes`() throws {
-        var pulse = NodePulse()
-        (pulse.softwareVersion, pulse.isReady, pulse.dataBytes) = ("1", true, 300)
-        (pulse.process.requests, pulse.process.latencyCounts) = (7, [3, 4])
-        pulse.alarms = [NodePulse.Alarm(name: "a", text: "b")]
+        var summary = NodeSummary()
+        (summary.softwareVersion, summary.isReady, summary.dataBytes) = ("1", true, 300)
+        (summary.process.requests, summary.process.latencyCounts) = (7, [3, 4])
+        summary.alarms = [NodeSummary.Alarm(name: "a", text: "b")]
         let bytes: [UInt8] = [1, 0x31, 0, 1, 0xac, 2, 0, 0, 0, 0, 0, 7, 0, 2, 3, 4, 1, 1, 0x61, 1, 0x62, 0, 0]
-        #expect(pulse.encoded == bytes)
-        #expect(try NodePulse(decoding: bytes) == pulse)
+        #expect(summary.encoded == bytes)
+        #expect(try NodeSummary(decoding: bytes) == summary)
     }
 }

@@ -3,7 +3,7 @@ import KVRequests
 
 // The calls of kv.v1.KV, one by one.
 
-extension GRPCEdge: Kv_V1_KV.ServiceProtocol {
+extension GRPCServerContext: Kv_V1_KV.ServiceProtocol {
     func get(
         request: ServerRequest<Kv_V1_GetRequest>,
         context: ServerContext

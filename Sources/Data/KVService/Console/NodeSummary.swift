@@ -1,5 +1,5 @@
 /// One node's health and counters at one moment; rates are the differences between two pulses.
-package struct NodePulse: Sendable, Equatable {
+package struct NodeSummary: Sendable, Equatable {
     /// The numbers that only the host process knows; all count from its start.
     package struct Process: Sendable, Equatable {
         package var uptimeMilliseconds: UInt64 = 0
