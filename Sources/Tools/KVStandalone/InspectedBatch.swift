@@ -45,9 +45,9 @@ package struct InspectedBatch: Equatable, Sendable {
             let number = try reader.readByte()
             let kind: InspectedOperation.Kind
             switch number {
-            case EntryKind.put: kind = .put
-            case EntryKind.delete: kind = .delete
-            case EntryKind.deleteRange: kind = .deleteRange
+            case WriteKind.put: kind = .put
+            case WriteKind.delete: kind = .delete
+            case WriteKind.deleteRange: kind = .deleteRange
             default: throw .invalid(offset: at, what: "operation kind \(number)")
             }
             let keyLength = try reader.readVarint()

@@ -69,7 +69,7 @@ enum LogSeeds {
         return bytes
     }
 
-    private typealias EntryKind = KVBase.EntryKind
+    private typealias EntryKind = EntryKind
 }
 
 /// One input for each decoder of `RecordTargets`, the number of the decoder first.

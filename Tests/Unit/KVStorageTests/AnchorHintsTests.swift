@@ -12,7 +12,7 @@ struct AnchorHintsTests {
 
     private static func put(_ number: UInt64, sequence: UInt64, into memtable: Memtable) {
         key(number).withView { key in
-            filler.withView { memtable.insert(key, EntryTag.make(sequence, EntryKind.put), $0) }
+            filler.withView { memtable.insert(key, EntryTag.make(sequence, WriteKind.put), $0) }
         }
     }
 

@@ -129,7 +129,7 @@ struct MemtableConcurrencyTests {
         var sequence: UInt64 = 0
         func insert(_ number: UInt64) {
             sequence += 1
-            Self.key(number).withView { memtable.insert($0, EntryTag.make(sequence, EntryKind.put), $0) }
+            Self.key(number).withView { memtable.insert($0, EntryTag.make(sequence, WriteKind.put), $0) }
         }
         insert(count + 2)
         let isDone = Atomic<Bool>(false)
@@ -161,7 +161,7 @@ struct MemtableConcurrencyTests {
         var sequence: UInt64 = 0
         func insert(_ number: UInt64) {
             sequence += 1
-            Self.key(number).withView { memtable.insert($0, EntryTag.make(sequence, EntryKind.put), $0) }
+            Self.key(number).withView { memtable.insert($0, EntryTag.make(sequence, WriteKind.put), $0) }
         }
         for number in stride(from: 0, through: count, by: Int(step)) { insert(number) }
         let written = Atomic<UInt64>(0)
@@ -241,7 +241,7 @@ struct MemtableConcurrencyTests {
             begun.wait()
             for position in 0..<count + 3 {
                 let key = position < count ? name(position) : Array(strangers[Int(position - count)].utf8)
-                key.withView { memtable.insert($0, EntryTag.make(position + 1, EntryKind.put), $0) }
+                key.withView { memtable.insert($0, EntryTag.make(position + 1, WriteKind.put), $0) }
                 written.store(position + 1, ordering: .releasing)
             }
             #expect(!memtable.mayRelyOnCommon, "round \(round)")

@@ -16,7 +16,7 @@ struct KeyListTests {
         var model: [Entry] = []
         for sequence in 1...entries {
             let key = Array("k\(random.next() % keys)".utf8)
-            let tag = EntryTag.make(sequence, EntryKind.put)
+            let tag = EntryTag.make(sequence, WriteKind.put)
             key.withView { memtable.insert($0, tag, $0) }
             model.append(Entry(key: key, tag: tag))
         }
@@ -128,7 +128,7 @@ struct KeyListTests {
         var keys: Set<[UInt8]> = []
         for index in 0..<count {
             let key = shape.key(arrival.number(index, of: count))
-            key.withView { memtable.insert($0, EntryTag.make(index + 1, EntryKind.put), $0) }
+            key.withView { memtable.insert($0, EntryTag.make(index + 1, WriteKind.put), $0) }
             keys.insert(key)
         }
         let model = keys.sorted { compareKeys($0, $1) < 0 }
@@ -160,7 +160,7 @@ struct KeyListTests {
                 // An overrun would trap.
                 guard memtable.fits(entries: 1, bytes: key.count) else { break }
                 index += 1
-                key.withView { memtable.insert($0, EntryTag.make(index, EntryKind.put), ByteView($0.base, 0)) }
+                key.withView { memtable.insert($0, EntryTag.make(index, WriteKind.put), ByteView($0.base, 0)) }
             }
             #expect(index > 5)
             #expect(memtable.used <= capacity)

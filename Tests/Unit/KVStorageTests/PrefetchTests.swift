@@ -12,7 +12,7 @@ struct PrefetchTests {
             let memtable = Memtable(capacity: 1 << 20)
             for entry in 0..<UInt64(entries) {
                 Self.key(entry &* 7919 % 3000).withView { key in
-                    memtable.insert(key, EntryTag.make(entry + 1, EntryKind.put), key)
+                    memtable.insert(key, EntryTag.make(entry + 1, WriteKind.put), key)
                 }
             }
             for count in [0, 1, 7, 8, 9, 100] {

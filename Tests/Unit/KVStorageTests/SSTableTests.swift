@@ -34,7 +34,7 @@ struct SSTableTests {
         for entry in entries {
             try entry.key.withView { (key) throws(StorageError) in
                 try entry.value.withView { (value) throws(StorageError) in
-                    try builder.add(key, EntryTag.make(entry.sequence, EntryKind.put), value)
+                    try builder.add(key, EntryTag.make(entry.sequence, WriteKind.put), value)
                 }
             }
         }
@@ -321,7 +321,7 @@ struct BlockPipelineTests {
             let value = (0..<count).map { isNoise ? UInt8(truncatingIfNeeded: random.next()) : UInt8($0 & 7) }
             try key.withView { (key) throws(StorageError) in
                 try value.withView { (value) throws(StorageError) in
-                    try builder.add(key, EntryTag.make(UInt64(number + 1), EntryKind.put), value)
+                    try builder.add(key, EntryTag.make(UInt64(number + 1), WriteKind.put), value)
                 }
             }
         }
@@ -362,7 +362,7 @@ struct FilterTests {
         let builder = try SSTableBuilder(file, settings, Compressor())
         for number in 0..<2000 {
             try key(2 * number).withView { (key) throws(StorageError) in
-                try builder.add(key, EntryTag.make(1, EntryKind.put), key)
+                try builder.add(key, EntryTag.make(1, WriteKind.put), key)
             }
         }
         _ = try builder.finish()

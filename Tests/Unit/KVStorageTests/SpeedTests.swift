@@ -51,7 +51,7 @@ struct SpeedTests {
             let insert = clock.measure {
                 value.withView { value in
                     for (index, key) in used.enumerated() {
-                        key.withView { memtable.insert($0, EntryTag.make(UInt64(index) + 1, EntryKind.put), value) }
+                        key.withView { memtable.insert($0, EntryTag.make(UInt64(index) + 1, WriteKind.put), value) }
                     }
                 }
             }

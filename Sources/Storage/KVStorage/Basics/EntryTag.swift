@@ -1,7 +1,7 @@
 /// What an entry does to its key.
 ///
 /// The numbers are stored in tables and batches (docs/formats/sstable.md).
-package enum EntryKind {
+package enum WriteKind {
     package static let delete: UInt8 = 0
     package static let put: UInt8 = 1
     /// Only in batches: in memtables and tables range deletions are kept apart from the keys.

@@ -22,6 +22,6 @@ package struct RowExpiry: Sendable {
     /// When an entry expires; 0 for never.
     @inline(__always)
     func moment(_ key: ByteView, _ tag: UInt64, _ value: ByteView) -> UInt64 {
-        EntryTag.kind(tag) == EntryKind.put ? read(key.base, key.count, value.base, value.count) : 0
+        EntryTag.kind(tag) == WriteKind.put ? read(key.base, key.count, value.base, value.count) : 0
     }
 }

@@ -23,17 +23,17 @@ package struct WriteBatch: Sendable {
 
     /// Sets a key.
     package mutating func put(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
-        add(EntryKind.put, key, value)
+        add(WriteKind.put, key, value)
     }
 
     /// Removes a key; nothing happens where it is absent.
     package mutating func delete(_ key: UnsafeRawBufferPointer) {
-        add(EntryKind.delete, key, UnsafeRawBufferPointer(start: nil, count: 0))
+        add(WriteKind.delete, key, UnsafeRawBufferPointer(start: nil, count: 0))
     }
 
     /// Removes every key in `start ..< end`.
     package mutating func deleteRange(_ start: UnsafeRawBufferPointer, _ end: UnsafeRawBufferPointer) {
-        add(EntryKind.deleteRange, start, end)
+        add(WriteKind.deleteRange, start, end)
     }
 
     /// Sets a key whose parts, and its value's, lie apart: they are put together here and nowhere before.
@@ -51,7 +51,7 @@ package struct WriteBatch: Sendable {
         _ first: UnsafeRawBufferPointer,
         _ second: UnsafeRawBufferPointer
     ) {
-        begin(EntryKind.put, keyPrefix, key, valueCount: header.count + first.count + second.count)
+        begin(WriteKind.put, keyPrefix, key, valueCount: header.count + first.count + second.count)
         bytes.append(contentsOf: header)
         bytes.append(contentsOf: first)
         if !second.isEmpty { bytes.append(contentsOf: second) }
@@ -59,7 +59,7 @@ package struct WriteBatch: Sendable {
 
     /// Removes a key whose first byte lies apart.
     package mutating func delete(_ keyPrefix: UInt8, _ key: UnsafeRawBufferPointer) {
-        begin(EntryKind.delete, keyPrefix, key, valueCount: 0)
+        begin(WriteKind.delete, keyPrefix, key, valueCount: 0)
     }
 
     /// Shows the last `count` bytes staged: of a put the value, before that the key.

@@ -43,7 +43,7 @@ struct DropRules {
         }
         lastSequence = sequence
         if !ranges.isEmpty, isCovered(key, sequence) { return false }
-        if EntryTag.kind(tag) == EntryKind.delete, stripe(sequence) == 0, isAbsentBelow(key) { return false }
+        if EntryTag.kind(tag) == WriteKind.delete, stripe(sequence) == 0, isAbsentBelow(key) { return false }
         return true
     }
 

@@ -60,7 +60,7 @@ package final class SSTableFileWriter {
     /// - Precondition: it is after the last one.
     /// - Throws: `file`.
     package func put(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) throws(StorageError) {
-        try builder.add(ByteView(key), EntryTag.make(sequence, EntryKind.put), ByteView(value))
+        try builder.add(ByteView(key), EntryTag.make(sequence, WriteKind.put), ByteView(value))
     }
 
     /// Removes a key that the tablet may hold.
@@ -69,7 +69,7 @@ package final class SSTableFileWriter {
     /// - Throws: `file`.
     package func delete(_ key: UnsafeRawBufferPointer) throws(StorageError) {
         let nothing = UnsafeRawBufferPointer(start: nil, count: 0)
-        try builder.add(ByteView(key), EntryTag.make(sequence, EntryKind.delete), ByteView(nothing))
+        try builder.add(ByteView(key), EntryTag.make(sequence, WriteKind.delete), ByteView(nothing))
     }
 
     /// Ends the table; returns after its bytes are on stable storage (its name is not).

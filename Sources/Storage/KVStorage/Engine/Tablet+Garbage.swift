@@ -108,7 +108,7 @@ extension Tablet {
         bytesRead: inout Int
     ) throws(StorageError) -> Int? {
         func size(_ tag: UInt64, _ value: ByteView) -> Int {
-            EntryTag.kind(tag) == EntryKind.put ? key.count + value.count : 0
+            EntryTag.kind(tag) == WriteKind.put ? key.count + value.count : 0
         }
         let (hash, seekTag) = (hashKey(key), EntryTag.seek(sequence))
         for memtable in memtables {

@@ -30,7 +30,7 @@ extension Tablet {
             let node = memtable.find(key, hash: hash, seekTag)
             if node != 0 {
                 let tag = memtable.list.tag(node)
-                if EntryTag.kind(tag) != EntryKind.put || EntryTag.sequence(tag) < cover { return body(.absent) }
+                if EntryTag.kind(tag) != WriteKind.put || EntryTag.sequence(tag) < cover { return body(.absent) }
                 let value = memtable.list.value(node)
                 return withExtendedLifetime(view) { body(.found(value.buffer)) }
             }
@@ -81,7 +81,7 @@ extension Tablet {
                 case .absent: break
                 case .needsDisk: return body(.needsDisk)
                 case .found(let tag, let value, let pin):
-                    if EntryTag.kind(tag) != EntryKind.put || EntryTag.sequence(tag) < covered {
+                    if EntryTag.kind(tag) != WriteKind.put || EntryTag.sequence(tag) < covered {
                         return body(.absent)
                     }
                     return withExtendedLifetime(pin) { body(.found(value.buffer)) }

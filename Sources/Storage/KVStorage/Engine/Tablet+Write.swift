@@ -93,7 +93,7 @@ extension Tablet {
         let expiry = options.expiry?.applies(to: mark) == true ? options.expiry : nil
         var cursor = WriteBatchCursor(batch.bytes)
         while cursor.next({ kind, key, value in
-            if kind == EntryKind.deleteRange {
+            if kind == WriteKind.deleteRange {
                 memtable.insertRange(RangeTombstone(start: key.array, end: value.array, sequence: sequence))
             } else {
                 let tag = EntryTag.make(sequence, kind)

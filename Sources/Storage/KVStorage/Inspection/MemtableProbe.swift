@@ -24,7 +24,7 @@ package final class MemtableProbe {
     @inline(never)
     package func insert(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
         sequence &+= 1
-        memtable.insert(ByteView(key), EntryTag.make(sequence, EntryKind.put), ByteView(value))
+        memtable.insert(ByteView(key), EntryTag.make(sequence, WriteKind.put), ByteView(value))
         memtable.chargeGrowth()
     }
 

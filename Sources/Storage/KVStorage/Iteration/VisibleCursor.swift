@@ -120,7 +120,7 @@ final class VisibleCursor {
                 try merge.next()
                 continue
             }
-            if EntryTag.kind(tag) == EntryKind.put, !isCovered(key, tag) {
+            if EntryTag.kind(tag) == WriteKind.put, !isCovered(key, tag) {
                 isValid = true
                 return
             }
@@ -143,7 +143,7 @@ final class VisibleCursor {
             while merge.isValid, compareBytes(merge.key, savedKey.view) == 0 {
                 let tag = merge.tag
                 if EntryTag.sequence(tag) <= sequence {
-                    isVisible = EntryTag.kind(tag) == EntryKind.put && !isCovered(merge.key, tag)
+                    isVisible = EntryTag.kind(tag) == WriteKind.put && !isCovered(merge.key, tag)
                     if isVisible {
                         savedValue.removeAll()
                         savedValue.append(merge.value)

@@ -228,7 +228,7 @@ final class Memtable: @unchecked Sendable {
     func insert(_ key: ByteView, _ tag: UInt64, _ value: ByteView, expected position: Int = .max) {
         if entryCount == 0 { begin(with: EntryTag.sequence(tag)) }
         entryCount &+= 1
-        if EntryKind.put != EntryTag.kind(tag) { tombstoneCount &+= 1 }
+        if WriteKind.put != EntryTag.kind(tag) { tombstoneCount &+= 1 }
         if position < expected.count {
             let anchor = expected[position]
             // What was announced need not be what is written.
@@ -308,7 +308,7 @@ final class Memtable: @unchecked Sendable {
     private func overwrite(_ node: UInt32, _ tag: UInt64, _ value: ByteView) -> Bool {
         let (row, oldTag) = (list.row(node), list.tag(node))
         let room = Int((row - RowRewriting.roomWordBytes).load(as: UInt32.self))
-        guard EntryTag.kind(tag) == EntryKind.put, EntryTag.kind(oldTag) == EntryKind.put,
+        guard EntryTag.kind(tag) == WriteKind.put, EntryTag.kind(oldTag) == WriteKind.put,
             rewriting.replaces(sequence: EntryTag.sequence(oldTag), room: room, withValueOf: value.count)
         else { return false }
         entryCount &-= 1

@@ -28,7 +28,7 @@ package struct StagedBatch {
         while !reader.isAtEnd {
             let at = reader.offset
             let kind = try reader.readByte()
-            guard kind <= EntryKind.deleteRange else { throw .invalid(offset: at, what: "operation kind \(kind)") }
+            guard kind <= WriteKind.deleteRange else { throw .invalid(offset: at, what: "operation kind \(kind)") }
             let keyLength = try reader.readVarint()
             let valueLength = try reader.readVarint()
             guard keyLength <= UInt64(WriteBatch.keyBytesMax), keyLength <= UInt64(reader.remaining),

@@ -21,7 +21,7 @@ extension SSTableReader {
             var rows: [(end: Int, sample: RowSample)] = []
             try forEachEntry(inBlock: block, fillCache: false) { key, tag, value in
                 let (name, bytes) = (key.array, key.count + value.count)
-                let size = EntryTag.kind(tag) == EntryKind.put ? bytes : 0
+                let size = EntryTag.kind(tag) == WriteKind.put ? bytes : 0
                 let newest = rows.last.flatMap { $0.sample.key == name ? $0.sample.newestSize : nil } ?? size
                 let sample = RowSample(key: name, size: size, newestSize: newest)
                 rows.append(((rows.last?.end ?? 0) + bytes, sample))

@@ -111,7 +111,7 @@ final class SSTableBuilder {
         data.add(key, tag, value, shared: shared)
         if let moment = settings.expiry?.moment(key, tag, value), moment != 0 { expiries.add(moment, block: dataBlock) }
         entryCount &+= 1
-        if EntryTag.kind(tag) != EntryKind.put { tombstoneCount &+= 1 }
+        if EntryTag.kind(tag) != WriteKind.put { tombstoneCount &+= 1 }
         rawKeyBytes &+= UInt64(key.count)
         rawValueBytes &+= UInt64(value.count)
         if value.count >= SSTableMetadata.longValueBytesMin { longValueBytes = max(longValueBytes, value.count) }

@@ -398,7 +398,7 @@ package final class SSTableInspector {
                 InspectedEntry(
                     key: cursor.key.array,
                     sequence: EntryTag.sequence(cursor.tag),
-                    isDeletion: EntryTag.kind(cursor.tag) != EntryKind.put,
+                    isDeletion: EntryTag.kind(cursor.tag) != WriteKind.put,
                     value: cursor.value.array
                 )
             )
