@@ -14,5 +14,5 @@ package final class Box<Value>: @unchecked Sendable {
     package init() {}
 }
 
-/// The results of flushes, checkpoints and ingests.
+/// The results of flushes and checkpoints.
 package typealias MarkBox = Box<Result<TabletMark, StorageError>>

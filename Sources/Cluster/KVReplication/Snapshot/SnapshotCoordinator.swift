@@ -178,7 +178,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
     private static func setback(_ error: any Error) -> SnapshotRetries.Setback {
         switch error {
         // These pass by themselves, as soon as the group has applied or flushed something.
-        case is SnapshotReceiver.Refusal, StorageError.memtablesFull, StorageError.ingesting, StorageError.closed:
+        case is SnapshotReceiver.Refusal, StorageError.memtablesFull, StorageError.closed:
             .postponed("the snapshot cannot be created: \(error)")
         default: .refused("the snapshot cannot be created: \(error)")
         }

@@ -18,10 +18,6 @@ package enum StorageError: Error, Equatable, Sendable, CustomStringConvertible {
     case batchTooLong(bytes: Int, bytesMax: Int)
     /// The tablet takes no writes any more; the text says why and what to do.
     case readOnly(String)
-    /// Finished tables are being taken in, and nothing is written meanwhile: try again later.
-    case ingesting
-    /// Finished tables do not fit the tablet; the text says why.
-    case invalidIngest(String)
     /// The tablet is closed or has failed to open.
     case closed
 
@@ -35,8 +31,6 @@ package enum StorageError: Error, Equatable, Sendable, CustomStringConvertible {
         case .memtablesFull: "memtables are full because flushes cannot keep up; try again"
         case .batchTooLong(let bytes, let bytesMax): "a batch of \(bytes) bytes exceeds the limit of \(bytesMax)"
         case .readOnly(let why): "read-only: \(why)"
-        case .ingesting: "writes are paused while tables are ingested; try again"
-        case .invalidIngest(let why): "cannot ingest the tables: \(why); build them again"
         case .closed: "the tablet is closed"
         }
     }

@@ -34,10 +34,9 @@ extension Tablet {
     /// Any thread.
     package var roomOutlook: RoomOutlook {
         if refusesWrites.load(ordering: .acquiring) { return .never }
-        let isIngesting = isIngesting.load(ordering: .acquiring)
         return background.withLock { state in
             if state.isClosing { return .never }
-            if !isIngesting, hasRoom(state) { return .now }
+            if hasRoom(state) { return .now }
             return state.state == .healthy ? .soon : .never
         }
     }

@@ -62,12 +62,10 @@ extension Tablet {
 
     /// Makes room in the active memtable and returns the applied index of the last batch.
     ///
-    /// - Throws: `memtablesFull`, `readOnly`, `closed`, `ingesting`, or the log's error.
+    /// - Throws: `memtablesFull`, `readOnly`, `closed`, or the log's error.
     @discardableResult
     package func prepare(memtableBytes: Int) throws(StorageError) -> LogIndex {
         if refusesWrites.load(ordering: .acquiring) { throw refusal() }
-        if isIngesting.load(ordering: .acquiring) { throw .ingesting }
-        adoptIngested()
         if !active.fits(bytes: memtableBytes) { try seal(room: memtableBytes) }
         return active.mark.appliedIndex
     }

@@ -43,10 +43,6 @@ package final class Tablet: @unchecked Sendable {
     let refusesWrites = Atomic<Bool>(false)
     /// False where the workers were not behind when memtables or version last changed: spares writers the look.
     let mayBeBehind = Atomic<Bool>(true)
-    /// Finished tables are on their way in: nothing is written meanwhile.
-    let isIngesting = Atomic<Bool>(false)
-    /// Tables that were taken in and that the writer has not taken notice of yet.
-    let ingested = Mutex<Ingested?>(nil)
     /// Told, on whatever thread, when writers may find room again or will find none.
     let roomObserver = Mutex<(@Sendable () -> Void)?>(nil)
 
@@ -111,7 +107,7 @@ package final class Tablet: @unchecked Sendable {
     /// The mark of the last batch.
     ///
     /// Home scheduler only.
-    package var mark: TabletMark { ingested.withLock { $0?.mark } ?? active.mark }
+    package var mark: TabletMark { active.mark }
 
     /// The mark that a crash now would come back to, before any log is replayed.
     ///
@@ -268,7 +264,5 @@ struct PendingInstall: Sendable {
     let added: [(level: Int, file: SSTableFile)]
     /// The memtable whose content the edit makes durable.
     let memtable: Memtable?
-    /// What readers see once the edit counts, where that is more than before.
-    var visibleSequence: UInt64?
     let completion: @Sendable (Result<Void, StorageError>) -> Void
 }

@@ -189,16 +189,6 @@ final class Memtable: @unchecked Sendable {
         self.lastSequence = lastSequence
     }
 
-    /// Takes over what finished tables brought.
-    ///
-    /// Writer only.
-    /// - Precondition: nothing was written to it.
-    func adopt(mark: TabletMark, lastSequence: UInt64) {
-        precondition(isClean, "tables were taken in under a memtable that was written to")
-        self.mark = mark
-        self.lastSequence = lastSequence
-    }
-
     /// The newest version of `key` at or below `tag`; 0 if there is none.
     ///
     /// Any thread.

@@ -80,5 +80,6 @@ struct BlockHandle: Equatable, Sendable {
 enum SSTableReason: UInt64, Sendable {
     case flush = 1
     case compaction = 2
+    /// Only earlier releases wrote such tables.
     case ingest = 3
 }
