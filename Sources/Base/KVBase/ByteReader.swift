@@ -1,23 +1,24 @@
-/// Why bytes could not be read as what they should be.
+/// An error from decoding malformed bytes.
 @usableFromInline
 package enum DecodingError: Error, Equatable, Sendable {
-    /// The bytes end at `offset` before the field does.
+    /// The input ends in the middle of the field at `offset`.
     case truncated(offset: Int)
     /// A varint at `offset` is longer than ten bytes or outgrows 64 bits.
     case badVarint(offset: Int)
-    /// The field at `offset` holds what no encoder writes; `what` names the field and the value.
+    /// The field at `offset` has an invalid value; `what` names the field and the value.
     case invalid(offset: Int, what: String)
 }
 
-/// Reads what the `append` functions of `[UInt8]` wrote, checking every length against what is there: bytes from disk and
-/// network never trap.
+/// Decodes the output of the `append` functions of `[UInt8]`.
 ///
-/// Other modules inline its methods only because the type is `@usableFromInline`; `package` alone hides it from the optimizer.
+/// Every length is checked, so bad bytes from disk or network never trap.
 ///
-/// SAFETY: it holds a view and no owner; whoever makes one keeps the memory alive while reading.
+/// Other modules inline its methods only because the type is `@usableFromInline`; `package` alone hides it from the
+/// optimizer.
+///
+/// SAFETY: the reader does not own its memory; the caller keeps the memory alive while reading.
 @usableFromInline
 package struct ByteReader {
-    /// All the bytes.
     @usableFromInline package let bytes: UnsafeRawBufferPointer
     /// Where the next read starts; 0 … bytes.count.
     @inlinable package var offset: Int { position }
@@ -38,10 +39,8 @@ package struct ByteReader {
         self.position = offset
     }
 
-    /// How many bytes are left.
     @inlinable package var remaining: Int { bytes.count - offset }
 
-    /// Whether nothing is left.
     @inlinable package var isAtEnd: Bool { offset == bytes.count }
 
     /// The next byte.
@@ -54,7 +53,7 @@ package struct ByteReader {
     }
 
     /// The next fixed-width little-endian number.
-    /// - Throws: `truncated` where fewer bytes are left.
+    /// - Throws: `truncated` if fewer bytes are left.
     @inlinable
     package mutating func readLittleEndian<T: FixedWidthInteger>(_ type: T.Type = T.self) throws(DecodingError) -> T {
         let size = MemoryLayout<T>.size
@@ -83,7 +82,7 @@ package struct ByteReader {
     }
 
     /// The next `count` bytes, as a view into the same memory.
-    /// - Throws: `truncated` where fewer are left or `count` is negative.
+    /// - Throws: `truncated` if fewer are left or `count` is negative.
     @inlinable
     package mutating func readBytes(_ count: Int) throws(DecodingError) -> UnsafeRawBufferPointer {
         guard count >= 0, count <= remaining else { throw .truncated(offset: offset) }

@@ -1,4 +1,4 @@
-// Little-endian fixed-width numbers and LEB128 varints, appended to a byte array: the only encoder of the project.
+// Encodes little-endian fixed-width numbers and LEB128 varints. All binary formats use these functions.
 
 extension [UInt8] {
     /// Appends the little-endian bytes of a fixed-width number.

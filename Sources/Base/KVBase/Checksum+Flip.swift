@@ -1,9 +1,11 @@
 extension CRC32C {
-    /// Which single bit, turned over, explains a checksum that does not fit: `difference` is the checksum of what is there xor the
-    /// one that is stored, and the bit is counted from the first of `count` checked bytes (8 · byte + bit).
+    /// Finds the single flipped bit that explains a checksum mismatch; nil if there is none.
     ///
-    /// Nil where no single bit of the checked bytes does. A checksum is linear, so a flipped bit changes it by what that bit alone
-    /// leaves after all bytes behind it: the eight bits of each byte are followed from the last byte to the first.
+    /// `difference` is the computed checksum xor the stored one. The result is 8 · byte + bit, within the `count`
+    /// checked bytes.
+    ///
+    /// A CRC is linear, so the effect of a flipped bit depends only on its distance from the end. The search tracks the
+    /// effects of all eight bits from the last byte to the first.
     /// - Complexity: O(count), about 10 ns a byte.
     package static func flippedBit(count: Int, difference: UInt32) -> Int? {
         guard difference != 0 else { return nil }
@@ -24,7 +26,7 @@ extension CRC32C {
         }
     }
 
-    /// What each byte leaves in an empty register (reflected polynomial 0x1EDC6F41).
+    /// The CRC lookup table, indexed by byte (reflected polynomial 0x1EDC6F41).
     private static let table: [UInt32] = (0..<256).map { index in
         var value = UInt32(index)
         for _ in 0..<8 { value = value & 1 != 0 ? value >> 1 ^ 0x82f6_3b78 : value >> 1 }

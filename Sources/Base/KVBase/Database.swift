@@ -4,8 +4,8 @@
 
 /// One of the numbered keyspaces that Redis clients choose with SELECT.
 ///
-/// A key of database 0 is stored as it is, and any other behind its database's prefix. The prefix ends with its own CRC16, which
-/// leaves that checksum at its start value. A name therefore has the same slot in every database.
+/// Keys of database 0 are stored unchanged; other keys get their database's prefix. The prefix ends with its own CRC16,
+/// which resets the running checksum. A name therefore has the same slot in every database.
 package struct Database: Hashable, Comparable, Sendable {
     /// How many databases clients can select.
     package static let count = 16
@@ -50,7 +50,7 @@ package struct Database: Hashable, Comparable, Sendable {
     /// The key under which a name is stored in this database.
     package func stored(_ name: some Sequence<UInt8>) -> [UInt8] { prefix + name }
 
-    /// A stored key as the clients of its database know it.
+    /// Strips the database prefix from a stored key.
     package static func name<Key: RandomAccessCollection<UInt8>>(of key: Key) -> Key.SubSequence {
         key.dropFirst(Database(of: key) == .first ? 0 : prefixCount)
     }

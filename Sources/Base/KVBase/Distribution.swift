@@ -1,7 +1,6 @@
-/// Observations counted by size in fixed buckets, by one owner: what a module that knows no metrics keeps, to be read when
-/// somebody asks.
+/// A histogram with fixed buckets and a single owner, for modules that do not depend on KVTelemetry.
 ///
-/// An observation is a search among about twenty bounds and two additions; nothing is allocated after `init`.
+/// An observation costs a search among about twenty bounds and two additions; nothing is allocated after `init`.
 package struct Distribution: Sendable, Equatable {
     /// The upper bounds, ascending, inclusive.
     package let bounds: [UInt64]
@@ -10,7 +9,6 @@ package struct Distribution: Sendable, Equatable {
     /// The sum of all observations.
     package private(set) var sum: UInt64 = 0
 
-    /// Nothing observed yet.
     package init(bounds: [UInt64]) {
         self.bounds = bounds
         counts = [UInt64](repeating: 0, count: bounds.count + 1)
@@ -18,7 +16,7 @@ package struct Distribution: Sendable, Equatable {
 
     /// For times in nanoseconds.
     package static var latency: Distribution { Distribution(bounds: latencyBounds) }
-    /// For how many things are handled at once.
+    /// For batch sizes.
     package static var count: Distribution { Distribution(bounds: countBounds) }
 
     /// Upper bounds for times, in nanoseconds: 50 µs … 10 s.
@@ -30,7 +28,7 @@ package struct Distribution: Sendable, Equatable {
     /// Upper bounds for counts: 1 … 4,096.
     package static let countBounds: [UInt64] = (0...12).map { 1 << $0 }
 
-    /// Counts an observation, `times` over.
+    /// Records `value` the given number of times.
     package mutating func observe(_ value: UInt64, times: UInt64 = 1) {
         var bucket = 0
         while bucket < bounds.count, bounds[bucket] < value { bucket += 1 }
@@ -38,6 +36,5 @@ package struct Distribution: Sendable, Equatable {
         sum &+= value &* times
     }
 
-    /// How many observations there were.
     package var total: UInt64 { counts.reduce(0, &+) }
 }

@@ -1,8 +1,8 @@
-/// What an entry is for.
+/// The kind of a log entry.
 ///
-/// The number is stored and sent.
+/// The raw value is part of the disk and wire formats.
 package enum EntryKind: UInt8, Sendable {
-    /// Nothing: a new leader's first entry.
+    /// The no-op that a new leader appends first.
     case empty = 0
     /// A batch of commands for the state machine.
     case commands = 1
@@ -12,23 +12,20 @@ package enum EntryKind: UInt8, Sendable {
 
 /// One entry of a group's log.
 package struct Entry: Sendable, Equatable {
-    /// Its place.
     package var index: LogIndex
     /// The term of the leader that made it.
     package var term: Term
-    /// What it is for.
     package var kind: EntryKind
     /// The leader's wall time when it was proposed, in milliseconds since 1970; never decreases along a log.
     package var time: UInt64
-    /// CRC32C made once by the leader over (kind, time, payload), seeded with the group; checked before a follower logs
-    /// the entry and before apply.
+    /// The CRC32C of kind, time and payload, seeded with the group.
     ///
-    /// The core only carries it.
+    /// The leader computes it once. It is verified before a follower logs the entry and before the entry is applied,
+    /// but not by the Raft core.
     package var checksum: UInt32
-    /// What the state machine or the configuration reads; shared, never changed.
+    /// The encoded commands or configuration; shared and never modified.
     package var payload: [UInt8]
 
-    /// An entry with these parts.
     package init(index: LogIndex, term: Term, kind: EntryKind, time: UInt64, checksum: UInt32, payload: [UInt8]) {
         self.index = index
         self.term = term
@@ -38,9 +35,9 @@ package struct Entry: Sendable, Equatable {
         self.payload = payload
     }
 
-    /// What the entry takes in messages and in the log, in bytes, about.
+    /// The approximate encoded size in bytes.
     package var size: Int { payload.count + Entry.overhead }
 
-    /// What an entry takes beside its payload, in bytes, about.
+    /// The approximate encoded size without the payload, in bytes.
     package static let overhead = 40
 }

@@ -5,7 +5,6 @@
 package struct PlantedBugs: OptionSet, Sendable {
     /// One bit for each bug.
     package let rawValue: UInt64
-    /// The bugs of these bits.
     package init(rawValue: UInt64) { self.rawValue = rawValue }
 
     // MARK: Consensus
@@ -79,7 +78,7 @@ package struct PlantedBugs: OptionSet, Sendable {
     package static let ignoresWhatIsUnderWay = PlantedBugs(rawValue: 1 << 25)
     /// A candidate asks only the voters of a configuration that has been replaced.
     package static let asksByOldConfiguration = PlantedBugs(rawValue: 1 << 26)
-    /// A leader changes its group by a view of group 0 that is older than the group's last change.
+    /// A leader changes its membership based on a view of group 0 that predates the group's last change.
     package static let pursuesOldAim = PlantedBugs(rawValue: 1 << 27)
     /// A new group gets the group and replica numbers of a removed one.
     package static let reusesGroupNumber = PlantedBugs(rawValue: 1 << 28)
@@ -96,9 +95,9 @@ package struct PlantedBugs: OptionSet, Sendable {
     package static let releasesExecutorEarly = PlantedBugs(rawValue: 1 << 32)
     /// Collections are logged before all members have confirmed that they know them.
     package static let logsCollectionsEarly = PlantedBugs(rawValue: 1 << 33)
-    /// A shard applies its part of an entry on a condition about the entry's other shards: that they have not changed since.
+    /// A shard applies its part of an entry only if the entry's other shards have not changed since.
     package static let decidesConditionsAtApply = PlantedBugs(rawValue: 1 << 34)
-    /// A round of the lane is proposed although another leader has reigned since it began.
+    /// The leader executor proposes a round although another node has led since the round began.
     package static let proposesRoundInLaterTerm = PlantedBugs(rawValue: 1 << 35)
 
     // MARK: Joined requests

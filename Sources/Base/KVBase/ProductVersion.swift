@@ -1,4 +1,4 @@
-/// The version that all programs of this source have.
+/// The version shared by all kv programs.
 package enum ProductVersion {
     /// As `--version` prints it: major.minor.patch.
     package static let text = "1.0.0"

@@ -1,10 +1,10 @@
-/// Text files as editors and shells save them: UTF-8 with or without a byte-order mark, or UTF-16 with one, as Windows writes it.
+/// Decodes text files in UTF-8, with or without a byte-order mark, or in UTF-16 with one, as Windows writes them.
 package enum SavedText {
     private static let markOfUTF8: [UInt8] = [0xef, 0xbb, 0xbf]
 
-    /// The text's bytes in UTF-8, without a byte-order mark.
+    /// Converts the text to UTF-8 without a byte-order mark.
     ///
-    /// UTF-16 that breaks off or has half a character is handed back as it is, so that whoever checks the text can refuse it.
+    /// Malformed UTF-16 is returned unchanged, so that the caller's validation rejects it.
     package static func utf8(_ bytes: [UInt8]) -> [UInt8] {
         if bytes.starts(with: markOfUTF8) { return Array(bytes.dropFirst(markOfUTF8.count)) }
         let isLittleEndian = bytes.starts(with: [0xff, 0xfe])
@@ -16,7 +16,7 @@ package enum SavedText {
         return String(validating: units, as: UTF16.self).map { Array($0.utf8) } ?? bytes
     }
 
-    /// The first line of a text file, without its end: where a password or a token stands.
+    /// The first line without its line ending, for password and token files.
     package static func firstLine(_ bytes: [UInt8]) -> [UInt8] {
         Array(utf8(bytes).prefix { $0 != UInt8(ascii: "\n") && $0 != UInt8(ascii: "\r") })
     }

@@ -1,8 +1,8 @@
 // Sorting that is quick to compile.
 //
 // The optimizer copies the standard library's sort for each call of `sorted`, and these copies can be a quarter of a
-// module. All calls of `ordered` share one copy, and pay an indirect call for each comparison. Use `sorted` only on a hot
-// path that sorts many elements.
+// module. All calls of `ordered` share one copy, and pay an indirect call for each comparison. Use `sorted` only on a
+// hot path that sorts many elements.
 
 extension Sequence {
     /// Returns the same elements as `sorted(by:)`: equal elements keep their order.

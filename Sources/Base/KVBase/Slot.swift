@@ -1,8 +1,9 @@
-/// Where a key belongs: one of 16,384 hash slots, by the function of Redis Cluster (CRC16/XMODEM of the key, or of the part
-/// between the first `{` and the next `}` where that part is not empty).
+/// One of the 16,384 hash slots, computed as in Redis Cluster.
+///
+/// The hash is the CRC16/XMODEM of the key, or of its hash tag: a non-empty part between the first `{` and the next
+/// `}`.
 @usableFromInline
 package struct Slot: Hashable, Comparable, Sendable, RawRepresentable, CustomStringConvertible {
-    /// How many slots there are.
     package static let count = 16_384
 
     /// The number, 0 ..< 16,384.
@@ -22,16 +23,13 @@ package struct Slot: Hashable, Comparable, Sendable, RawRepresentable, CustomStr
         self.rawValue = crc16(Self.hashedPart(of: key)) & 0x3fff
     }
 
-    /// The slot of a key.
     package init(key: [UInt8]) {
         self = key.withUnsafeBytes { Slot(key: $0) }
     }
 
-    /// Orders by number.
     @inlinable
     package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
 
-    /// The number in decimal.
     @usableFromInline package var description: String { String(rawValue) }
 
     private static func hashedPart(of key: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
@@ -61,7 +59,7 @@ private let crc16Table: [UInt16] = (0..<8 * 256).map { index in
     return crc
 }
 
-/// CRC-16/XMODEM; eight bytes are looked up side by side, because each single step waits for the one before.
+/// CRC-16/XMODEM by slicing-by-8, which avoids a data dependency between consecutive bytes.
 func crc16(_ bytes: UnsafeRawBufferPointer) -> UInt16 {
     crc16Table.withUnsafeBufferPointer { table in
         var (crc, offset): (UInt16, Int) = (0, 0)

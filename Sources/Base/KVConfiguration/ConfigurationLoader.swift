@@ -1,24 +1,22 @@
 import KVBase
 
-/// Turns a file, the environment and flags into a configuration, or into everything that is wrong with them.
+/// Builds a configuration from a file, the environment and flags, or reports all their problems.
 ///
-/// 1. The file becomes nodes (`YAMLReader`); each known path becomes a value, each unknown one a problem.
-/// 2. Variables `KVNODE_…` and then flags replace values; a value that a later source replaces is still checked.
-/// 3. What nobody set gets its default; what has none and is required is a problem.
-/// 4. The whole is checked for contradictions (`NodeConfiguration+Checks`).
+/// 1. `YAMLReader` parses the file. Unknown keys are problems.
+/// 2. `KVNODE_…` variables and then flags override values. Overridden values are still validated.
+/// 3. Unset keys get their defaults. A missing required key is a problem.
+/// 4. The result is checked for contradictions (`LoadedConfiguration+Contradictions`).
 package enum ConfigurationLoader {
-    /// What there is to load from.
     package struct Sources: Sendable {
-        /// The file's name as errors say it, and its bytes; nil where there is none.
+        /// The configuration file, if any; its name is used in error messages.
         package var file: (name: String, bytes: [UInt8])?
         /// The environment; only names with the prefix are looked at.
         package var environment: [String: String]
-        /// Overrides of the command line, each `path=value`; the last of a path counts.
+        /// Command-line overrides, each `path=value`; the last one for a path wins.
         package var flags: [String]
-        /// Whether `cluster.nodes` need not name the node: it joins, or somebody only asks the one that runs.
+        /// Whether `cluster.nodes` may omit this node, because it is joining or the caller only queries a running node.
         package var isLatecomer: Bool
 
-        /// Sources; what is not named is empty.
         package init(
             file: (name: String, bytes: [UInt8])? = nil,
             environment: [String: String] = [:],
@@ -46,7 +44,7 @@ package enum ConfigurationLoader {
         for flag in sources.flags { gatherer.gather(flag: flag) }
         var loaded = LoadedConfiguration(configuration: NodeConfiguration(), settings: gatherer.found)
         let missing = loaded.fill(fileName: sources.file?.name)
-        // A required key whose value was found but wrong has had its problem already.
+        // A required key with an invalid value has already been reported.
         gatherer.problems += missing.filter { !gatherer.failedPaths.contains($0.path) }.map(\.problem)
         if gatherer.problems.isEmpty {
             loaded.complete(isLatecomer: sources.isLatecomer)
@@ -67,13 +65,13 @@ struct FoundSetting: Sendable, Equatable {
 package struct LoadedConfiguration: Sendable {
     /// The configuration, complete and free of contradictions.
     package internal(set) var configuration: NodeConfiguration
-    /// What was set, by path; after `fill` also the defaults.
+    /// The explicit values by path; `fill` adds the defaults.
     var settings: [String: FoundSetting]
 
-    /// Where the value of a path came from, or nil where the path is unknown or the field stayed empty.
+    /// Where the value of a path came from, or nil if the path is unknown or the field stayed empty.
     package func origin(of path: String) -> Origin? { settings[path]?.origin }
 
-    /// Stores every value and default in the configuration; hands back what is required and absent.
+    /// Stores every value and default in the configuration, and returns the missing required settings.
     fileprivate mutating func fill(fileName: String?) -> [(path: String, problem: ConfigurationProblem)] {
         var missing: [(path: String, problem: ConfigurationProblem)] = []
         for setting in Schema.all {
@@ -103,7 +101,9 @@ package struct LoadedConfiguration: Sendable {
         return missing
     }
 
-    /// Sets what follows from other values: advertised addresses, and the lone member of a cluster of one; one that came later knows itself alone.
+    /// Derives the advertised addresses and the default member list.
+    ///
+    /// A single node, or one that joined later, lists only itself.
     fileprivate mutating func complete(isLatecomer: Bool) {
         if let own = configuration.cluster.nodes.first(where: { $0.id == configuration.node.id }) {
             configuration.peer.advertise = configuration.peer.advertise ?? own.peer

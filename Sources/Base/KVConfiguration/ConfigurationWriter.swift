@@ -1,6 +1,6 @@
 import KVBase
 
-/// Writes the settings as YAML that loads again.
+/// Writes the settings as YAML that the loader accepts.
 package enum ConfigurationWriter {
     /// `config/kvnode.yaml`: every key with its meaning, range, variable and default.
     package static var reference: String {
@@ -44,7 +44,7 @@ package enum ConfigurationWriter {
     private struct Line {
         let comment: [String]
         let value: String
-        /// Otherwise the line is a comment.
+        /// If false, the line is commented out.
         let isSet: Bool
         let note: String?
     }
@@ -90,7 +90,7 @@ package enum ConfigurationWriter {
                 {
                     text += "# \(section.documentation)\n"
                 }
-                // A mapping without anything in it would be an error: where nothing is set, its name is a comment too.
+                // An empty mapping would be an error, so a section without set keys is commented out too.
                 let path = parents[...depth].joined(separator: ".") + "."
                 let isSet = written.contains { $0.line.isSet && $0.setting.path.hasPrefix(path) }
                 text += indentation(depth) + (isSet ? "" : "# ") + "\(parents[depth]):\n"

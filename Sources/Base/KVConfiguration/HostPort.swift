@@ -1,13 +1,12 @@
 /// A host (name, IPv4 or IPv6 address) and a port, written `host:port` or `[IPv6]:port`.
 ///
-/// A full host name may end with a dot, which spares resolvers their search list. It is kept for them, and makes no other host.
+/// A trailing dot makes resolvers skip their search list. The dot is preserved, but ignored in comparisons.
 package struct HostPort: Hashable, Sendable, CustomStringConvertible {
     /// The host without brackets, as it was written.
     package let host: String
-    /// The port; 0 lets the system choose one where something listens.
+    /// For a listener, 0 lets the system choose a port.
     package let port: Int
 
-    /// The address with these parts.
     package init(host: String, port: Int) {
         self.host = host
         self.port = port
@@ -16,16 +15,14 @@ package struct HostPort: Hashable, Sendable, CustomStringConvertible {
     /// The host without a dot at its end.
     package var plainHost: Substring { host.utf8.last == UInt8(ascii: ".") ? host.dropLast() : host[...] }
 
-    /// Whether both are the same port of the same host.
     package static func == (a: Self, b: Self) -> Bool { a.port == b.port && a.plainHost == b.plainHost }
 
-    /// Takes in what makes two addresses the same.
     package func hash(into hasher: inout Hasher) {
         hasher.combine(plainHost)
         hasher.combine(port)
     }
 
-    /// As it is written, IPv6 in brackets.
+    /// `host:port`, with an IPv6 address in brackets.
     package var description: String { host.utf8.contains(UInt8(ascii: ":")) ? "[\(host)]:\(port)" : "\(host):\(port)" }
 
     /// Whether it stands for every address of the machine.
@@ -42,7 +39,7 @@ package struct HostPort: Hashable, Sendable, CustomStringConvertible {
         plainHost == "localhost" || host == "::1" || (host.hasPrefix("127.") && isIPv4(Substring(host)))
     }
 
-    /// What `text` says, or why it is no address.
+    /// Parses an address, or explains why it is invalid.
     static func parse(_ text: String) -> Parsed<HostPort> {
         guard let colon = text.utf8.lastIndex(of: UInt8(ascii: ":")) else {
             return .wrong("\(quoted(text)) has no port; expected host:port", nearest: nil)
@@ -112,8 +109,10 @@ private func isIPv6(_ text: Substring) -> Bool {
     return gaps == 0 ? groups == 8 : gaps == 1 && groups < 8
 }
 
-/// RFC 1123, 2.1, with or without a dot at the end; underscores allowed as container networks use them; at least one letter, so that
-/// 1.2.3 is no name.
+/// Checks a host name against RFC 1123, 2.1.
+///
+/// A trailing dot is allowed, and so are underscores, which container networks use. A letter is required, so that 1.2.3
+/// is rejected.
 private func isHostName(_ text: Substring) -> Bool {
     let name = text.utf8.last == UInt8(ascii: ".") ? text.dropLast() : text
     guard (1...253).contains(name.utf8.count), name.utf8.contains(where: { !isDigit($0) && $0 != UInt8(ascii: ".") })

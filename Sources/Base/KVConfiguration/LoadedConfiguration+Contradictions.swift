@@ -1,13 +1,13 @@
 import KVBase
 
 extension LoadedConfiguration {
-    /// Values that are right alone and wrong together.
+    /// Finds values that are valid individually but contradict each other.
     func contradictions() -> [ConfigurationProblem] {
         memberContradictions() + listenerContradictions() + securityContradictions() + sizeContradictions()
             + keyspaceContradictions()
     }
 
-    /// A problem of `path`, placed where it or else where `other` was set: a default is nobody's mistake.
+    /// Creates a problem located at the origin of `path`, or of `other` if `path` has its default.
     private func problem(_ path: String, with other: String? = nil, _ message: String) -> ConfigurationProblem {
         let origins = [path, other].compactMap { $0 }.compactMap { settings[$0]?.origin }
         let origin = origins.first { $0 != .byDefault } ?? .byDefault
@@ -53,7 +53,7 @@ extension LoadedConfiguration {
             problems.append(problem("node.id", "node \(id) is not in cluster.nodes; expected one of \(ids)"))
             return problems
         }
-        // A node alone has told nobody yet: whoever joins it hears what it advertises.
+        // A single node may change its address, because nodes that join later learn the advertised one.
         if nodes.count > 1, own.peer != configuration.peer.advertised {
             problems.append(
                 problem(
@@ -72,7 +72,7 @@ extension LoadedConfiguration {
             ("peer", configuration.peer),
         ]
         if let listener = configuration.respCluster.listener { listeners.append(("resp_cluster", listener)) }
-        // Nobody is told of it, so it may listen on all addresses.
+        // The metrics address is never advertised, so it may be a wildcard.
         let metrics = configuration.metrics.listen.map { NodeConfiguration.Listener(listen: $0) }
         if let metrics { listeners.append(("metrics", metrics)) }
         for (index, (name, listener)) in listeners.enumerated() {
@@ -106,7 +106,7 @@ extension LoadedConfiguration {
         return problems
     }
 
-    /// What a listener that others reach lacks; nil where it lacks nothing.
+    /// The protection that an externally reachable listener is missing, if any.
     private func lack(of listener: String) -> String? {
         let tls = configuration.tls
         if listener == "peer" { return tls.isOnPeer ? nil : "peer.tls" }

@@ -1,10 +1,10 @@
-// What a running process says of its settings, and changes of those that can change.
+// Shows and changes the settings of a running process.
 
 /// One setting as a running process shows it.
 package struct ShownSetting: Sendable, Equatable {
     /// The keys from the root, joined by dots.
     package let path: String
-    /// As a flag would say it; nil where nobody set it and there is no default.
+    /// In command-line syntax; nil if the setting is unset and has no default.
     package let value: String?
     /// Where it comes from.
     package let origin: String
@@ -13,7 +13,7 @@ package struct ShownSetting: Sendable, Equatable {
 }
 
 extension LoadedConfiguration {
-    /// The settings that a running process takes changes of.
+    /// The settings that can change without a restart.
     package static let livePaths: Set<String> = [
         "logging.level", "limits.connections", "alarms.disk_free", "alarms.memory_percent",
         "alarms.descriptors_percent", "placement.repair_after", "placement.divide", "placement.shards_per_group",
@@ -36,16 +36,15 @@ extension LoadedConfiguration {
 
     /// Why a change of a running process's setting is refused.
     package enum ChangeError: Error, Sendable, Equatable {
-        /// There is no such setting; one of a similar name, where there is one.
+        /// There is no such setting; `nearest` suggests a similar name.
         case unknown(nearest: String?)
-        /// It is read at the start only.
+        /// The setting is read only at startup.
         case isFixed
-        /// It does not take that value, alone or beside the others.
+        /// The value is invalid, or contradicts another setting.
         case wrong(String)
     }
 
-    /// The configuration with one setting changed.
-    /// - Throws: why it cannot be.
+    /// Returns the configuration with one setting changed.
     package func changing(_ path: String, to text: String) throws(ChangeError) -> LoadedConfiguration {
         guard let setting = Schema.byPath[path] else {
             throw .unknown(nearest: nearestName(to: path, among: Schema.all.map(\.path)))

@@ -4,7 +4,7 @@ extension Member {
     /// How many nodes a cluster may be set up with.
     static let countMax = 64
 
-    /// What a variable or a flag says: `1=host:port,2=host:port`.
+    /// Parses the syntax of variables and flags: `1=host:port,2=host:port`.
     static func parseList(_ text: String) -> Parsed<[Member]> {
         var members: [Member] = []
         for part in text.split(separator: ",", omittingEmptySubsequences: false) {
@@ -25,7 +25,7 @@ extension Member {
         return .right(members)
     }
 
-    /// The node id written as a decimal number from 1, below 2^63 so that every language's numbers hold it.
+    /// Parses a decimal node id in 1 ..< 2^63, a range that clients with only signed integers can represent.
     static func nodeID(_ text: String) -> NodeID? {
         guard !text.isEmpty, text.utf8.allSatisfy(isDigit), let number = Int(text), number >= 1 else { return nil }
         return NodeID(UInt64(number))

@@ -24,7 +24,7 @@ package struct MemoryPlan: Sendable, Equatable {
     package let indexBytes: Int
     /// The bound of all clients' unfinished requests.
     package let bufferBytes: Int
-    /// Large results wait while they take this much; more would not make sockets faster.
+    /// Large results wait once pending replies use this many bytes; buffering more would not speed up sockets.
     package var replyBytes: Int { min(limitBytes / 6, 256 << 20) }
     /// The bound of the large values that one atomic write reads and writes; each is copied several times.
     package var touchedBytes: Int { limitBytes / 5 }
@@ -61,7 +61,8 @@ package struct MemoryPlan: Sendable, Equatable {
         bufferBytes = rest / 2
         indexBytes = rest / 4
         logBytes = rest / 8
-        // A twelfth of the smallest limit still holds the longest write. The default limit leaves half of the machine free.
+        // A twelfth of the smallest limit still holds the longest write. The default limit leaves half of the machine
+        // free.
         let queueBytes = limit.map { $0 / 12 } ?? .max
         uncommittedBytes = min(configuration.raft.uncommittedBytesMax, queueBytes)
         peerQueueBytes = min(configuration.peerLinks.queueBytesMax, queueBytes)
@@ -86,8 +87,8 @@ package struct MemoryPlan: Sendable, Equatable {
 
     /// The capacity of the buffers, if they hold `bufferedBytes` and the process has `uncachedBytes` outside the cache.
     ///
-    /// A buffered request is copied on its way to a memtable, so buffers give way while a quarter of the limit is still free.
-    /// Their smallest capacity holds the longest write.
+    /// A buffered request is copied on its way to a memtable, so buffers give way while a quarter of the limit is still
+    /// free. Their smallest capacity holds the longest write.
     package func bufferCapacity(uncachedBytes: Int, bufferedBytes: Int) -> Int {
         let free = limitBytes / 4 * 3 - uncachedBytes
         return min(bufferBytes, max(bufferBytes / 3, bufferedBytes + free / 2))

@@ -1,5 +1,5 @@
-/// The candidate that `name` was most likely meant to be, or nil where none is near: at most a third of its letters differ.
-/// - Complexity: O(candidates × length²); names longer than 64 bytes have no neighbours.
+/// Suggests the candidate closest to a misspelled `name`; at most a third of the letters may differ.
+/// - Complexity: O(candidates × length²); names longer than 64 bytes get no suggestion.
 func nearestName(to name: String, among candidates: [String]) -> String? {
     guard !name.isEmpty, name.utf8.count <= 64 else { return nil }
     var best: (name: String, distance: Int)?

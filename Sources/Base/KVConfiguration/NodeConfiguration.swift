@@ -1,13 +1,11 @@
 package import KVBase
 
-/// A node of the cluster as it is first set up.
+/// An initial member of the cluster.
 package struct Member: Hashable, Sendable {
-    /// Its id.
     package let id: NodeID
     /// Where other nodes reach it.
     package let peer: HostPort
 
-    /// The node with this id and address.
     package init(id: NodeID, peer: HostPort) {
         self.id = id
         self.peer = peer
@@ -20,7 +18,7 @@ package enum Compression: String, CaseIterable, Sendable {
     case none
 }
 
-/// From which level on a node logs.
+/// The lowest severity that a node logs.
 package enum LogLevel: String, CaseIterable, Sendable {
     case trace
     case debug
@@ -37,12 +35,10 @@ package enum LogFormat: String, CaseIterable, Sendable {
     case json
 }
 
-/// A node's whole configuration, typed and checked.
+/// A node's whole configuration, typed and validated.
 ///
-/// What each field means, its range and its default stand in `Schema`; a value of this type is only handed out with
-/// every field set from there.
+/// `Schema` defines each field's meaning, range and default. The loader sets every field from there.
 package struct NodeConfiguration: Sendable, Equatable {
-    /// This node.
     package struct Node: Sendable, Equatable {
         /// The value of `node.id`.
         package var id = NodeID(0)
@@ -60,13 +56,10 @@ package struct NodeConfiguration: Sendable, Equatable {
         /// The value of `cluster.shards`.
         package var shards = 0
     }
-    /// One listener.
     package struct Listener: Sendable, Equatable {
-        /// Where it listens.
         package var listen = HostPort(host: "", port: 0)
-        /// What others are told; once loaded it is always set, to `listen` where nothing else was said.
+        /// The address given to clients and peers; the loader defaults it to `listen`.
         package var advertise: HostPort?
-        /// What others are told.
         package var advertised: HostPort { advertise ?? listen }
     }
     /// The settings under `tls`, and which listeners use it.
@@ -99,20 +92,19 @@ package struct NodeConfiguration: Sendable, Equatable {
         /// The value of `auth.recovery_file`.
         package var recoveryFile: String?
     }
-    /// Where a listener is that need not be.
+    /// A listener that can be turned off.
     package struct OptionalListener: Sendable, Equatable {
-        /// Where it listens, if at all.
+        /// Nil if the listener is off.
         package var listen: HostPort?
-        /// What others are told.
+        /// The address given to clients.
         package var advertise: HostPort?
-        /// The listener, where there is one.
         package var listener: Listener? {
             listen.map { Listener(listen: $0, advertise: advertise) }
         }
     }
-    /// What else is set for the Redis protocol.
+    /// The settings under `resp`, other than its addresses.
     package struct RESPLimits: Sendable, Equatable {
-        /// The value of `resp.idle_timeout`; zero is for ever.
+        /// The value of `resp.idle_timeout`; zero disables the timeout.
         package var idleTimeout: Duration = .seconds(3_600)
         /// The value of `resp.tcp_keepalive`; zero sends no probes.
         package var keepAliveDelay: Duration = .seconds(300)
@@ -123,7 +115,7 @@ package struct NodeConfiguration: Sendable, Equatable {
         /// The value of `resp.notify_keyspace_events`.
         package var keyspaceEvents: String?
     }
-    /// What else is set for HTTP.
+    /// The settings under `http`, other than its addresses.
     package struct HTTPLimits: Sendable, Equatable {
         /// The value of `http.query_routes`.
         package var queryRoutes = false
@@ -140,7 +132,7 @@ package struct NodeConfiguration: Sendable, Equatable {
         /// The value of `http.write_timeout`.
         package var writeTimeout: Duration = .seconds(60)
     }
-    /// What else is set for gRPC.
+    /// The settings under `grpc`, other than its addresses.
     package struct GRPCLimits: Sendable, Equatable {
         /// The value of `grpc.idle_timeout`.
         package var idleTimeout: Duration = .seconds(300)
@@ -178,7 +170,7 @@ package struct NodeConfiguration: Sendable, Equatable {
         package var retainBytes = 0
         /// The value of `log.retain.entries`; 0 is any number.
         package var retainEntries = 0
-        /// The value of `log.retain.time`; zero is for ever.
+        /// The value of `log.retain.time`; zero is forever.
         package var retainTime = Duration.zero
         /// The value of `log.retained_max`.
         package var retainedMax = 0
@@ -238,7 +230,7 @@ package struct NodeConfiguration: Sendable, Equatable {
         /// The value of `request.timeout`.
         package var timeout = Duration.zero
     }
-    /// The settings under `peer` beside its listener.
+    /// The settings under `peer`, other than its addresses.
     package struct PeerLinks: Sendable, Equatable {
         /// The value of `peer.connect_timeout`.
         package var connectTimeout = Duration.zero
@@ -267,7 +259,7 @@ package struct NodeConfiguration: Sendable, Equatable {
     }
     /// The settings under `metrics`.
     package struct Metrics: Sendable, Equatable {
-        /// The value of `metrics.listen`: where metrics and health are served beside `http.listen`; nil for nowhere.
+        /// The value of `metrics.listen`: an optional extra address for metrics and health checks.
         package var listen: HostPort?
         /// The value of `metrics.requests`.
         package var countsRequests = true
@@ -335,7 +327,7 @@ package struct NodeConfiguration: Sendable, Equatable {
 }
 
 extension Duration {
-    /// Whole nanoseconds, 0 where it is negative.
+    /// Whole nanoseconds, 0 if it is negative.
     package var wholeNanoseconds: UInt64 {
         let (seconds, attoseconds) = components
         guard seconds >= 0, attoseconds >= 0 else { return 0 }

@@ -5,13 +5,11 @@ package struct SourcePosition: Hashable, Comparable, Sendable {
     /// The column in characters, 1….
     package let column: Int
 
-    /// The place with these numbers.
     package init(line: Int, column: Int) {
         self.line = line
         self.column = column
     }
 
-    /// Orders as text reads.
     package static func < (a: Self, b: Self) -> Bool { (a.line, a.column) < (b.line, b.column) }
 }
 
@@ -25,10 +23,10 @@ package enum Origin: Hashable, Sendable, CustomStringConvertible {
     case environment(String)
     /// A flag of the command line that set this path.
     case flag(String)
-    /// An administrator, while the process runs.
+    /// Set by an administrator at run time.
     case live
 
-    /// As `--print-config` and errors say it.
+    /// The wording used by `--print-config` and in error messages.
     package var description: String {
         switch self {
         case .byDefault: "default"
@@ -42,9 +40,8 @@ package enum Origin: Hashable, Sendable, CustomStringConvertible {
 
 /// One thing that is wrong with a configuration.
 package struct ConfigurationProblem: Hashable, Sendable, CustomStringConvertible {
-    /// Where.
     package let origin: Origin
-    /// What is wrong, what was expected and, where there is one, the nearest valid name: one line.
+    /// One line with the mistake, the expected value and, if there is one, the nearest valid name.
     package let message: String
 
     /// `file:line:column: message`.
@@ -60,7 +57,7 @@ package struct ConfigurationError: Error, Hashable, Sendable, CustomStringConver
     package var description: String { problems.map(\.description).joined(separator: "\n") }
 }
 
-/// A found text as a message shows it: in quotes, on one line, not endless.
+/// Quotes user input for an error message, truncated and on one line.
 func quoted(_ text: String) -> String {
     var shown = ""
     for scalar in text.unicodeScalars.prefix(60) {

@@ -2,13 +2,13 @@ import KVBase
 
 /// The table of all settings: the only place where a key, its range, its default and its meaning are written down.
 enum Schema {
-    /// What the name of every overriding variable begins with.
+    /// The prefix of the environment variables that override settings.
     static let variablePrefix = "KVNODE_"
 
-    /// Variables with the prefix that are no settings: where the file is.
+    /// Variables that have the prefix but are not settings.
     static let reservedVariables: Set<String> = ["KVNODE_CONFIG"]
 
-    /// What the first key of a path groups, in the order of the reference file.
+    /// The top-level keys, in the order of the reference file.
     static let sections: [(name: String, documentation: String)] = [
         ("insecure", ""),
         ("node", "This node."),
@@ -47,7 +47,6 @@ enum Schema {
     /// Every setting, in the order of the reference file.
     static let all: [Setting] = basics + placement + listeners + security + consensus + storage + serving + watching
 
-    /// The settings by their paths.
     static let byPath: [String: Setting] = Dictionary(uniqueKeysWithValues: all.map { ($0.path, $0) })
 
     private static let basics: [Setting] = [

@@ -1,19 +1,20 @@
-/// The variables by which Kubernetes tells every pod of the Services of its namespace, and Docker a container of those it is linked to.
+/// Recognizes the environment variables that Kubernetes injects for Services, and Docker for linked containers.
 ///
-/// A Service that is called `kvnode`, or `kvnode-` and anything, makes variables that begin as those of settings do:
+/// A Service named `kvnode` or `kvnode-…` produces variables with the same prefix as settings:
 ///
 ///     KVNODE_SERVICE_HOST=10.96.1.7  KVNODE_SERVICE_PORT=6400  KVNODE_SERVICE_PORT_RESP=6400
-///     KVNODE_PORT=tcp://10.96.1.7:6400  KVNODE_PORT_6400_TCP=tcp://10.96.1.7:6400  KVNODE_PORT_6400_TCP_ADDR=10.96.1.7 …
+///     KVNODE_PORT=tcp://10.96.1.7:6400  KVNODE_PORT_6400_TCP=tcp://10.96.1.7:6400
+///     KVNODE_PORT_6400_TCP_ADDR=10.96.1.7 …
 ///
-/// The mark of a Service is its `…_PORT` with a URL, which no setting has. A variable that merely looks alike, such as `KVNODE_RESP_PORT=6400`, is
-/// a mistyped setting and none of these.
+/// A Service is recognized by a `…_PORT` variable with a URL, which no setting has. A variable that merely looks alike,
+/// such as `KVNODE_RESP_PORT=6400`, is reported as a mistyped setting.
 struct ServiceLinks {
     private static let protocols = ["tcp", "udp", "sctp"]
 
-    /// How the variables of each Service begin, without the `_` behind it.
+    /// The variable prefix of each Service, without the trailing `_`.
     private let names: [String]
 
-    /// The Services that an environment tells of.
+    /// Finds the Services that have variables in `environment`.
     init(_ environment: [String: String]) {
         names = environment.compactMap { name, text in
             name.hasSuffix("_PORT") && Self.isURL(text) ? String(name.dropLast("_PORT".count)) : nil
@@ -27,7 +28,7 @@ struct ServiceLinks {
             let rest = variable.dropFirst(name.count + 1)
             switch rest {
             case "PORT", "SERVICE_HOST", "SERVICE_PORT": return true
-            // What Docker adds: the other container's name, as /this/other, and its variables.
+            // Docker also adds the linked container's name, as /this/other, and its variables.
             case "NAME": return text.hasPrefix("/")
             default: return rest.hasPrefix("SERVICE_PORT_") || rest.hasPrefix("ENV_") || Self.isPort(rest)
             }

@@ -1,12 +1,12 @@
 import KVBase
 
-/// One key of the configuration: everything that is known about it, once.
+/// The definition of one configuration key.
 ///
-/// Parsing, variables, flags, `--print-config` and the reference file all come from here.
+/// Parsing, variables, flags, `--print-config` and the reference file are all derived from it.
 struct Setting: Sendable {
-    /// What happens where nobody sets it.
+    /// The behaviour if the key is not set.
     enum Fallback: Sendable, Equatable {
-        /// This text is taken.
+        /// This text is parsed as the default.
         case text(String)
         /// The field stays empty; the sentence says what that means.
         case none(String)
@@ -20,7 +20,7 @@ struct Setting: Sendable {
     let fallback: Fallback
     /// One or more sentences.
     let documentation: String
-    /// Stores a value of the right case; false where the case is wrong, which would be a mistake in the table.
+    /// Stores a value; returns false if it has the wrong kind, which is a bug in `Schema`.
     let store: @Sendable (inout NodeConfiguration, SettingValue) -> Bool
 
     /// The variable that overrides it.

@@ -1,6 +1,6 @@
 import KVBase
 
-/// Collects the values of settings from the sources, each replacing what came before, and every problem on the way.
+/// Collects values and problems from all sources; later sources override earlier ones.
 struct SettingGatherer {
     private(set) var found: [String: FoundSetting] = [:]
     /// Paths that a source set to something wrong.
@@ -55,13 +55,13 @@ struct SettingGatherer {
     }
 
     private mutating func reportUnknown(_ pair: YAMLNode.Pair, _ full: String, under path: String, file: String) {
-        // YAML takes a blank that is no space for a letter, and with it the value for a part of the key.
+        // YAML treats a non-ASCII space as a letter, which makes the value part of the key.
         if let cause = YAMLMistake.cause(in: pair.key) {
             report(.file(file, pair.position), "not valid YAML: \(cause)")
             return
         }
         let names = Self.names(under: path)
-        // The right name in the wrong section is nearer than a similar name in this one.
+        // Prefer suggesting the same name in another section to a similar name in this section.
         let moved = Schema.all.map(\.path).filter { $0.split(separator: ".").last.map(String.init) == pair.key }
         let nearest =
             (moved.count == 1 ? moved.first : nil) ?? nearestName(to: pair.key, among: names)
@@ -73,7 +73,7 @@ struct SettingGatherer {
         )
     }
 
-    /// The keys that may stand under a path, in order; empty where it is a setting or unknown.
+    /// The keys allowed under a path, in order; empty if the path is a setting or unknown.
     private static func names(under path: String) -> [String] {
         let prefix = path.isEmpty ? "" : path + "."
         var names: [String] = []
@@ -100,7 +100,7 @@ struct SettingGatherer {
             )
             return
         }
-        // Numbers and booleans may stand in quotes, as templates write them.
+        // Numbers and booleans may be quoted, because templates often quote them.
         take(setting, text, origin)
     }
 

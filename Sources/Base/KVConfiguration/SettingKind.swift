@@ -1,9 +1,9 @@
 import KVBase
 
-/// What text turned into, or why it did not.
+/// A parsed value, or the reason why parsing failed.
 enum Parsed<Value> {
     case right(Value)
-    /// What is wrong and what was expected; `nearest` is a valid text that may have been meant.
+    /// An error message; `nearest` suggests a valid text.
     case wrong(String, nearest: String?)
 }
 
@@ -18,7 +18,7 @@ enum SettingValue: Equatable, Sendable {
     case members([Member])
 }
 
-/// What a setting takes.
+/// The type and range of a setting's value.
 enum SettingKind: Sendable {
     case flag
     case count(ClosedRange<Int>)
@@ -30,7 +30,7 @@ enum SettingKind: Sendable {
     case address
     case members
 
-    /// What it takes, as documentation and errors say it.
+    /// Describes the valid values, for documentation and error messages.
     var expectation: String {
         switch self {
         case .flag: "true or false"
@@ -45,12 +45,12 @@ enum SettingKind: Sendable {
         }
     }
 
-    /// The value that a scalar of the file, a variable or a flag says.
+    /// Parses a YAML scalar, or the value of a variable or flag.
     func parse(_ text: String) -> Parsed<SettingValue> {
         switch self {
         case .flag:
             switch text {
-            // As YAML has them; Python's templates write the second.
+            // YAML's three spellings; Python templates write `True`.
             case "true", "True", "TRUE": return .right(.flag(true))
             case "false", "False", "FALSE": return .right(.flag(false))
             default:
@@ -138,7 +138,7 @@ enum SettingKind: Sendable {
         return .right(product)
     }
 
-    /// `64MB` and `64mb` mean MiB to most, `5sec` means s.
+    /// Guesses the intended unit, such as MiB for `64MB` or s for `5sec`.
     private func unitLike(_ suffix: String, _ units: [Unit]) -> String? {
         guard let first = suffix.lowercased().first else { return nil }
         let lower = suffix.lowercased()
@@ -148,7 +148,6 @@ enum SettingKind: Sendable {
 }
 
 extension Parsed {
-    /// The same with another value.
     func mapped<Other>(_ transform: (Value) -> Other) -> Parsed<Other> {
         switch self {
         case .right(let value): .right(transform(value))
@@ -205,7 +204,7 @@ private func format(_ number: Int, _ units: [Unit]) -> String {
 }
 
 extension SettingValue: CustomStringConvertible {
-    /// As a variable or a flag would say it.
+    /// The value in the syntax of variables and flags.
     var description: String {
         switch self {
         case .flag(let value): value ? "true" : "false"

@@ -1,6 +1,6 @@
-/// What people and editors put into a YAML file that YAML does not take, and that its own error messages do not name.
+/// Recognizes common mistakes in YAML files that libyaml's errors do not explain.
 enum YAMLMistake {
-    /// What is wrong with a line that could not be read, and what to do; nil where it is none of the known mistakes.
+    /// Explains why a line failed to parse and how to fix it; nil if the mistake is not a known one.
     static func cause(in line: String) -> String? {
         if line.hasPrefix("```") {
             return "a Markdown fence; expected only settings, so delete the lines that begin with ```"

@@ -1,4 +1,4 @@
-/// A node of a YAML document, and where it stands.
+/// A node of a YAML document, with its position in the file.
 struct YAMLNode: Equatable, Sendable {
     /// One key of a mapping with its value.
     struct Pair: Equatable, Sendable {
@@ -17,7 +17,7 @@ struct YAMLNode: Equatable, Sendable {
     let content: Content
     let position: SourcePosition
 
-    /// What it is, as an error says it.
+    /// The kind of node, for error messages.
     var kindName: String {
         switch content {
         case .scalar("", true), .scalar("null", true), .scalar("~", true): "nothing"

@@ -2,14 +2,15 @@ import CLibYAML
 
 /// libyaml's parser over the bytes of a file.
 ///
-/// The parser holds pointers to itself (`read_handler_data`) and into the text, so both have a place on the heap that never moves.
+/// The parser holds pointers to itself (`read_handler_data`) and into the text, so both have a place on the heap that
+/// never moves.
 final class YAMLParserHandle {
     private let parser: UnsafeMutablePointer<yaml_parser_t>
     private let text: UnsafeMutableBufferPointer<UInt8>
 
-    /// A parser of a copy of these bytes, which are UTF-8; nil where there is no memory.
+    /// A parser of a copy of these bytes, which are UTF-8; nil if there is no memory.
     init?(_ bytes: [UInt8]) {
-        // SAFETY: both are allocated here and given back in `deinit`, which runs after the last call with them: nothing hands them out.
+        // SAFETY: the parser and the text are allocated here, freed in `deinit`, and never escape.
         parser = .allocate(capacity: 1)
         parser.initialize(to: yaml_parser_t())
         text = .allocate(capacity: max(1, bytes.count))
@@ -20,13 +21,13 @@ final class YAMLParserHandle {
     }
 
     deinit {
-        // Also right for one that could not be initialized: libyaml has cleared it then.
+        // This is safe even if initialization failed, because libyaml has then zeroed the parser.
         yaml_parser_delete(parser)
         parser.deallocate()
         text.deallocate()
     }
 
-    /// Reads the next event, which the caller deletes; false after a syntax error, and then nothing is to be deleted.
+    /// Reads the next event, which the caller must delete; returns false and no event on a syntax error.
     func parse(_ event: inout yaml_event_t) -> Bool { yaml_parser_parse(parser, &event) == 1 }
 
     /// Why `parse` failed: what is wrong, and where, counted from 1.
@@ -38,7 +39,7 @@ final class YAMLParserHandle {
         return (what + context, Int(mark.line) + 1, Int(mark.column) + 1)
     }
 
-    /// A line of the text, counted from 1; empty where there is none.
+    /// A line of the text, counted from 1; empty if there is none.
     func text(ofLine line: Int) -> String {
         let lines = String(decoding: text, as: UTF8.self).split(
             omittingEmptySubsequences: false,

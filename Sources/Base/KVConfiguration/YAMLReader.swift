@@ -1,14 +1,13 @@
 import CLibYAML
 import KVBase
 
-/// Reads the subset of YAML that a configuration needs into nodes, each with its place: one document of mappings, lists
-/// and scalars.
+/// Parses a subset of YAML: one document of mappings, lists and scalars.
 ///
-/// Anchors, aliases, tags, directives, further documents, keys that are not plain text and duplicate keys are problems.
+/// Anchors, aliases, tags, directives, further documents, complex keys and duplicate keys are rejected.
 ///
-/// 1. The bytes become UTF-8 without a byte-order mark (`SavedText`), and are checked as a whole: size, NUL, UTF-8.
+/// 1. `SavedText` converts the bytes to UTF-8. They are checked for size, NUL bytes and valid encoding.
 /// 2. libyaml turns them into events; each event becomes a node or a problem.
-/// 3. A syntax error ends the reading; every other problem is noted and reading goes on.
+/// 3. A syntax error stops parsing. After any other problem, parsing continues.
 struct YAMLReader {
     /// The longest file that is read.
     static let fileBytesMax = 1024 * 1024
@@ -24,7 +23,7 @@ struct YAMLReader {
         self.name = name
     }
 
-    /// The document's root, or nil where it has none that can be used; `problems` says why.
+    /// The document's root, or nil if it has none that can be used; `problems` says why.
     mutating func read(_ saved: [UInt8]) -> YAMLNode? {
         let bytes = SavedText.utf8(saved)
         guard check(bytes) else { return nil }
@@ -48,7 +47,7 @@ struct YAMLReader {
             return false
         }
         guard String(validating: bytes, as: UTF8.self) == nil else { return true }
-        // The longest valid prefix ends where decoding first has to repair.
+        // Find the offset of the first invalid UTF-8 sequence.
         var offset = 0
         var decoder = UTF8()
         var iterator = bytes.makeIterator()
@@ -98,7 +97,7 @@ struct YAMLReader {
         return nil
     }
 
-    /// The node that begins with `event`, or nil where reading failed or the node is refused.
+    /// The node that begins with `event`, or nil if reading failed or the node is refused.
     private mutating func readNode(_ event: Event, _ parser: YAMLParserHandle, depth: Int) -> YAMLNode? {
         if event.hasAnchor {
             report(event.position, "an anchor; expected the value itself (anchors and aliases are not supported)")
@@ -213,7 +212,8 @@ struct YAMLReader {
         case YAML_ALIAS_EVENT: event.kind = .alias
         case YAML_SCALAR_EVENT:
             let scalar = raw.data.scalar
-            // SAFETY: libyaml gives `length` bytes at `value`, alive until the event is deleted at the end of this call.
+            // SAFETY: libyaml gives `length` bytes at `value`, alive until the event is deleted at the end of this
+            // call.
             let text = String(decoding: UnsafeBufferPointer(start: scalar.value, count: scalar.length), as: UTF8.self)
             event.kind = .scalar(text, isPlain: scalar.style == YAML_PLAIN_SCALAR_STYLE)
             event.hasAnchor = scalar.anchor != nil

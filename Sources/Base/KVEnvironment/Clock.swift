@@ -1,6 +1,4 @@
-/// Time from outside.
-///
-/// Any thread.
+/// A thread-safe source of time, real or simulated.
 package protocol Clock: AnyObject, Sendable {
     /// Nanoseconds since some fixed moment of this boot (CLOCK_BOOTTIME); never goes back.
     var monotonicNanoseconds: UInt64 { get }
@@ -8,9 +6,7 @@ package protocol Clock: AnyObject, Sendable {
     var wallMilliseconds: UInt64 { get }
 }
 
-/// Random 64-bit numbers from outside: the system's, or a seeded stream in the simulator.
-///
-/// Any thread.
+/// A thread-safe source of random numbers: the system's, or a seeded stream in the simulator.
 package protocol Randomness: AnyObject, Sendable {
     /// The next number, uniform over all 64 bits.
     func next() -> UInt64

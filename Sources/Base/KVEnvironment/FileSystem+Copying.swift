@@ -1,9 +1,9 @@
 extension FileSystem {
-    /// Gives `to` the content of the file `from`, which nobody changes any more: as a hard link, or as a copy where the disk refuses links.
+    /// Hard-links the immutable file `from` to `to`, or copies it if the file system refuses the link.
     ///
-    /// Some network, FUSE and container file systems and all of vfat know no hard links, others only a few for each file. The content is on
-    /// stable storage when this returns; the name is after `synchronizeDirectory`.
-    /// - Throws: an error of the operation `copy`, with `noSpace`, where the copy would leave less room than it takes.
+    /// Some network, FUSE and container file systems, and vfat, have no hard links; others limit their number. The
+    /// content is durable on return, and the name after `synchronizeDirectory`.
+    /// - Throws: a `copy` error with `noSpace` if the copy would use more than half of the free space.
     package func shareFile(_ from: String, to: String) throws(FileError) {
         do throws(FileError) {
             return try link(from, to: to)
@@ -13,14 +13,14 @@ extension FileSystem {
             case .notFound, .exists, .noSpace, .inputOutput, .locked: throw error
             }
         }
-        // Whoever needs the copy can do without it longer than others without room for their writes.
+        // Leave room for writes, which are more urgent than this copy.
         guard try freeSpace(parentDirectory(of: to)) / 2 >= size(from) else {
             throw FileError(.copy, path: to, reason: .noSpace)
         }
         do throws(FileError) {
             try copyFile(from, to: to)
         } catch {
-            // What cannot be removed now goes with its directory.
+            // If the removal fails, the partial copy is deleted later with its directory.
             if error.reason != .exists { try? remove(to) }
             throw FileError(.copy, path: to, reason: error.reason)
         }
@@ -44,7 +44,7 @@ extension FileSystem {
             }
             guard count > 0 else { break }
             offset += UInt64(count)
-            // Left to the sync at the end, all of it would come to the disk at once, before what logs wait for.
+            // Write back in steps; one large sync at the end would delay the log's syncs.
             target.startWriteback(start..<offset)
         }
         try target.synchronize()

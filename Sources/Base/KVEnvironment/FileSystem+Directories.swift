@@ -1,7 +1,8 @@
 extension FileSystem {
-    /// Makes a directory and its missing parents; the names of all of them outlast a power failure when this returns.
+    /// Creates a directory and its missing parents, and makes their names durable.
     ///
-    /// No error where it exists already. Its own name is synced even then: a process that ended in between may have left it so.
+    /// An existing directory is not an error. Its name is still synced, because its creator may have crashed before
+    /// syncing.
     package func createDurableDirectory(_ path: String) throws(FileError) {
         var missing: [String] = []
         var present = path
@@ -14,7 +15,7 @@ extension FileSystem {
             do throws(FileError) {
                 try synchronizeDirectory(parentDirectory(of: present))
             } catch  where error.reason == .permission {
-                // A directory that this process may not even read has not been made by one of ours.
+                // A directory that this process cannot read was not created by kv, so it needs no sync.
             }
         }
         for directory in missing.reversed() {
@@ -23,6 +24,6 @@ extension FileSystem {
         }
     }
 
-    /// Whether nothing is above a path as it is written.
+    /// Whether the path has no parent component.
     private static func isTop(_ path: String) -> Bool { path == "/" || path == "." || path.isEmpty }
 }

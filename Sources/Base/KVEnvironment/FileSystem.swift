@@ -1,27 +1,22 @@
 /// A failed file operation: what was tried, on what, and the system's reason.
 package struct FileError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// What was tried.
     package enum Operation: String, Sendable {
         case open, read, write, synchronize, size, truncate, create, rename, remove, list, link, lock, space
-        /// A copy in the place of a hard link.
+        /// A copy made because a hard link was refused.
         case copy = "copy (this disk refuses hard links) to"
     }
-    /// Why it failed, as far as callers tell reasons apart.
     package enum Reason: Equatable, Sendable {
         case notFound, exists, noSpace, inputOutput, locked, permission
         /// Any other `errno`.
         case other(Int32)
     }
-    /// What was tried.
     package let operation: Operation
     /// The file or directory.
     package let path: String
-    /// Why it failed.
     package let reason: Reason
     /// Whether `noSpace` means that the inodes ran out, not the bytes.
     package let isOutOfInodes: Bool
 
-    /// An error with these parts.
     package init(_ operation: Operation, path: String, reason: Reason, isOutOfInodes: Bool = false) {
         self.operation = operation
         self.path = path
@@ -29,7 +24,7 @@ package struct FileError: Error, Equatable, Sendable, CustomStringConvertible {
         self.isOutOfInodes = isOutOfInodes
     }
 
-    /// What Linux calls the reasons that people bring about with a wrong path or too small limits.
+    /// Messages for the `errno` values that a wrong path or a low resource limit typically causes.
     private static let meanings: [Int32: String] = [
         6: "a pipe or a device, not a file", 18: "the source and the target are on different file systems",
         20: "not a directory",
@@ -38,7 +33,6 @@ package struct FileError: Error, Equatable, Sendable, CustomStringConvertible {
         39: "the directory is not empty", 40: "too many symbolic links",
     ]
 
-    /// One line for a person.
     package var description: String {
         let text =
             switch reason {
@@ -56,7 +50,6 @@ package struct FileError: Error, Equatable, Sendable, CustomStringConvertible {
     }
 }
 
-/// How a file is opened.
 package enum OpenMode: Sendable {
     /// Must exist; reading only.
     case read
@@ -66,10 +59,10 @@ package enum OpenMode: Sendable {
     case createNew
 }
 
-/// An open file.
+/// An open file, addressed by byte offset.
 ///
-/// Positions are bytes from its start. Any thread; two writers of one range are the caller's fault. Closed when the
-/// last reference goes, or by `close`.
+/// Thread-safe, but callers must not write the same range concurrently. The file is closed by `close` or on
+/// deallocation.
 package protocol File: AnyObject, Sendable {
     /// The path it was opened with.
     var path: String { get }
@@ -79,25 +72,24 @@ package protocol File: AnyObject, Sendable {
     func readIfCached(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) -> Bool
     /// Writes all the bytes at `offset`, growing the file as needed. Not durable before `synchronize`.
     func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) throws(FileError)
-    /// Returns after everything written and the size are on stable storage (`fdatasync`). After a failure nothing about the
-    /// file may be believed: reopen and recover, never call it again.
+    /// Makes all written data and the size durable (`fdatasync`).
+    ///
+    /// After a failure the file's content is unknown. Reopen and recover it; never retry the sync.
     func synchronize() throws(FileError)
     /// The size in bytes.
     func size() throws(FileError) -> UInt64
     /// Cuts or extends (with zeros) to `size` bytes. Durable after `synchronize`.
     func truncate(to size: UInt64) throws(FileError)
-    /// Takes room on the disk for the file's first `bytes` bytes, so that writing them cannot meet a full disk.
+    /// Preallocates the first `bytes` bytes, so that writing them cannot fail on a full disk.
     ///
-    /// The file may grow to that size, with zeros.
+    /// The file may grow to that size, filled with zeros.
     func reserve(_ bytes: UInt64) throws(FileError)
-    /// Has what was written in `range` begin its way to the disk, so that a later `synchronize` finds less to do; nothing is
-    /// durable by it.
+    /// Starts writing `range` to disk, to shorten a later `synchronize`; guarantees no durability.
     func startWriteback(_ range: Range<UInt64>)
-    /// Asks that writes go straight to the disk and leave no copy in the system's cache: right for what is synced after each
-    /// write, by one owner, each where the last ended, and hardly ever read.
+    /// Requests direct I/O, which suits a file that one owner appends to, syncs after each write, and rarely reads.
     ///
-    /// A wish: where the disk cannot do it, and for every other write, nothing changes. A write may then put zeros behind its last
-    /// byte, through the end of the block: what stands there is to be overwritten anyway. `truncate` and `read` end it.
+    /// The request is ignored if the disk does not support it. A direct write may overwrite the rest of its last block
+    /// with zeros. `truncate` and `read` switch back to buffered I/O.
     func bypassCache()
 
     /// Writes go through the system's cache again.
@@ -110,29 +102,28 @@ extension File {
     /// Without a cache, every read may wait.
     package func readIfCached(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) -> Bool { false }
 
-    /// A hint that need not be taken.
+    /// By default, the hint is ignored.
     package func startWriteback(_ range: Range<UInt64>) {}
-    /// Nothing: there is no cache to go around.
+    /// By default, there is no cache to bypass.
     package func bypassCache() {}
 
-    /// Nothing changes: they did.
     package func useCache() {}
 }
 
-/// A held lock on a file; let go by `release` or with the process.
+/// A file lock, held until `release` is called or the process exits.
 package protocol FileLock: AnyObject, Sendable {
-    /// Lets go. Idempotent.
+    /// Releases the lock; idempotent.
     func release()
 }
 
 /// The file operations that the server uses, real (`KVPosix`) or simulated.
 ///
-/// Synchronous: call from storage threads. Paths are UTF-8, absolute or relative to the process, with `/` between
-/// parts. Any thread.
+/// Calls are thread-safe and block, so make them on storage threads. Paths are UTF-8, separated by `/`, and absolute or
+/// relative to the working directory.
 package protocol FileSystem: Sendable {
     /// Opens or makes a file.
     func open(_ path: String, _ mode: OpenMode) throws(FileError) -> any File
-    /// Makes a directory and its parents; no error where it exists already.
+    /// Makes a directory and its parents; no error if it exists already.
     func createDirectory(_ path: String) throws(FileError)
     /// Returns after the names in the directory (made, renamed, removed) are on stable storage.
     func synchronizeDirectory(_ path: String) throws(FileError)
@@ -146,27 +137,23 @@ package protocol FileSystem: Sendable {
     func rename(_ from: String, to: String) throws(FileError)
     /// Removes a file. Durable after `synchronizeDirectory`.
     func remove(_ path: String) throws(FileError)
-    /// Removes a directory and everything in it; no error where it is absent.
+    /// Removes a directory and everything in it; no error if it is absent.
     func removeTree(_ path: String) throws(FileError)
     /// Gives the file `from` a second name `to` (hard link).
     func link(_ from: String, to: String) throws(FileError)
     /// Takes an exclusive lock on `path`, made if absent, without waiting.
-    /// - Throws: `locked` where another holder has it.
+    /// - Throws: `locked` if another holder has it.
     func lock(_ path: String) throws(FileError) -> any FileLock
-    /// What is left on the disk that holds `path`.
     func space(_ path: String) throws(FileError) -> DiskSpace
 }
 
-/// What a disk has left for this process.
+/// The disk space available to this process.
 package struct DiskSpace: Equatable, Sendable {
-    /// How many bytes may still be taken.
     package var freeBytes: UInt64
-    /// How many bytes the disk has altogether.
     package var totalBytes: UInt64
-    /// How many more files the disk takes; nil: any number.
+    /// The number of free inodes; nil if unlimited.
     package var freeFiles: UInt64?
 
-    /// A disk with so much left.
     package init(freeBytes: UInt64, totalBytes: UInt64, freeFiles: UInt64? = nil) {
         self.freeBytes = freeBytes
         self.totalBytes = totalBytes
@@ -194,7 +181,7 @@ extension FileSystem {
         return bytes
     }
 
-    /// Writes a file whole so that a crash leaves the old content or the new: written beside, synced, renamed, directory synced.
+    /// Replaces a file atomically and durably: writes and syncs a temporary file, renames it, and syncs the directory.
     package func replace(_ path: String, with bytes: [UInt8]) throws(FileError) {
         let temporary = path + ".new"
         if exists(temporary) { try remove(temporary) }
@@ -218,13 +205,13 @@ extension FileSystem {
     }
 }
 
-/// What is before the last `/` of a path; "." where there is none.
+/// The part of a path before the last `/`, or "." if there is none.
 package func parentDirectory(of path: String) -> String {
     guard let slash = path.lastIndex(of: "/") else { return "." }
     return slash == path.startIndex ? "/" : String(path[..<slash])
 }
 
-/// What is behind the last `/` of a path; the path itself where there is none.
+/// The last component of a path.
 package func fileName(of path: String) -> String {
     guard let slash = path.lastIndex(of: "/") else { return path }
     return String(path[path.index(after: slash)...])

@@ -4,13 +4,13 @@ package protocol ScheduledJob: AnyObject, Sendable {
     func cancel()
 }
 
-/// One thing after another: jobs given to a scheduler never overlap and start in the order given.
+/// A serial executor: jobs never overlap, and start in the order of submission.
 ///
-/// A NIO event loop, a thread of its own, or the simulator's virtual time.
+/// It is backed by a NIO event loop, a dedicated thread, or the simulator.
 package protocol Scheduler: AnyObject, Sendable {
-    /// Runs `job` after everything given before. Any thread. Never runs it inside this call.
+    /// Queues `job` after all earlier jobs, and never runs it inline; thread-safe.
     func execute(_ job: @escaping @Sendable () -> Void)
-    /// Runs `job` no earlier than `nanoseconds` from now. Any thread.
+    /// Runs `job` no earlier than `nanoseconds` from now. Thread-safe.
     func schedule(afterNanoseconds nanoseconds: UInt64, _ job: @escaping @Sendable () -> Void) -> any ScheduledJob
     /// Whether the caller runs on this scheduler now.
     var isCurrent: Bool { get }
@@ -27,6 +27,6 @@ extension Scheduler {
 ///
 /// Jobs may overlap and finish in any order.
 package protocol WorkerPool: AnyObject, Sendable {
-    /// Runs `job` on one of the pool's threads. Any thread.
+    /// Runs `job` on one of the pool's threads. Thread-safe.
     func submit(_ job: @escaping @Sendable () -> Void)
 }

@@ -3,13 +3,14 @@ package import KVTelemetry
 package import Logging
 package import NIOCore
 
-/// Lets a listener rest while the process is short of file descriptors, or of what else the system needs for a connection.
+/// Pauses accepting while the process is short of file descriptors or other system resources.
 ///
-/// Who connects waits in the listen queue then. Clients leave some descriptors to the node's own files. Where the system has none to give,
-/// the event loop would otherwise try again at once, for as long as it lasts; and passed on, the error would end listeners that take their
-/// connections as a sequence. What goes wrong with one connection only is nobody else's matter and makes no pause.
+/// New connections wait in the listen backlog, so that some descriptors remain for the node's files. Without the pause,
+/// the event loop would spin on the failing accept. The error is not forwarded, because it would end listeners that
+/// consume connections as a sequence. An error that affects only one connection causes no pause.
 ///
-/// It stands first on the listening channel. SENDABLE: touched on that channel's event loop only.
+/// This must be the first handler of the listening channel.
+/// SENDABLE: used only on that channel's event loop.
 package final class AcceptPause: ChannelDuplexHandler, @unchecked Sendable {
     package typealias InboundIn = any Channel
     package typealias InboundOut = any Channel
@@ -32,7 +33,7 @@ package final class AcceptPause: ChannelDuplexHandler, @unchecked Sendable {
         self.callers = callers
     }
 
-    /// Makes a listening channel rest where it must, from its own loop or another thread.
+    /// Installs the handler on a listening channel, from any thread.
     ///
     /// `failures` counts the connections that could not be accepted.
     package static func add(
@@ -57,7 +58,7 @@ package final class AcceptPause: ChannelDuplexHandler, @unchecked Sendable {
         guard DescriptorReserve.isReached(by: callers) else { return context.read() }
         warn("the remaining file descriptors are reserved for files", context.channel.localAddress)
         context.eventLoop.assumeIsolated().scheduleTask(in: Self.rest) { [self] in
-            // Closed by now, it accepts nothing more.
+            // The context is nil if the channel was closed during the pause.
             if let context = self.context { read(context: context) }
         }
     }
@@ -72,7 +73,7 @@ package final class AcceptPause: ChannelDuplexHandler, @unchecked Sendable {
         guard !isResting else { return }
         isResting = true
         let listening = context.channel.syncOptions
-        // The read that failed stays asked for: without `autoRead` the loop does not look at the socket.
+        // The failed read is still pending, so turn off `autoRead` to stop the loop from polling the socket.
         guard (try? listening?.setOption(.autoRead, value: false)) != nil else { return }
         context.eventLoop.assumeIsolated().scheduleTask(in: Self.rest) { [self] in
             isResting = false
@@ -80,7 +81,7 @@ package final class AcceptPause: ChannelDuplexHandler, @unchecked Sendable {
         }
     }
 
-    /// Whether an accept failed for want of what other connections, or the process itself, hold.
+    /// Whether an accept failed because a system resource is exhausted.
     private static func isShortage(_ code: CInt) -> Bool {
         switch code {
         case EMFILE, ENFILE, ENOBUFS, ENOMEM: true

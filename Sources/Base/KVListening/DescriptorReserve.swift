@@ -1,25 +1,26 @@
 import Glibc
 
-/// What connections leave of the process's file descriptors for its own files: without one for its log, a node has to stop.
+/// Reserves file descriptors for the node's own files; a node that cannot open its log has to stop.
 package enum DescriptorReserve {
-    /// Who comes in by a listener, which decides how much is left.
+    /// The users of a listener, which determine how much of the reserve it may use.
     package enum Callers: Sendable {
-        /// Clients leave all of the reserve.
+        /// Clients may not use the reserve.
         case clients
-        /// Health checks, Prometheus and administrators come in while clients have all that is theirs: they may have half of the reserve.
+        /// Health checks, Prometheus and administrators may use half of the reserve.
         case operators
-        /// The other nodes come in as long as the system has descriptors.
+        /// Peers may use the whole reserve.
         case nodes
     }
 
     private static let countMax = 1_024
 
-    /// How many of `all` that the system allows are kept: a quarter, at most 1,024.
+    /// The size of the reserve: a quarter of `all` descriptors, at most 1,024.
     package static func count(of all: Int) -> Int { min(countMax, all / 4) }
 
-    /// Whether a further connection would take of what is left for files.
+    /// Whether another connection would exceed the share of `callers`.
     ///
-    /// The system gives the lowest number that is free, so that one it gives now tells how many are taken. Any thread.
+    /// The system allocates the lowest free descriptor, so a new descriptor's number shows how many are in use.
+    /// Thread-safe.
     static func isReached(by callers: Callers) -> Bool {
         let part: Int
         switch callers {

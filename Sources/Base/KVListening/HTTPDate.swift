@@ -8,7 +8,9 @@ private struct Second {
 
 private let latest = Mutex(Second())
 
-/// The present time as the field `Date` writes it (RFC 9110, 5.6.7): `Sun, 06 Nov 1994 08:49:37 GMT`; made once a second.
+/// The current time for the `Date` header (RFC 9110, 5.6.7), cached for a second.
+///
+/// Example: `Sun, 06 Nov 1994 08:49:37 GMT`.
 package func httpDate() -> String {
     var now = timespec()
     clock_gettime(CLOCK_REALTIME_COARSE, &now)
@@ -19,7 +21,7 @@ package func httpDate() -> String {
     }
 }
 
-/// The same for a moment in seconds since 1970.
+/// Formats seconds since 1970 for the `Date` header.
 package func httpDate(_ seconds: Int) -> String {
     let days = ["Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat"]
     let months = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"]

@@ -1,7 +1,7 @@
 import Glibc
 package import NIOCore
 
-/// TCP probes on a silent connection, which keep address translation from dropping it and find hosts that have vanished.
+/// TCP keepalive probes, which preserve the NAT entries of idle connections and detect dead hosts.
 package enum KeepAlive {
     /// The same as in Redis; the system's default is two hours.
     package static let usualDelay = Duration.seconds(300)

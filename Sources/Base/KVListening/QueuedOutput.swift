@@ -10,7 +10,7 @@ package final class QueuedOutput: ChannelOutboundHandler {
 
     private static let countedBytesMin = 4 << 10
     private static let interval = TimeAmount.milliseconds(250)
-    /// A client that has taken nothing at so many looks in a row has stopped reading.
+    /// A client counts as stalled after this many consecutive checks without progress.
     private static let idleLooksMax = 8
 
     private let countsAll: Bool
@@ -22,7 +22,7 @@ package final class QueuedOutput: ChannelOutboundHandler {
     private var idleLooks = 0
     private var isLooking = false
 
-    /// `count` gets each change of the queued bytes; `evicts` says whether a stalled client must go now.
+    /// `count` receives each change in queued bytes; `evicts` decides whether to disconnect a stalled client now.
     ///
     /// `countsAll` includes small writes, for a channel that gets only the bytes for which its socket had no room.
     package init(countsAll: Bool = false, count: @escaping (Int) -> Void, evicts: @escaping () -> Bool) {

@@ -2,17 +2,17 @@ import Glibc
 package import NIOCore
 import NIOPosix
 
-/// One socket that listens, as several event loops hold it: each accepts from it by a descriptor of its own, which its channel closes.
+/// A listening socket shared by several event loops.
+///
+/// Each loop accepts through its own descriptor, which its channel closes.
 package struct SharedSocket: Sendable {
     private static let backlog: CInt = 1_024
 
-    /// Where it listens.
     package let address: SocketAddress
-    /// One for each loop, in which it is to be given to a channel, or closed.
+    /// One for each loop; the loop must pass it to a channel or close it.
     package let descriptors: [CInt]
 
-    /// Listens; `loop` is needed only meanwhile.
-    /// - Throws: what the system says where it cannot.
+    /// Starts listening; `loop` is used only during this call.
     package init(listeningOn host: String, _ port: Int, for count: Int, by loop: any EventLoop) async throws {
         let channel = try await ServerBootstrap(group: loop)
             .serverChannelOption(.autoRead, value: false)
@@ -39,12 +39,12 @@ package struct SharedSocket: Sendable {
         return copies ?? []
     }
 
-    /// Gives the queue of who waits its length again, which a channel over a descriptor makes shorter.
+    /// Restores the listen backlog, which NIO shortens when it creates a channel from a descriptor.
     package static func restoreBacklog(_ descriptor: CInt) { Glibc.listen(descriptor, backlog) }
 
-    /// For a listener that is stopped before its channels are there.
+    /// Closes all descriptors if the listener stops before its channels exist.
     package func close() { for descriptor in descriptors { Self.close(descriptor) } }
 
-    /// For a loop that is stopped before its channel is there.
+    /// Closes one descriptor if its loop stops before its channel exists.
     package static func close(_ descriptor: CInt) { Glibc.close(descriptor) }
 }

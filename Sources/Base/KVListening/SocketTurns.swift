@@ -3,8 +3,9 @@ package import NIOPosix
 
 /// Makes an event loop look at its sockets while chains of tasks keep it busy.
 ///
-/// SwiftNIO polls only when no task is left, so tasks that queue further tasks can shut out all clients and peers. A delay
-/// in each chain is not enough, because one chain works while another pauses. Here, all chains of a loop pause together.
+/// SwiftNIO polls only when no task is left, so tasks that queue further tasks can shut out all clients and peers. A
+/// delay in each chain is not enough, because one chain works while another pauses. Here, all chains of a loop pause
+/// together.
 ///
 /// SENDABLE: each loop has its own instance, which only that loop touches.
 package final class SocketTurns: @unchecked Sendable {

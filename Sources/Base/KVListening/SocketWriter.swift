@@ -3,13 +3,14 @@ package import NIOCore
 
 /// Writes straight to a channel's socket while the channel has nothing queued, which saves the pipeline's work.
 ///
-/// The channel gets whatever the socket does not take, so it still handles slow readers and reports errors. All writes of
-/// the channel must go through this object, and no handler may change them, as TLS does.
+/// The channel gets whatever the socket does not take, so it still handles slow readers and reports errors. All writes
+/// of the channel must go through this object, and no handler may change them, as TLS does.
 ///
 /// On the channel's event loop only.
 package final class SocketWriter {
     private let channel: any Channel
-    /// The pipeline's `withUnsafeTransportIfAvailable` would repeat this cast for each write, at a cost of microseconds.
+    /// The pipeline's `withUnsafeTransportIfAvailable` would repeat this cast for each write, at a cost of
+    /// microseconds.
     private let socket: any NIOTransportAccessibleChannelCore<NIOBSDSocket.Handle>
     /// How many writes the channel has not finished; later bytes must not overtake them.
     private var queuedCount = 0
@@ -23,7 +24,7 @@ package final class SocketWriter {
 
     /// Writes and flushes.
     ///
-    /// - Returns: nil if the socket took all bytes at once; otherwise the future of the channel's write.
+    /// - Returns: nil if the socket took all bytes immediately; otherwise the future of the channel's write.
     @discardableResult
     package func write(_ bytes: ByteBuffer) -> EventLoopFuture<Void>? {
         let sent = queuedCount == 0 ? send(bytes) : 0

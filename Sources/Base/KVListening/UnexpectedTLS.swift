@@ -3,14 +3,15 @@ package import Logging
 package import NIOCore
 import Synchronization
 
-/// Says in the log that a client speaks TLS on a port that does not: no answer could tell the client, which reads nothing but TLS.
+/// Logs a TLS handshake on a plaintext port, since the client could not read an error reply.
 ///
-/// It stands first on a connection and goes with the first bytes. On its channel's event loop only.
+/// This must be the connection's first handler, and removes itself after the first read. Confined to the channel's
+/// event loop.
 package final class UnexpectedTLS: ChannelInboundHandler, RemovableChannelHandler {
     package typealias InboundIn = ByteBuffer
     package typealias InboundOut = ByteBuffer
 
-    /// What the connections of a listener share: one line a minute is enough.
+    /// Limits the warning to one line a minute for each listener.
     package final class Notice: Sendable {
         private static let silence = TimeAmount.minutes(1)
 
@@ -40,11 +41,10 @@ package final class UnexpectedTLS: ChannelInboundHandler, RemovableChannelHandle
 
     private let notice: Notice
 
-    /// A handler for one connection.
     package init(_ notice: Notice) { self.notice = notice }
 
     package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        // The record of a handshake, and the version that all of TLS begins with.
+        // 0x16 marks a handshake record, and 0x03 is the major version byte of all TLS versions.
         if Self.unwrapInboundIn(data).readableBytesView.prefix(2).elementsEqual([0x16, 0x03]) {
             notice.say(context.remoteAddress)
         }

@@ -1,22 +1,21 @@
 import Glibc
 import KVEnvironment
 
-/// Writes of a file that go around the system's cache (`O_DIRECT`).
+/// Writes a file with `O_DIRECT`, bypassing the page cache.
 ///
-/// Such writes begin and end at blocks of `blockBytes` in the file and in memory. What is written is copied into a buffer so
-/// aligned, which keeps the last block: the next write, where it begins at the end of the one before, writes that block again with
-/// the same bytes at its beginning, as the cache would.
+/// Direct writes must be aligned to `blockBytes` in the file and in memory, so data is copied into an aligned buffer.
+/// The buffer keeps the last partial block, which the next append rewrites. This copy is much cheaper than a write
+/// through the page cache.
 ///
-/// Confined to the lock of its file. The copy costs a fraction of the one into the cache, which also has to find a page, mark it and
-/// write it back.
-// SENDABLE: the memory belongs to it alone.
+/// Guarded by its file's lock.
+// SENDABLE: the writer is the only owner of its buffer.
 struct DirectWriter: ~Copyable, @unchecked Sendable {
-    /// What every disk's block divides.
+    /// A multiple of every disk's block size.
     static let blockBytes = 4096
     /// How much is written with one call, at most.
     private static let pieceBytes = 256 << 10
 
-    /// `O_DIRECT` in the kernel's interface; C's header keeps it from Swift.
+    /// The value of `O_DIRECT`, which Swift does not import from the C header.
     #if arch(arm64)
     private static let directFlag: Int32 = 0o200000
     #else
@@ -31,7 +30,7 @@ struct DirectWriter: ~Copyable, @unchecked Sendable {
     private var kept = 0
     private var isLoaded = false
 
-    /// Switches an open file over; nil where its file system cannot.
+    /// Switches an open file to direct I/O; nil if its file system does not support that.
     init?(_ descriptor: Int32) {
         let flags = fcntl(descriptor, F_GETFL)
         guard flags >= 0, fcntl(descriptor, F_SETFL, flags | Self.directFlag) == 0 else { return nil }
@@ -45,7 +44,7 @@ struct DirectWriter: ~Copyable, @unchecked Sendable {
         if flags >= 0 { _ = fcntl(descriptor, F_SETFL, flags & ~Self.directFlag) }
     }
 
-    /// Writes all the bytes; returns the `errno` of what failed, 0 where nothing did.
+    /// Writes all the bytes; returns 0 on success, otherwise the `errno`.
     mutating func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) -> Int32 {
         if !isLoaded || offset != start + UInt64(kept) {
             let code = load(offset)
@@ -60,7 +59,7 @@ struct DirectWriter: ~Copyable, @unchecked Sendable {
             memset(memory + end, 0, padded - end)
             let code = writeOut(padded)
             guard code == 0 else {
-                // What the disk holds is unknown now.
+                // After a failed write, the buffer may no longer match the disk.
                 isLoaded = false
                 return code
             }
@@ -73,7 +72,7 @@ struct DirectWriter: ~Copyable, @unchecked Sendable {
         return 0
     }
 
-    /// Takes what stands in the file before `offset`, back to the beginning of its block.
+    /// Reads the file from the preceding block boundary up to `offset` into the buffer.
     private mutating func load(_ offset: UInt64) -> Int32 {
         kept = Int(offset % UInt64(Self.blockBytes))
         start = offset - UInt64(kept)
@@ -86,7 +85,7 @@ struct DirectWriter: ~Copyable, @unchecked Sendable {
                 isLoaded = false
                 return errno
             }
-            // The file may end before: a gap reads as zeros.
+            // If the file ends before `offset`, fill the gap with zeros.
             if count < kept { memset(memory + count, 0, kept - count) }
             return 0
         }
@@ -100,7 +99,7 @@ struct DirectWriter: ~Copyable, @unchecked Sendable {
                 if errno == EINTR { continue }
                 return errno
             }
-            // A write cut short may have ended within a block, from which the next cannot begin.
+            // A short write may end inside a block, so resume at the start of that block.
             done += written & ~(Self.blockBytes - 1)
             if written < Self.blockBytes { return EIO }
         }

@@ -1,11 +1,11 @@
 import Glibc
 
-/// Keeps libdispatch's own lines out of the system's log, unless LIBDISPATCH_LOG asks for them.
+/// Keeps libdispatch's messages out of the system log, unless LIBDISPATCH_LOG is set.
 ///
-/// It wants more than the usual priority for the thread of its timers, which only the superuser may give. Everybody else would find "Failed to set
-/// thread priority for worker thread" in the journal at every start. What ends the process goes to standard error all the same.
+/// Only root may raise the priority of libdispatch's timer thread. Other users would see "Failed to set thread priority
+/// for worker thread" in the journal at every start. Fatal errors still go to standard error.
 ///
-/// Called first in a program: the environment is not changed once there are other threads.
+/// Call this first in a program, because changing the environment is unsafe once other threads exist.
 package func silenceDispatchLog() {
     setenv("LIBDISPATCH_LOG", "NO", 0)
 }

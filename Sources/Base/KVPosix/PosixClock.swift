@@ -3,7 +3,6 @@ import KVEnvironment
 
 /// The host's clocks.
 package final class PosixClock: Clock {
-    /// A view of the host's clocks.
     package init() {}
 
     package var monotonicNanoseconds: UInt64 { now(CLOCK_BOOTTIME) }
@@ -21,7 +20,6 @@ func now(_ clock: clockid_t) -> UInt64 {
 
 /// The kernel's random numbers.
 package final class SystemRandomness: Randomness {
-    /// A view of the kernel's generator.
     package init() {}
 
     package func next() -> UInt64 {

@@ -3,18 +3,16 @@ import Glibc
 import KVEnvironment
 import Synchronization
 
-/// A file of the host, by descriptor.
+/// A thread-safe file backed by a POSIX descriptor.
 ///
-/// Any thread: `close` waits for nobody; the descriptor is given back by whoever is last to use it, so that a read
-/// under way never meets a descriptor that another file took over.
+/// `close` does not wait for calls in progress. The last of them closes the descriptor, so no call can use a descriptor
+/// that was reused for another file.
 final class PosixFile: File {
     let path: String
     private let descriptor: Int32
-    /// Bit 0: to be closed.
-    ///
-    /// Bit 1: given back. The rest: calls under way, in steps of 4.
+    /// Bit 0 means close requested, bit 1 means closed, and the higher bits count the calls in progress.
     private let state = Atomic<Int>(0)
-    /// Whether `direct` holds a writer; spares others its lock.
+    /// Whether `direct` holds a writer, so that buffered I/O can skip its lock.
     private let isDirect = Atomic<Bool>(false)
     private let direct = Mutex<DirectWriter?>(nil)
 
@@ -69,7 +67,7 @@ final class PosixFile: File {
         }
     }
 
-    /// Returns false where the disk cannot do it after all: the write is then to be done through the cache, as all that follow.
+    /// Returns false if the disk rejects direct I/O; this write and all later ones must then be buffered.
     private func writeDirectly(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) throws(FileError) -> Bool {
         let code: Int32? = direct.withLock { writer in
             guard let code = writer?.write(bytes, at: offset) else { return nil }
@@ -129,7 +127,7 @@ final class PosixFile: File {
     func reserve(_ bytes: UInt64) throws(FileError) {
         try begin(.space)
         defer { end() }
-        // Unlike the others it returns its error.
+        // `posix_fallocate` returns its error instead of setting `errno`.
         let code = retryingInterrupts {
             errno = posix_fallocate(descriptor, 0, off_t(bytes))
             return errno == 0 ? 0 : -1
@@ -138,7 +136,7 @@ final class PosixFile: File {
     }
 
     func startWriteback(_ range: Range<UInt64>) {
-        // A hint: on a file that was closed there is nothing to hasten.
+        // Writeback is only a hint, so a closed file is not an error.
         do throws(FileError) { try begin(.write) } catch { return }
         defer { end() }
         kv_start_writeback(descriptor, Int64(range.lowerBound), Int64(range.upperBound - range.lowerBound))
@@ -163,7 +161,7 @@ final class PosixFile: File {
 
     private func giveBackIfIdle() {
         if state.compareExchange(expected: 1, desired: 3, ordering: .acquiringAndReleasing).exchanged {
-            // Before the number can be another file's.
+            // Drop the writer before the descriptor can be reused for another file.
             direct.withLock { $0 = nil }
             _ = Glibc.close(descriptor)
         }

@@ -2,14 +2,11 @@ import Glibc
 import KVBase
 package import KVEnvironment
 
-/// The host's file system.
+/// The host's file system; stateless and thread-safe.
 ///
-/// Stateless; any thread.
-///
-/// Every call that a signal can interrupt is repeated, every descriptor is closed on exec, and a directory is synced as such: the
-/// name of a new file is durable only after `synchronizeDirectory`.
+/// Interrupted calls are retried, and every descriptor is closed on exec. The name of a new file is durable only after
+/// `synchronizeDirectory`.
 package struct PosixFileSystem: FileSystem {
-    /// A view of the host's file system.
     package init() {}
 
     package func open(_ path: String, _ mode: OpenMode) throws(FileError) -> any File {
@@ -19,7 +16,7 @@ package struct PosixFileSystem: FileSystem {
             case .readWrite: O_RDWR
             case .createNew: O_RDWR | O_CREAT | O_EXCL
             }
-        // A pipe with nobody at its other end would keep the caller for ever; what a shell made of `<(…)` has somebody.
+        // Opening a pipe without a writer would block forever. A shell's `<(…)`, under /dev/, does have a writer.
         let isGiven = path.hasPrefix("/dev/")
         let descriptor = retryingInterrupts {
             Glibc.open(path, flags | O_CLOEXEC | (isGiven ? 0 : O_NONBLOCK), 0o600)
@@ -61,7 +58,7 @@ package struct PosixFileSystem: FileSystem {
         defer { closedir(directory) }
         var names: [String] = []
         while true {
-            // `readdir` tells its end from an error only by errno.
+            // Only `errno` distinguishes the end of the directory from an error.
             errno = 0
             guard let entry = readdir(directory) else {
                 guard errno == 0 else { throw FileError(.list, path: path) }
@@ -105,17 +102,17 @@ package struct PosixFileSystem: FileSystem {
     /// `F_SETLEASE`, a macro that Swift does not see.
     private static let setLease: CInt = 1_024
 
-    /// Shortens a file without a name until nothing is left; one that somebody else has open or linked is left alone.
+    /// Truncates an unlinked file in steps, unless it is still open or linked elsewhere.
     private static func shrink(_ file: CInt) {
         var status = stat()
-        // The system gives a lease only to who has the file alone, and nobody can open it any more.
+        // A write lease is granted only if no one else has the file open, and an unlinked file cannot be reopened.
         guard fstat(file, &status) == 0, status.st_nlink == 0, fcntl(file, setLease, F_WRLCK) == 0,
             fcntl(file, setLease, F_UNLCK) == 0
         else { return }
         var left = status.st_size
         while left > stepBytes {
             left -= stepBytes
-            // What is not shortened goes when it is closed.
+            // If truncation fails, closing the file frees the rest.
             guard ftruncate(file, left) == 0 else { return }
             usleep(1_000)
         }
@@ -139,8 +136,8 @@ package struct PosixFileSystem: FileSystem {
     package func lock(_ path: String) throws(FileError) -> any FileLock {
         let descriptor = retryingInterrupts { Glibc.open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600) }
         guard descriptor >= 0 else { throw FileError(.lock, path: path) }
-        // `flock` belongs to the open file description: a second holder in this very process is refused too, and the lock goes
-        // with the process however it ends.
+        // `flock` belongs to the open file description. It therefore also excludes a second holder in this process, and
+        // is released however the process exits.
         guard retryingInterrupts({ flock(descriptor, LOCK_EX | LOCK_NB) }) == 0 else {
             let error =
                 errno == EWOULDBLOCK
@@ -157,7 +154,7 @@ package struct PosixFileSystem: FileSystem {
         return DiskSpace(
             freeBytes: UInt64(status.f_bavail) * UInt64(status.f_frsize),
             totalBytes: UInt64(status.f_blocks) * UInt64(status.f_frsize),
-            // File systems without a bound, such as btrfs, say that they have none at all.
+            // File systems without an inode limit, such as btrfs, report zero inodes.
             freeFiles: status.f_files > 0 ? UInt64(status.f_favail) : nil
         )
     }
@@ -177,7 +174,7 @@ func retryingInterrupts(_ call: () -> Int32) -> Int32 {
 }
 
 extension FileError {
-    /// The error that `errno` tells of now.
+    /// Creates an error from the current `errno`.
     init(_ operation: Operation, path: String) {
         let number = errno
         let reason: Reason =

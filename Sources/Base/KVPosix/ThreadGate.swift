@@ -31,9 +31,9 @@ final class ThreadGate {
 
     func unlock() { check(pthread_mutex_unlock(mutex), "unlock") }
 
-    /// Waits for a signal; with a deadline in nanoseconds of CLOCK_MONOTONIC, until then at most.
+    /// Waits for a signal, or until `deadline` in nanoseconds of CLOCK_MONOTONIC.
     ///
-    /// Wakes without cause too.
+    /// Spurious wake-ups are possible.
     func wait(until deadline: UInt64? = nil) {
         guard let deadline else { return check(pthread_cond_wait(condition, mutex), "wait") }
         var time = timespec(
@@ -81,9 +81,9 @@ func startThread(_ name: String, _ body: @escaping @Sendable () -> Void) -> pthr
     return thread
 }
 
-/// `pthread_setname_np` is not among what Glibc's module shows; the kernel takes the name through a file as well.
+/// Names the thread through /proc, because Swift's Glibc module lacks `pthread_setname_np`.
 ///
-/// A thread without a name runs just as well.
+/// Failures are harmless and ignored.
 private func nameThisThread(_ name: String) {
     let descriptor = Glibc.open("/proc/thread-self/comm", O_WRONLY | O_CLOEXEC)
     guard descriptor >= 0 else { return }

@@ -24,7 +24,7 @@ package final class ThreadLoops: ParallelLoops, @unchecked Sendable {
         self.job = job
         for loop in loops { isPending[loop] = true }
         gate.unlock()
-        // The caller begins with the lowest loop, so that one needs no wake-up.
+        // The caller runs the lowest loop's job itself, so that loop's thread is not woken.
         let ascending = loops.sorted()
         for loop in ascending.dropFirst() { threads[loop - 1].execute { [self] in runIfPending(loop, on: loop) } }
         for loop in ascending { runIfPending(loop, on: 0) }

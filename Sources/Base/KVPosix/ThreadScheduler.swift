@@ -1,14 +1,14 @@
 import Glibc
 package import KVEnvironment
 
-/// A scheduler that is one thread of its own.
+/// A scheduler with a dedicated thread.
 ///
-/// 1. `execute` puts the job at the end of a list under a mutex and wakes the thread where it sleeps.
-/// 2. The thread takes the whole list at once, runs it without the mutex, then the timers that are due, and so on.
-/// 3. `stop` lets the jobs that were given before it finish, drops timers, and waits for the thread. Jobs given later are dropped.
+/// 1. `execute` queues the job under a mutex, and wakes the thread if it sleeps.
+/// 2. The thread takes the whole queue, runs it outside the mutex, and then runs the timers that are due.
+/// 3. `stop` lets queued jobs finish, drops timers and later jobs, and joins the thread.
 ///
-/// The list has no bound of its own: whoever gives jobs bounds what is under way.
-// SENDABLE: what changes is touched under `gate` only; `thread` is written once, before `init` returns, and read by `stop`.
+/// The queue is unbounded, so callers must limit their outstanding jobs.
+// SENDABLE: `gate` guards all mutable state, except `thread`, which is set in `init` and read by `stop`.
 package final class ThreadScheduler: Scheduler, @unchecked Sendable {
     private let gate = ThreadGate()
     private var jobs: [@Sendable () -> Void] = []
@@ -29,10 +29,10 @@ package final class ThreadScheduler: Scheduler, @unchecked Sendable {
         guard !isStopping else { return gate.unlock() }
         jobs.append(job)
         let sleeps = isSleeping
-        // Once is enough, however many jobs come before it is awake.
+        // Signal only once, however many jobs arrive before the thread wakes.
         isSleeping = false
         gate.unlock()
-        // After the lock is free, or the woken thread would wait for it at once.
+        // Signal after unlocking, or the woken thread would immediately block on the lock.
         if sleeps { gate.signal() }
     }
 
@@ -115,7 +115,7 @@ package final class ThreadScheduler: Scheduler, @unchecked Sendable {
 private final class ThreadTimer: ScheduledJob, @unchecked Sendable {
     let deadline: UInt64
     var job: (@Sendable () -> Void)?
-    /// Where it stands in the heap; -1 outside.
+    /// -1 if the timer is not in the heap.
     var heapIndex = -1
     var sequence: UInt64 = 0
     private weak var owner: ThreadScheduler?

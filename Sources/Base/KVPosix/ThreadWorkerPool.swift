@@ -1,10 +1,10 @@
 import Glibc
 import KVEnvironment
 
-/// A fixed number of threads that take jobs from one list.
+/// A fixed number of threads that share one job queue.
 ///
-/// The list has no bound of its own: whoever submits bounds what is under way.
-// SENDABLE: what changes is touched under `gate` only; `threads` is written before `init` returns and read by the one `stop`.
+/// The queue is unbounded, so callers must limit their outstanding jobs.
+// SENDABLE: `gate` guards all mutable state, except `threads`, which is set in `init` and read by `stop`.
 package final class ThreadWorkerPool: WorkerPool, @unchecked Sendable {
     private let gate = ThreadGate()
     private var jobs: [@Sendable () -> Void] = []
@@ -24,7 +24,7 @@ package final class ThreadWorkerPool: WorkerPool, @unchecked Sendable {
         for number in 0..<count {
             threads.append(
                 startThread("\(name)-\(number)") { [self] in
-                    // Who 0 is the calling thread. A refusal costs speed only.
+                    // An id of 0 means the calling thread. A failure affects only performance.
                     if niceness > 0 { _ = setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, niceness) }
                     run()
                 }

@@ -1,7 +1,7 @@
 package import Logging
 
 extension Logger {
-    /// Writes a line of what an administrator did or tried to do, whatever level is logged: who may lower that could hide behind it else.
+    /// Logs an administrator's action or attempt at any log level, so that changing the level cannot hide it.
     package func audit(_ metadata: Logger.Metadata) {
         var own = self
         own.logLevel = .notice

@@ -1,13 +1,12 @@
-/// How metrics are written down.
 package enum ExpositionFormat: Sendable {
     /// Prometheus text, version 0.0.4.
     case prometheus
     /// OpenMetrics text, version 1.0.0.
     case openMetrics
 
-    /// The format that an `Accept` header prefers by its weights (RFC 9110, 12.5.1); Prometheus text where it has no preference.
+    /// Chooses the format by the weights of an `Accept` header (RFC 9110, 12.5.1).
     ///
-    /// Among equals OpenMetrics is taken where it is named.
+    /// The default is Prometheus text. OpenMetrics wins a tie if the header names it explicitly.
     package init(accept: String) {
         let ranges = accept.lowercased().split(separator: ",").map(MediaRange.init)
         let openMetrics = MediaRange.weight(of: "application/openmetrics-text", in: ranges)
@@ -37,7 +36,7 @@ private struct MediaRange {
         weight = quality.map { Double($0.dropFirst(2).prefix { $0 != " " && $0 != "\t" }) ?? 0 } ?? 1
     }
 
-    /// How much `type` is wanted: as the most specific range says it, and the highest of several.
+    /// The weight of the most specific range that matches `type`; the highest if there are several.
     static func weight(of type: String, in ranges: [MediaRange]) -> (weight: Double, isNamed: Bool) {
         let group = "\(type.prefix { $0 != "/" })/*"
         for (name, isNamed) in [(type, true), (group, false), ("*/*", false)] {
@@ -49,10 +48,9 @@ private struct MediaRange {
 }
 
 extension MetricRegistry {
-    /// All metrics as text, families by name, instruments by label values.
+    /// Renders all metrics, sorted by name and label values.
     ///
-    /// What does not change from scrape to scrape (names, labels, bounds) was written once, when the instrument was made: a
-    /// scrape copies it and writes numbers.
+    /// Names, labels and bounds are rendered when an instrument is created, so a scrape formats only numbers.
     package func exposition(_ format: ExpositionFormat = .prometheus) -> String {
         var text = ExpositionText()
         var families = families()
@@ -69,15 +67,17 @@ extension MetricRegistry {
 }
 
 extension MetricFamily {
-    /// Writes the family; `names` are those of all on the page.
+    /// Writes the family; `names` holds the names of all families in this scrape.
     func write(_ format: ExpositionFormat, beside names: Set<String>, to text: inout ExpositionText) {
-        // OpenMetrics names a counter's family without `_total` and its numbers with it, and asks that a unit end the family's name.
+        // In OpenMetrics, a counter's samples end in `_total` but its family does not. A family's name must end with
+        // its unit.
         var (name, kind) = (metric.name, metric.kind.name)
         var sample = name
         if format == .openMetrics, metric.kind == .counter {
             let base = name.hasSuffix("_total") ? String(name.dropLast("_total".count)) : name
             if base != name, names.contains(base) {
-                // A gauge has that name already (`kv_connections`). Of no kind, the counter keeps its own.
+                // A gauge already has the shortened name (`kv_connections`). With type `unknown`, the counter can keep
+                // its full name.
                 kind = "unknown"
             } else {
                 (name, sample) = (base, base + "_total")
@@ -170,7 +170,7 @@ struct ExpositionText {
 }
 
 extension Double {
-    /// As Prometheus reads it.
+    /// The number in Prometheus syntax.
     var exposed: String {
         if isNaN { return "NaN" }
         if isInfinite { return self < 0 ? "-Inf" : "+Inf" }

@@ -9,34 +9,31 @@ package final class Counter: Sendable {
 
     init() {}
 
-    /// Adds `amount`.
     package func add(_ amount: UInt64 = 1) {
         bits.wrappingAdd(amount, ordering: .relaxed)
     }
 
-    /// Sets it to a total that someone else counts; a lower one than before is a restart of that count.
+    /// Sets a total that is counted elsewhere; a decrease means that the count was reset.
     package func set(_ total: UInt64) {
         bits.store(total, ordering: .relaxed)
     }
 
-    /// The total.
     package var value: UInt64 { bits.load(ordering: .relaxed) }
 }
 
 /// A number that goes up and down.
 ///
-/// Any thread.
+/// Thread-safe.
 package final class Gauge: Sendable {
     private let bits = Atomic<UInt64>(0)
 
     init() {}
 
-    /// Sets it.
     package func set(_ value: Double) {
         bits.store(value.bitPattern, ordering: .relaxed)
     }
 
-    /// Adds to it; a negative amount takes away.
+    /// `amount` may be negative.
     package func add(_ amount: Double) {
         var old = bits.load(ordering: .relaxed)
         while true {
@@ -47,26 +44,25 @@ package final class Gauge: Sendable {
         }
     }
 
-    /// The number.
     package var value: Double { Double(bitPattern: bits.load(ordering: .relaxed)) }
 }
 
-/// Counts observations by size in fixed buckets.
+/// A thread-safe histogram with fixed buckets.
 ///
-/// Any thread; an observation is a search among about twenty bounds and two relaxed atomic additions, and allocates
-/// nothing.
+/// An observation costs a search among about twenty bounds and two relaxed atomic additions, and allocates nothing.
 ///
-/// Observations are whole numbers of the scale's parts (nanoseconds for seconds), so that the sum is exact.
+/// Values are scaled to integers (nanoseconds for seconds), so that the sum is exact.
 package final class Histogram: Sendable {
     /// The upper bounds in the metric's unit.
     package let bounds: [Double]
-    /// How many parts make one of the metric's unit: 1e9 for seconds, 1 otherwise.
+    /// The factor from the metric's unit to the recorded integers: 1e9 for seconds, otherwise 1.
     let scale: Double
-    /// The upper bounds in parts.
+    /// The upper bounds, multiplied by `scale`.
     private let parts: [UInt64]
     /// `bounds.count + 1` buckets, then the sum.
     ///
-    /// SAFETY: allocated and initialized in `init`, released in `deinit`, never resized; every index is at most `bounds.count + 1`.
+    /// SAFETY: allocated and initialized in `init`, released in `deinit`, never resized; every index is at most
+    /// `bounds.count + 1`.
     /// SENDABLE: the pointer is constant and what it points to is atomic.
     private nonisolated(unsafe) let cells: UnsafeMutablePointer<Atomic<UInt64>>
 
@@ -92,7 +88,7 @@ package final class Histogram: Sendable {
         }
     }
 
-    /// Counts an observation, in parts (nanoseconds for seconds), `times` over.
+    /// Records a scaled value (nanoseconds for seconds) the given number of times.
     package func observe(_ value: UInt64, times: UInt64 = 1) {
         add(times, toBucket: bucket(of: value), sum: value &* times)
     }
@@ -105,8 +101,8 @@ package final class Histogram: Sendable {
         cells[bounds.count + 1].wrappingAdd(sum, ordering: .relaxed)
     }
 
-    /// Sets it to what someone else counted.
-    /// - Precondition: by the same bounds.
+    /// Replaces the counts with those of `distribution`.
+    /// - Precondition: both have the same bounds.
     package func set(_ distribution: Distribution) {
         precondition(distribution.bounds == parts, "a distribution by other bounds")
         for (bucket, count) in distribution.counts.enumerated() { cells[bucket].store(count, ordering: .relaxed) }

@@ -2,17 +2,16 @@ package import Logging
 
 /// The keys of log metadata, each written once, so that a search for one finds every line.
 package enum LogKey: String, CaseIterable, Sendable {
-    /// What was done, in the audit log.
+    /// The action in an audit line.
     case action
     /// An address that is listened on or connected to.
     case address
     /// A client's number, as CLIENT LIST shows it.
     case client
-    /// What failed, in words.
+    /// The description of a failure.
     case error
-    /// A Raft group.
     case group
-    /// A place in a log.
+    /// A log index.
     case index
     /// This node.
     case node
@@ -22,18 +21,15 @@ package enum LogKey: String, CaseIterable, Sendable {
     case path
     /// An HTTP request's id.
     case requestID = "request_id"
-    /// A shard.
     case shard
-    /// Whom or what an action is about.
+    /// The target of an action.
     case subject
-    /// A Raft term.
     case term
     /// A user of the store.
     case user
 }
 
 extension Logger {
-    /// One key's value.
     package subscript(_ key: LogKey) -> Logger.Metadata.Value? {
         get { self[metadataKey: key.rawValue] }
         set { self[metadataKey: key.rawValue] = newValue }

@@ -1,19 +1,15 @@
 package import Logging
 import Synchronization
 
-/// From which level on the process logs: set at the start, changed while it runs, asked by every logger at every line.
-///
-/// Any thread.
+/// The process's log level, which can change at run time and is read for every line; thread-safe.
 package final class LogLevelControl: Sendable {
-    /// The one of the process.
     package static let shared = LogLevelControl()
 
     private let index = Atomic<Int>(2)
 
-    /// A control that says `info`.
+    /// Starts at `info`.
     package init() {}
 
-    /// The level now.
     package var level: Logger.Level {
         get { Logger.Level.allCases[index.load(ordering: .relaxed)] }
         set { index.store(Logger.Level.allCases.firstIndex(of: newValue) ?? 2, ordering: .relaxed) }

@@ -1,14 +1,14 @@
 extension Metric {
-    /// Metrics past the registry's bound.
+    /// Counts the instruments that were dropped because the registry was full.
     static let droppedTotal = Metric(
         "kv_metrics_dropped_total",
         .counter,
         help: "Series dropped because the limit on series was reached."
     )
 
-    /// Every metric that the program defines; libraries' own come beside them.
+    /// Every metric that kv defines.
     ///
-    /// docs/operations/metrics.md has the same, and a test compares the two.
+    /// A test compares this list with docs/operations/metrics.md.
     package static let all: [Metric] = [
         .operationsTotal, .operationsLatency, .requestsTotal, .requestsSeconds, .httpRequestDuration, .connections,
         .connectionsTotal, .rejectedTotal, .receivedBytesTotal, .sentBytesTotal, .raftState, .raftTerm,

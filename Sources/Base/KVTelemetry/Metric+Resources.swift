@@ -1,34 +1,29 @@
 // How a node uses its memory and its processors.
 
 extension Metric {
-    /// The memory that the node keeps to: memory.limit, or its default.
     package static let memoryPlannedBytes = Metric(
         "kv_memory_planned_bytes",
         .gauge,
         .bytes,
         help: "The memory that the node keeps to: memory.limit, or its default."
     )
-    /// Memory used by the indexes and filters of open tables.
     package static let tableIndexBytes = Metric(
         "kv_table_index_bytes",
         .gauge,
         .bytes,
         help: "Memory used by the indexes and filters of open tables."
     )
-    /// Memory used by unfinished requests and unread replies.
     package static let clientBufferBytes = Metric(
         "kv_client_buffer_bytes",
         .gauge,
         .bytes,
         help: "Memory used by unfinished requests and unread replies."
     )
-    /// Requests with large results that wait for memory, or for their client to read.
     package static let memoryWaiters = Metric(
         "kv_memory_waiting_requests",
         .gauge,
         help: "Requests with large results that wait for memory, or for their client to read."
     )
-    /// Time that a loop worked for groups in parallel rounds; loop 0 is the home loop.
     package static let loopBusySecondsTotal = Metric(
         "kv_loop_busy_seconds_total",
         .counter,
@@ -36,14 +31,12 @@ extension Metric {
         labels: [.loop],
         help: "Time that a loop worked for groups in parallel rounds; loop 0 is the home loop."
     )
-    /// Entries and batches of reads that a loop handled in parallel rounds.
     package static let loopJobsTotal = Metric(
         "kv_loop_jobs_total",
         .counter,
         labels: [.loop],
         help: "Entries and batches of reads that a loop handled in parallel rounds."
     )
-    /// The loop that works for a group.
     package static let groupLoop = Metric(
         "kv_group_loop",
         .gauge,

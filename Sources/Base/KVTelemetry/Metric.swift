@@ -4,16 +4,14 @@ import KVBase
 package struct LabelName: Hashable, Sendable, RawRepresentable {
     /// The name as it is exposed.
     package let rawValue: String
-    /// The label with this name.
     package init(rawValue: String) { self.rawValue = rawValue }
-    /// The label with this name.
     package init(_ rawValue: String) { self.rawValue = rawValue }
 
-    /// The edge: `resp`, `http`, `peer`.
+    /// The protocol: `resp`, `http`, `peer`.
     package static let transport = LabelName("transport")
-    /// What was asked for: `get`, `set`, ….
+    /// The requested operation, such as `get` or `set`.
     package static let operation = LabelName("operation")
-    /// How it ended.
+    /// How the operation ended.
     package static let outcome = LabelName("outcome")
     /// An HTTP method.
     package static let method = LabelName("method")
@@ -21,37 +19,31 @@ package struct LabelName: Hashable, Sendable, RawRepresentable {
     package static let endpoint = LabelName("endpoint")
     /// A status code.
     package static let code = LabelName("code")
-    /// A Raft group.
     package static let group = LabelName("group")
     /// One of the loops that work for groups.
     package static let loop = LabelName("loop")
-    /// A shard.
     package static let shard = LabelName("shard")
     /// Another node.
     package static let peer = LabelName("peer")
     /// A level of an LSM tree.
     package static let level = LabelName("level")
-    /// A part of a longer way: `sync`, `commit`, ….
+    /// A stage of processing, such as `sync` or `commit`.
     package static let stage = LabelName("stage")
     /// Why something was refused.
     package static let reason = LabelName("reason")
-    /// A queue.
     package static let queue = LabelName("queue")
     /// A goal of the placement driver.
     package static let goal = LabelName("goal")
     /// The type of a key's value.
     package static let type = LabelName("type")
-    /// An alarm's name.
     package static let alarm = LabelName("alarm")
-    /// What a disk holds: `data`, `log`.
+    /// The role of a disk: `data` or `log`.
     package static let place = LabelName("place")
-    /// The program's version.
     package static let version = LabelName("version")
 }
 
-/// What is measured: the name that dashboards know, its kind, unit, labels and help.
+/// The definition of a metric: its name, kind, unit, labels and help text.
 package struct Metric: Hashable, Sendable {
-    /// How a metric behaves.
     package enum Kind: Hashable, Sendable {
         /// Only grows.
         case counter
@@ -61,7 +53,7 @@ package struct Metric: Hashable, Sendable {
         case histogram(bounds: [Double])
     }
 
-    /// What its numbers count; the exposition's `# UNIT`.
+    /// The unit, exposed as `# UNIT`.
     package enum Unit: String, Sendable {
         case none = ""
         case seconds
@@ -70,16 +62,13 @@ package struct Metric: Hashable, Sendable {
 
     /// The name as it is exposed, unit and `_total` included.
     package let name: String
-    /// How it behaves.
     package let kind: Kind
-    /// What its numbers count.
     package let unit: Unit
-    /// One sentence for whoever reads the exposition.
+    /// One sentence, exposed as `# HELP`.
     package let help: String
     /// The labels, in the order in which their values are given.
     package let labels: [LabelName]
 
-    /// A metric with these parts.
     package init(_ name: String, _ kind: Kind, _ unit: Unit = .none, labels: [LabelName] = [], help: String) {
         self.name = name
         self.kind = kind
@@ -88,8 +77,8 @@ package struct Metric: Hashable, Sendable {
         self.help = help
     }
 
-    /// Upper bounds of latency histograms in seconds, 50 µs … 10 s: those by which modules count.
+    /// The bounds of `Distribution.latency` in seconds, 50 µs … 10 s.
     package static let latencyBounds: [Double] = Distribution.latencyBounds.map { Double($0) / 1e9 }
-    /// Upper bounds for counts of things handled at once, 1 … 4,096.
+    /// Upper bounds for batch sizes, 1 … 4,096.
     package static let countBounds: [Double] = Distribution.countBounds.map { Double($0) }
 }

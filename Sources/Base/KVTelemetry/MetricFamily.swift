@@ -1,11 +1,11 @@
-/// What counts: one of the three kinds.
+/// The object that holds the value of one time series.
 enum Instrument {
     case counter(Counter)
     case gauge(Gauge)
     case histogram(Histogram)
 }
 
-/// A metric with its instruments, one for each set of label values, and those parts of their text that never change.
+/// A metric with one instrument for each set of label values, and their pre-rendered text.
 struct MetricFamily {
     /// An instrument and its labels as they are exposed: `a="1",b="2"`.
     struct Series {
@@ -18,7 +18,7 @@ struct MetricFamily {
     /// By label values, ascending.
     private(set) var series: [Series] = []
     private var instruments: [[String]: Instrument] = [:]
-    /// `le="…"` of each bucket, the one without a bound last; empty where the metric is no histogram.
+    /// The `le="…"` label of each bucket, ending with `+Inf`; empty unless the metric is a histogram.
     let bounds: [[UInt8]]
     let bucketName: [UInt8]
     let sumName: [UInt8]
@@ -54,7 +54,7 @@ struct MetricFamily {
     }
 }
 
-/// As text of help (`quotes` false) and label values stands in an exposition.
+/// Escapes a label value, or a help text if `quotes` is false.
 func escaped(_ text: String, quotes: Bool) -> String {
     var result = ""
     for scalar in text.unicodeScalars {

@@ -1,14 +1,14 @@
 import KVBase
 import Synchronization
 
-/// All metrics of a process: hands out the instruments that hot code keeps, and writes them down when asked.
+/// Holds all metrics of a process.
 ///
-/// 1. Whoever measures asks once for an instrument, by metric and label values, and keeps it.
-/// 2. What is cheaper to ask than to track (a node's status, the process) is registered with `collect` and set at each scrape.
-/// 3. `exposition` runs those callbacks and writes every instrument as text.
+/// 1. Code looks up an instrument once, by metric and label values, and keeps it.
+/// 2. Values that are cheaper to poll than to track are set at each scrape by `collect` callbacks.
+/// 3. `exposition` runs those callbacks and renders every instrument.
 ///
-/// The number of instruments is bounded (`instrumentsMax`): past it, new label values fall into one instrument that is not shown,
-/// counted by `kv_metrics_dropped_total`.
+/// Beyond `instrumentsMax`, new label values get an instrument that is not exposed. `kv_metrics_dropped_total` counts
+/// these cases.
 package final class MetricRegistry: Sendable {
     private struct State {
         var families: [String: MetricFamily] = [:]
@@ -18,14 +18,13 @@ package final class MetricRegistry: Sendable {
 
     /// How many instruments there may be in all.
     package let instrumentsMax: Int
-    /// Whether edges count and time requests; a registry that does not still shows what they counted: nothing.
+    /// Whether protocol servers count and time requests; if false, their metrics stay at zero.
     package let countsRequests: Bool
     private let state = Mutex(State())
     private let scrape = Mutex(())
-    /// What was asked for past the bound.
+    /// Counts the instruments requested beyond `instrumentsMax`.
     let dropped = Counter()
 
-    /// A registry of nothing.
     package init(instrumentsMax: Int = 20_000, countsRequests: Bool = true) {
         self.instrumentsMax = instrumentsMax
         self.countsRequests = countsRequests
@@ -58,9 +57,9 @@ package final class MetricRegistry: Sendable {
         return histogram
     }
 
-    /// Runs `body` at the start of every scrape, to set what nobody tracks.
+    /// Registers `body` to set polled values at the start of every scrape.
     ///
-    /// Any thread; it must not scrape itself.
+    /// It may run on any thread, and must not start a scrape.
     package func collect(_ body: @escaping @Sendable (MetricRegistry) -> Void) {
         state.withLock { $0.collectors.append(body) }
     }
@@ -105,8 +104,8 @@ package final class MetricRegistry: Sendable {
 
     /// Runs the collectors, then hands out all families by name.
     func families() -> [MetricFamily] {
-        // One after the other: a collector may take instruments away to put them back, which no other scrape must see. Lock order: this
-        // one, then the state's.
+        // Scrapes are serialized, because a collector may temporarily remove instruments. Lock order: `scrape`, then
+        // `state`.
         scrape.withLock { _ in
             for collector in state.withLock({ $0.collectors }) { collector(self) }
             return state.withLock { $0.families.values.ordered { $0.metric.name < $1.metric.name } }

@@ -1,6 +1,6 @@
-/// How an operation ended, as the `outcome` label says it.
+/// The values of the `outcome` label.
 package enum OperationOutcome: Int, Sendable, CaseIterable {
-    /// It did what was asked.
+    /// The operation succeeded.
     case ok
     /// There was no such key.
     case notFound
@@ -11,7 +11,6 @@ package enum OperationOutcome: Int, Sendable, CaseIterable {
     /// It may or may not have taken effect.
     case unknown
 
-    /// The label's value.
     package var label: String {
         switch self {
         case .ok: "ok"
@@ -23,14 +22,12 @@ package enum OperationOutcome: Int, Sendable, CaseIterable {
     }
 }
 
-/// The instruments of one operation of one edge, looked up once and kept: `kv_operations_total` and
-/// `kv_operations_latency_seconds`.
+/// Caches `kv_operations_total` and `kv_operations_latency_seconds` for one operation of one protocol.
 package struct OperationMetrics: Sendable {
     private let totals: [Counter]
     /// The latency of all outcomes together.
     package let latency: Histogram
 
-    /// The instruments for this operation of this edge.
     package init(_ registry: MetricRegistry, transport: String, operation: String) {
         totals = OperationOutcome.allCases.map { registry.counter(.operationsTotal, transport, operation, $0.label) }
         latency = registry.histogram(.operationsLatency, transport, operation)
@@ -41,7 +38,7 @@ package struct OperationMetrics: Sendable {
         totals[outcome.rawValue].add(times)
     }
 
-    /// How many ended in this way.
+    /// The number of operations with this outcome.
     package func total(_ outcome: OperationOutcome) -> UInt64 { totals[outcome.rawValue].value }
 
     /// Counts one operation and its latency in nanoseconds.
