@@ -1,4 +1,4 @@
-package import KVRequests
+import KVRequests
 
 // The keyspace events of a command. Only a leader with listeners records them, so they must not affect the outcome.
 
@@ -41,29 +41,4 @@ extension Call {
             return isOnlyRemoval ? [] : command.usualEvent.map { [($0, key)] } ?? []
         }
     }
-}
-
-extension CollectionCommand {
-    /// The event of a command that changes one key.
-    package var usualEvent: KeyEvent? {
-        switch self {
-        case .hsetnx, .hmset: .hset
-        case .hpexpire, .hexpireat, .hpexpireat: .hexpire
-        case .purge: .hexpired
-        case .lpushx: .lpush
-        case .rpushx: .rpush
-        case .zincrby: .zincr
-        case .geoadd: .zadd
-        case .bitfield: .setbit
-        case .bitop: .set
-        case .sort: .sortstore
-        case .load, .xload: .restore
-        default: Self.namesakes[self]
-        }
-    }
-
-    private static let namesakes: [CollectionCommand: KeyEvent] = {
-        let events = Dictionary(uniqueKeysWithValues: KeyEvent.allCases.map { ($0.name, $0) })
-        return Dictionary(uniqueKeysWithValues: allCases.map { ($0, events[$0.name]) }).compactMapValues { $0 }
-    }()
 }

@@ -61,12 +61,6 @@ package struct CommandSeries {
 
     /// The type of collection whose series a command can join; nil if it always runs alone.
     package static func type(for command: CollectionCommand) -> ValueType? {
-        switch command {
-        case .hset, .hmset, .hsetnx, .hdel, .hincrby: .hash
-        case .lpush, .rpush, .lpushx, .rpushx, .lpop, .rpop: .list
-        case .sadd, .srem: .set
-        case .zadd, .zincrby, .zrem, .zpopmin, .zpopmax: .sortedSet
-        default: nil
-        }
+        command.joinsSeries ? command.collectionType : nil
     }
 }

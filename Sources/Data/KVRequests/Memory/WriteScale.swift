@@ -46,7 +46,7 @@ package struct WriteScale {
             let command = (try? reader.readByte()).flatMap(CollectionCommand.init(rawValue:))
         else { return false }
         switch command.reach {
-        case .nothing: return changesBitmap(command)
+        case .nothing: return command.changesBitmap
         case .one: return hasLongElements()
         case .countAfterKey:
             // The three fields before the arguments, and the key.
@@ -54,10 +54,6 @@ package struct WriteScale {
             return !reader.isAtEnd || hasLongElements()
         default: return true
         }
-    }
-
-    private static func changesBitmap(_ command: CollectionCommand) -> Bool {
-        command == .setbit || command == .bitfield || command == .bitop
     }
 
     /// Returns the weight of a further request, in bytes.
@@ -78,7 +74,7 @@ package struct WriteScale {
             var (reader, weight) = (ByteReader(all), 0)
             while !reader.isAtEnd, let inner = try? reader.readLengthPrefixed() { weight += add(inner, stored) }
             return weight
-        case .collection(let collection) where Self.changesBitmap(collection.command):
+        case .collection(let collection) where collection.command.changesBitmap:
             return addBitmap(collection, request.key, stored)
         case .collection(let collection) where collection.command == .bitcount || collection.command == .bitpos:
             return addBitmap(collection, request.key, stored)

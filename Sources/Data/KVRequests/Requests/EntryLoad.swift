@@ -85,13 +85,6 @@ extension Request {
         guard case .collection(let collection) = body else {
             return operation != .get && !flags.contains(.returnPrevious)
         }
-        return switch collection.command {
-        case .hset, .hsetnx, .hmset, .hdel, .hincrby, .hincrbyfloat, .hlen, .hexists, .hstrlen, .lpush, .rpush, .lpushx,
-            .rpushx, .lset, .linsert, .lrem, .ltrim, .llen, .sadd, .srem, .sismember, .scard, .zadd, .zincrby, .zrem,
-            .zremrangebyscore, .zremrangebyrank, .zremrangebylex, .zscore, .zcard, .zcount, .setbit, .getbit, .pfadd,
-            .xadd, .xdel, .xtrim, .xack, .xlen:
-            true
-        default: false
-        }
+        return collection.command.hasShortReply
     }
 }

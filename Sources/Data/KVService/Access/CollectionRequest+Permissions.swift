@@ -19,8 +19,8 @@ extension CollectionRequest {
     private func permissions(forKey position: Int, _ arguments: [UnsafeRawBufferPointer]) -> Permissions {
         guard command.isWrite else { return .read }
         if command.storesInFirstKey { return position == 0 ? .write : .read }
-        if command == .sort || command.keyLayout == .radius { return position == 0 ? .read : .write }
-        if command == .pfmerge { return position == 0 ? .all : .read }
+        if command.keyLayout == .sort || command.keyLayout == .radius { return position == 0 ? .read : .write }
+        if command.mergesIntoFirstKey { return position == 0 ? .all : .read }
         if command.keyLayout == .firstTwo, position == 1 { return .write }
         // With INCR among its options, ZADD returns the score.
         let returnsScore =

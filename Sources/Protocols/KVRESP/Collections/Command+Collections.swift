@@ -5,7 +5,9 @@ import KVRequests
 
 extension Command {
     /// The entry of a command that `KVCollections` runs; `shape` says how its moments are shown.
-    init(_ command: CollectionCommand, named name: String? = nil, shape: ReplyShape = .result, _ summary: String) {
+    init(_ command: CollectionCommand, named name: String? = nil, shape: ReplyShape = .result, _ summary: String? = nil)
+    {
+        let summary = summary ?? command.row.summary ?? ""
         var flags: Flags = command.isWrite ? .write : .readOnly
         if command.isQuick { flags.insert(.fast) } else if !command.isWrite { flags.insert(.mayBeLong) }
         if command.keyLayout == .radius { flags.formUnion([.mayOnlyRead, .mayBeLong]) }
@@ -19,7 +21,8 @@ extension Command {
 extension CommandKeys {
     fileprivate init(of command: CollectionCommand) {
         let use: Use = command.isWrite ? .readAndUpdate : .read
-        let uses: [Use] = command.storesInFirstKey ? [.overwrite, .read] : command == .pfmerge ? [use, .read] : [use]
+        let uses: [Use] =
+            command.storesInFirstKey ? [.overwrite, .read] : command.mergesIntoFirstKey ? [use, .read] : [use]
         switch command.keyLayout {
         case .first: self = .first(use)
         case .firstTwo: self.init(first: 1, last: 2, step: 1, uses: uses)

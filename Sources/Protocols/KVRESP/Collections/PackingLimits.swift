@@ -53,8 +53,7 @@ final class PackingLimits: Sendable {
     }
 
     func elementsMax(for command: CollectionCommand) -> Int {
-        let type = command == .sort ? .list : command.isGeo ? .sortedSet : command.family
-        guard let type else { return CollectionLimits.packedElementsMax }
+        guard let type = command.collectionType else { return CollectionLimits.packedElementsMax }
         return Int(UInt8(truncatingIfNeeded: limits.load(ordering: .relaxed) >> (8 * (type.rawValue - 1))))
     }
 }

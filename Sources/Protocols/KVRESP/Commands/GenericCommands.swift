@@ -129,8 +129,8 @@ private let entries: [Command] = [
     ) { (client, arguments) throws(RESPError) in
         try client.object(arguments)
     },
-    Command(.sort, "Sorts a list, set or sorted set, and can store the result."),
-    Command(.sortRO, "Sorts a list, set or sorted set."),
+    Command(.sort),
+    Command(.sortRO),
     Command("scan", -2, [.readOnly, .waitsForWrites, .alone], routing: .special, "Goes through the keys page by page.")
     { (client, arguments) throws(RESPError) in
         try client.scan(arguments)

@@ -114,7 +114,7 @@ private let entries: [Command] = [
     ) { (client, arguments) throws(RESPError) in
         try client.incrementByDecimal(arguments)
     },
-    Command(.lcs, "Finds the longest common subsequence of two strings in one slot."),
+    Command(.lcs),
 ]
 
 private let refusals: [RefusedCommands] = [

@@ -1,6 +1,8 @@
 // docs/formats/collections.md lists these numbers. They are logged, so a number keeps its meaning forever.
 
 /// A command that `KVCollections` runs; it takes the arguments of the Redis command with the same name.
+///
+/// This enum only assigns the stored numbers. CollectionCommandTable.swift describes each command.
 package enum CollectionCommand: UInt8, Sendable, CaseIterable {
     // Hashes.
     case hset = 1
@@ -170,23 +172,4 @@ package enum CollectionCommand: UInt8, Sendable, CaseIterable {
     case xready = 228
     /// `key`: the stream's last id; 0-0 if the key is absent.
     case xlast = 229
-
-    /// The type of collection in whose group of numbers it stands.
-    package var family: ValueType? {
-        rawValue < 128 ? ValueType(rawValue: rawValue / 32 + 1) : (200..<240).contains(rawValue) ? .stream : nil
-    }
-
-    /// The name in lower case.
-    package var name: String {
-        switch self {
-        case .bitfieldRO: "bitfield_ro"
-        case .sortRO: "sort_ro"
-        case .xgroupCreate, .xgroupSetID, .xgroupDestroy, .xgroupCreateConsumer, .xgroupDelConsumer:
-            "xgroup|" + "\(self)".dropFirst(6).lowercased()
-        case .xinfoStream, .xinfoGroups, .xinfoConsumers: "xinfo|" + "\(self)".dropFirst(5).lowercased()
-        case .georadiusRO: "georadius_ro"
-        case .georadiusbymemberRO: "georadiusbymember_ro"
-        default: "\(self)"
-        }
-    }
 }

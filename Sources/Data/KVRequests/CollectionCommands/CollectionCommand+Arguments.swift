@@ -1,0 +1,70 @@
+import KVBase
+
+// The properties of a command that depend on its arguments.
+
+extension CollectionCommand {
+    /// Whether it accepts this many arguments, the name not counted.
+    package func accepts(argumentCount: Int) -> Bool {
+        let arity = arity
+        return arity >= 0 ? argumentCount + 1 == arity : argumentCount + 1 >= -arity
+    }
+
+    /// Whether it is a write that only reads with these arguments.
+    package func changesNothing(count: Int, _ argument: (Int) -> UnsafeRawBufferPointer) -> Bool {
+        switch self {
+        case .sort: SortKeys(count: count, argument).destination == nil
+        case .bitfield:
+            !(0..<count).dropFirst().contains { isWord(argument($0), "SET") || isWord(argument($0), "INCRBY") }
+        default: false
+        }
+    }
+
+    /// The command that gives the same reply to these arguments without going through the log, or else this command.
+    package func readOnlyForm(count: Int, _ argument: (Int) -> UnsafeRawBufferPointer) -> CollectionCommand {
+        guard keyLayout == .radius, radiusDestination(count: count, argument) == nil else { return self }
+        return self == .georadius ? .georadiusRO : .georadiusbymemberRO
+    }
+
+    /// The position of the key after the last STORE or STOREDIST of GEORADIUS or GEORADIUSBYMEMBER.
+    func radiusDestination(count: Int, _ argument: (Int) -> UnsafeRawBufferPointer) -> Int? {
+        // Options follow the required arguments, one of which may be a member named "store".
+        var (index, destination): (Int, Int?) = (-arity - 1, nil)
+        while index + 1 < count {
+            if isWord(argument(index), "STORE") || isWord(argument(index), "STOREDIST") {
+                index += 1
+                destination = index
+            }
+            index += 1
+        }
+        return destination
+    }
+
+    /// The most elements that it returns or copies from one key; `Int.max` if its arguments set no limit.
+    func elementsReached(by arguments: [UnsafeRawBufferPointer]) -> Int {
+        func count(at index: Int) -> Int? { decimal(arguments[index]).map { Int(clamping: $0.magnitude) } }
+        let last = arguments.count - 1
+        switch reach {
+        case .nothing: return 0
+        case .one: return 1
+        case .named: return last
+        case .countAfterKey: return last > 0 ? count(at: 1) ?? 0 : 1
+        case .countOption(let usual):
+            return last > 0 && isWord(arguments[last - 1], "COUNT") ? count(at: last) ?? 0 : usual
+        case .range: return elementsInRange(arguments)
+        case .streams: return (try? StreamReadOptions(self, count: arguments.count) { arguments[$0] })?.countMax ?? 0
+        case .all: return .max
+        }
+    }
+
+    private func elementsInRange(_ arguments: [UnsafeRawBufferPointer]) -> Int {
+        let options = arguments.dropFirst(3)
+        if let limit = options.dropLast(2).lastIndex(where: { isWord($0, "LIMIT") }) {
+            return decimal(arguments[limit + 2]).flatMap { $0 < 0 ? nil : Int($0) } ?? .max
+        }
+        guard self == .lrange || self == .zrange || self == .zrevrange,
+            options.allSatisfy({ isWord($0, "WITHSCORES") }),
+            let start = decimal(arguments[1]), let stop = decimal(arguments[2]), (start < 0) == (stop < 0)
+        else { return .max }
+        return stop < start ? 0 : Int(clamping: UInt64(stop - start) + 1)
+    }
+}

@@ -1,0 +1,131 @@
+extension CollectionCommand {
+    /// The description of one command; CollectionCommandTable.swift has all rows.
+    package struct Row: Sendable {
+        package let command: CollectionCommand
+        /// In lower case; `container|subcommand` for a subcommand.
+        package let name: String
+        /// A subcommand's arguments, as HELP shows them.
+        package let usage: String
+        /// The text in COMMAND DOCS; nil for an internal command, which Redis clients cannot call directly.
+        package let summary: String?
+        fileprivate(set) var traits: Traits
+
+        /// `name` defaults to the name of the case; `type` and `level` default to those of the group.
+        init(
+            _ command: CollectionCommand,
+            _ arity: Int8,
+            _ effect: Effect,
+            _ flags: Flags,
+            keys: KeyLayout = .first,
+            reach: Reach = .nothing,
+            event: KeyEvent? = nil,
+            type: ValueType? = nil,
+            level: UInt8 = 0,
+            name: String? = nil,
+            usage: String = "",
+            _ summary: String?
+        ) {
+            self.command = command
+            self.name = name ?? "\(command)"
+            self.usage = usage
+            self.summary = summary
+            traits = Traits(
+                reach: reach,
+                arity: arity,
+                effect: effect,
+                flags: flags,
+                keys: keys,
+                event: event,
+                type: type,
+                level: level
+            )
+        }
+    }
+
+    /// The rows of one of Redis's command groups.
+    package struct Group: Sendable {
+        package let rows: [Row]
+
+        init(type: ValueType? = nil, level: UInt8, _ rows: [Row]) {
+            self.rows = rows.map { row in
+                var row = row
+                row.traits.type = row.traits.type ?? type
+                row.traits.level = max(row.traits.level, level)
+                return row
+            }
+        }
+    }
+
+    /// The part of a row that hot paths read; copying it needs no reference counting.
+    struct Traits {
+        let reach: Reach
+        let arity: Int8
+        let effect: Effect
+        let flags: Flags
+        let keys: KeyLayout
+        let event: KeyEvent?
+        var type: ValueType?
+        var level: UInt8
+    }
+
+    /// How a command changes its keys.
+    enum Effect {
+        case read
+        case write
+        /// Only removes elements.
+        case remove
+        /// Overwrites the first key with a result that is computed from the other keys.
+        case store
+        /// Merges the other keys into the first key.
+        case merge
+    }
+
+    /// Each flag is explained at the property that reads it, in CollectionCommand+Traits.swift.
+    struct Flags: OptionSet {
+        let rawValue: UInt8
+
+        static let quick = Flags(rawValue: 1 << 0)
+        static let shortReply = Flags(rawValue: 1 << 1)
+        static let revealsContent = Flags(rawValue: 1 << 2)
+        static let namesMoments = Flags(rawValue: 1 << 3)
+        static let needsSeed = Flags(rawValue: 1 << 4)
+        static let changesBitmap = Flags(rawValue: 1 << 5)
+        static let joinsSeries = Flags(rawValue: 1 << 6)
+    }
+
+    /// Which arguments are keys.
+    package enum KeyLayout: Sendable {
+        case first
+        case firstTwo
+        case all
+        /// A count, then that many keys.
+        case counted
+        /// A destination, a count, then that many keys.
+        case firstAndCounted
+        /// All arguments but the first.
+        case allButFirst
+        /// The first argument, and the one after STORE.
+        case sort
+        /// The first argument, and the one after STORE or STOREDIST.
+        case radius
+        /// The first half of the arguments after STREAMS.
+        case streams
+    }
+
+    /// Which arguments limit the number of stored elements that a command returns or copies.
+    enum Reach: Equatable {
+        case nothing
+        case one
+        /// One element for each argument after the key.
+        case named
+        /// The argument after the key; one element without it.
+        case countAfterKey
+        /// A final `COUNT n`; this many elements without it.
+        case countOption(default: Int)
+        /// Two ranks, or `LIMIT offset count`.
+        case range
+        /// The options of XREAD.
+        case streams
+        case all
+    }
+}
