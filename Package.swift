@@ -191,21 +191,26 @@ let tree: [[Module]] = [
                 "ServiceLifecycle",
             ]
         ),
+        Module("KVRESPReader", .library, ["NIOCore"]),
         Module("KVRedisFormat", .library, ["KVBase"]),
         Module("KVScript", .library, ["CLua"]),
         Module(
             "KVRESP",
             .library,
             [
-                "KVAccess", "KVBase", "KVDigest", "KVListening", "KVRedisFormat", "KVRequests", "KVScript", "KVService",
-                "KVTelemetry", "Logging", "NIOCore", "NIOPosix",
+                "KVAccess", "KVBase", "KVDigest", "KVListening", "KVRESPReader", "KVRedisFormat", "KVRequests",
+                "KVScript", "KVService", "KVTelemetry", "Logging", "NIOCore", "NIOPosix",
             ]
         ),
         Module("KVTLS", .library, ["KVListening", "Logging", "NIOCore", "NIOEmbedded", "NIOPosix", "NIOSSL", "NIOTLS"])
     ),
     folder(
         "Sources/Client",
-        Module("KVClient", .library, ["KVBase", "AsyncHTTPClient", "NIOCore", "NIOPosix", "NIOSSL", "SystemPackage"])
+        Module(
+            "KVClient",
+            .library,
+            ["KVBase", "KVRESPReader", "AsyncHTTPClient", "NIOCore", "NIOPosix", "NIOSSL", "SystemPackage"]
+        )
     ),
     folder(
         "Sources/Tools",
@@ -240,7 +245,7 @@ let tree: [[Module]] = [
             .executable,
             [
                 "KVBackup", "KVBase", "KVClient", "KVConfiguration", "KVEnvironment", "KVInspection", "KVPosix",
-                "KVRedisFormat", "ArgumentParser", "SystemPackage",
+                "KVRESPReader", "KVRedisFormat", "ArgumentParser", "NIOCore", "SystemPackage",
             ]
         ),
         Module(
@@ -289,7 +294,7 @@ let tree: [[Module]] = [
         ),
         Module("KVBaseTests", .test, ["CCRC32C", "KVBase"]),
         Module("KVBenchTests", .test, ["kvbench"]),
-        Module("KVClientTests", .test, ["KVBase", "KVClient", "NIOCore", "NIOPosix"]),
+        Module("KVClientTests", .test, ["KVBase", "KVClient", "KVRESPReader", "KVSimulation", "NIOCore", "NIOPosix"]),
         Module("KVCollectionsTests", .test, ["KVBase", "KVCollections", "KVFakeService", "KVRequests"]),
         Module("KVConfigurationTests", .test, ["KVBase", "KVConfiguration", "KVTestSupport"]),
         Module("KVControllerTests", .test, ["KVBase", "KVController"]),
@@ -416,9 +421,9 @@ let tree: [[Module]] = [
             .library,
             [
                 "KVBase", "KVCollections", "KVConfiguration", "KVController", "KVEnvironment", "KVFakeService",
-                "KVHTTP", "KVLog", "KVNode", "KVPeer", "KVPlacement", "KVRESP", "KVRaft", "KVRedisFormat",
-                "KVReplication", "KVRequests", "KVScript", "KVService", "KVShard", "KVSimulation", "KVStandalone",
-                "KVStorage", "KVTelemetry", "KVTransport", "Logging", "NIOCore", "NIOEmbedded",
+                "KVHTTP", "KVLog", "KVNode", "KVPeer", "KVPlacement", "KVRESP", "KVRESPReader", "KVRaft",
+                "KVRedisFormat", "KVReplication", "KVRequests", "KVScript", "KVService", "KVShard", "KVSimulation",
+                "KVStandalone", "KVStorage", "KVTelemetry", "KVTransport", "Logging", "NIOCore", "NIOEmbedded",
             ]
         ),
         Module("FuzzTests", .test, ["KVFuzzing", "KVTestSupport"])

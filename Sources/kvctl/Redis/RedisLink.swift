@@ -1,16 +1,23 @@
 import KVBase
 import KVClient
+import KVRESPReader
+import NIOCore
 
 /// Commands and replies (RESP2) on a connection to the Redis server that is imported.
 final class RedisLink {
     /// Longer strings are cut to this length, which still shows that a key is too long; values are read in pieces.
     private static let stringBytesMax = Limits.keyBytesMax + 1
-    /// The reply to COMMAND INFO is nested most deeply.
-    private static let depthMax = 16
+    /// The depth suffices for COMMAND INFO, whose reply is nested most deeply.
+    private static let limits = RESPReader.Limits(
+        lineBytesMax: stringBytesMax,
+        stringBytesMax: stringBytesMax,
+        truncatesStrings: true,
+        depthMax: 16
+    )
 
     let endpoint: Endpoint
     let socket: RedisSocket
-    private var buffer: ArraySlice<UInt8> = []
+    private var buffer = ByteBuffer()
     private var receivedBytes: UInt64 = 0
 
     /// Connects and logs in.
@@ -23,9 +30,9 @@ final class RedisLink {
     }
 
     /// How many bytes have been read.
-    var offset: UInt64 { receivedBytes - UInt64(buffer.count) }
+    var offset: UInt64 { receivedBytes - UInt64(buffer.readableBytes) }
 
-    func hasInput(waits: Bool) throws -> Bool { try !buffer.isEmpty || socket.isReadable(waits: waits) }
+    func hasInput(waits: Bool) throws -> Bool { try buffer.readableBytes > 0 || socket.isReadable(waits: waits) }
 
     // MARK: Commands
 
@@ -79,26 +86,21 @@ final class RedisLink {
 
     // MARK: Replies
 
-    func readValue(depth: Int = 0) throws -> RESPValue { try readValue(after: readLine(), depth: depth) }
+    func readValue() throws -> RESPValue { try readValue(after: readLine()) }
 
-    func readValue(after line: String, depth: Int = 0) throws -> RESPValue {
-        let text = line.dropFirst()
-        switch (line.first, Int64(text)) {
-        case ("+", _): return .simple(String(text))
-        case ("-", _):
-            let code = text.prefix { $0 != " " }
-            return .error(code: String(code), message: String(text.dropFirst(code.count + 1)))
-        case (":", let number?): return .integer(number)
-        case ("$", -1), ("*", -1): return .null
-        case ("$", let count?) where count >= 0:
-            let bytes = try readBytes(min(Int(count), Self.stringBytesMax))
-            try skip(UInt64(count) - UInt64(bytes.count) + 2)
-            return .bulk(bytes)
-        case ("*", let count?) where count >= 0 && depth < Self.depthMax:
-            var values: [RESPValue] = []
-            for _ in 0..<count { values.append(try readValue(depth: depth + 1)) }
-            return .array(values)
-        default: throw unexpected("the line '\(shownText(Array(line.utf8.prefix(60))))'")
+    /// Reads the rest of the reply whose first line is `line`.
+    func readValue(after line: String) throws -> RESPValue {
+        var shown: String { "the line '\(shownText(Array(line.utf8.prefix(60))))'" }
+        var decoder = RESPDecoder(Self.limits)
+        var head = ByteBuffer(string: line + "\r\n")
+        do {
+            if let value = try decoder.next(&head) { return value }
+        } catch { throw unexpected(shown) }
+        while true {
+            do {
+                if let value = try decoder.next(&buffer) { return value }
+            } catch { throw unexpected("a malformed reply after \(shown)") }
+            try receive()
         }
     }
 
@@ -107,10 +109,10 @@ final class RedisLink {
         var line: [UInt8] = []
         while line.count <= Self.stringBytesMax {
             try fill()
-            let piece = buffer.prefix { $0 != UInt8(ascii: "\n") }
+            let piece = buffer.readableBytesView.prefix { $0 != UInt8(ascii: "\n") }
             line += piece
-            buffer = buffer.dropFirst(piece.count)
-            guard buffer.popFirst() != nil else { continue }
+            buffer.moveReaderIndex(forwardBy: piece.count)
+            guard buffer.readInteger(as: UInt8.self) != nil else { continue }
             if line.last == UInt8(ascii: "\r") { line.removeLast() }
             if !line.isEmpty { return String(decoding: line, as: UTF8.self) }
         }
@@ -120,9 +122,7 @@ final class RedisLink {
     /// The bytes that have arrived, at least one unless `count` is 0.
     func readPiece(atMost count: UInt64) throws -> ArraySlice<UInt8> {
         if count > 0 { try fill() }
-        let piece = buffer.prefix(Int(clamping: count))
-        buffer = buffer.dropFirst(piece.count)
-        return piece
+        return ArraySlice(buffer.readBytes(length: min(Int(clamping: count), buffer.readableBytes)) ?? [])
     }
 
     func readBytes(_ count: Int) throws -> [UInt8] {
@@ -136,12 +136,16 @@ final class RedisLink {
         while left > 0 { left -= UInt64(try readPiece(atMost: left).count) }
     }
 
-    /// Takes back the end of what was read last.
-    func putBack(_ bytes: ArraySlice<UInt8>) { buffer = bytes + buffer }
+    /// Returns bytes that were just read to the front of the input.
+    func putBack(_ bytes: ArraySlice<UInt8>) { buffer = ByteBuffer(bytes: Array(bytes) + buffer.readableBytesView) }
 
     private func fill() throws {
-        guard buffer.isEmpty else { return }
-        buffer = try socket.receive()[...]
-        receivedBytes += UInt64(buffer.count)
+        if buffer.readableBytes == 0 { try receive() }
+    }
+
+    private func receive() throws {
+        let bytes = try socket.receive()
+        buffer.discardReadBytes()
+        receivedBytes += UInt64(buffer.writeBytes(bytes))
     }
 }

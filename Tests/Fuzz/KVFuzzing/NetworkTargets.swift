@@ -1,5 +1,6 @@
 import KVBase
 import KVConfiguration
+import KVRESPReader
 import KVTransport
 import NIOCore
 
@@ -10,7 +11,7 @@ import NIOCore
 enum NetworkTargets {
     static let all = [
         FuzzTarget(name: "resp", seeds: NetworkSeeds.requests) { readRequests($0) },
-        FuzzTarget(name: "resp-reply", seeds: replies) { consume(ReplyReader.replies(in: Array($0))) },
+        FuzzTarget(name: "resp-reply", seeds: replies) { readReplies(Array($0)) },
         FuzzTarget(name: "peer-frame", seeds: NetworkSeeds.frames) { readFrames($0) },
         FuzzTarget(name: "peer-message", seeds: NetworkSeeds.envelopes) { readEnvelope($0) },
         FuzzTarget(name: "yaml", seeds: NetworkSeeds.configurations) { readConfiguration($0) },
@@ -21,6 +22,34 @@ enum NetworkTargets {
     @Sendable private static func replies() -> [[UInt8]] {
         ["+OK\r\n-ERR no\r\n:1\r\n_\r\n", "%1\r\n$1\r\na\r\n~2\r\n,1.5\r\n#t\r\n", "=6\r\ntxt:ab\r\n*-1\r\n"]
             .map { Array($0.utf8) }
+    }
+
+    /// Replies must read the same whole and byte by byte.
+    private static func readReplies(_ bytes: [UInt8]) {
+        consume(ReplyReader.replies(in: bytes))
+        for truncates in [false, true] {
+            let limits = RESPReader.Limits(
+                lineBytesMax: 32,
+                stringBytesMax: 16,
+                truncatesStrings: truncates,
+                depthMax: 8
+            )
+            let (whole, split) = (read([bytes], limits), read(bytes.map { [$0] }, limits))
+            require(whole == split, "\(whole) whole, \(split) in pieces")
+        }
+    }
+
+    private static func read(_ pieces: [[UInt8]], _ limits: RESPReader.Limits) -> ([RESPReply], RESPReader.Failure?) {
+        var reader = RESPReader(limits)
+        var buffer = ByteBuffer()
+        var replies: [RESPReply] = []
+        for piece in pieces {
+            buffer.writeBytes(piece)
+            do {
+                while let reply = try reader.next(&buffer) { replies.append(reply) }
+            } catch { return (replies, error) }
+        }
+        return (replies, nil)
     }
 
     private struct Parsed: Equatable {

@@ -1,3 +1,6 @@
+import Foundation
+import KVRESPReader
+import KVSimulation
 import NIOCore
 import Testing
 
@@ -102,13 +105,36 @@ struct RESPDecoderTests {
         }
     }
 
+    @Test func `a truncated string is skipped to its end, wherever it is split`() throws {
+        let bytes = Array("*2\r\n$8\r\nabc\r\nfgh\r\n$3\r\nxyz\r\n".utf8)
+        for split in bytes.indices {
+            var decoder = RESPDecoder(.init(lineBytesMax: 8, stringBytesMax: 3, truncatesStrings: true, depthMax: 1))
+            var buffer = ByteBuffer(bytes: bytes[..<split])
+            #expect(try decoder.next(&buffer) == nil)
+            #expect(buffer.readableBytes <= 3, "only an unfinished line stays in the buffer")
+            buffer.writeBytes(bytes[split...])
+            #expect(try decoder.next(&buffer) == .array([.bulk(Array("abc".utf8)), .bulk(Array("xyz".utf8))]))
+        }
+    }
+
+    @Test func `the size limit applies to each reply on its own`() throws {
+        var decoder = RESPDecoder(.init(lineBytesMax: 8, stringBytesMax: 8, depthMax: 1, replyBytesMax: 7))
+        var buffer = ByteBuffer(string: "$1\r\na\r\n$1\r\nb\r\n$2\r\ncd\r\n")
+        #expect(try decoder.next(&buffer) == .bulk([97]))
+        #expect(try decoder.next(&buffer) == .bulk([98]))
+        #expect(throws: RESPError.tooLong("reply over 7 bytes")) { try decoder.next(&buffer) }
+    }
+
     @Test func `random bytes never trap`() {
-        var generator = SystemRandomNumberGenerator()
+        let seed = ProcessInfo.processInfo.environment["SEED"].flatMap { UInt64($0) } ?? .random(in: 0...UInt64.max)
+        // A trap ends the process, so the seed is written first, and without a buffer.
+        let hint = "random bytes never trap: repeat with SEED=\(seed) make test M=KVClient\n"
+        FileHandle.standardError.write(Data(hint.utf8))
+        var generator = SeededRandomness(seed: seed)
         let alphabet = Array("+-:_#,($!=*~%>|0123456789\r\n\r\n\r\nax".utf8)
         for _ in 0..<20_000 {
-            var buffer = ByteBuffer(
-                bytes: (0..<Int.random(in: 1...40)).map { _ in alphabet.randomElement(using: &generator) ?? 0 }
-            )
+            let count = Int.random(in: 1...40, using: &generator)
+            var buffer = ByteBuffer(bytes: (0..<count).map { _ in alphabet.randomElement(using: &generator) ?? 0 })
             var decoder = RESPDecoder()
             // An error is as good as a value: only a trap fails.
             while let value = try? decoder.next(&buffer) { _ = value }
