@@ -1,11 +1,10 @@
 import KVEnvironment
 import Synchronization
 
-/// Syncs a segment in the background while it is still written, so that little is left for the sync at its end, which the writer waits
-/// for.
+/// Syncs a segment in the background while it is being written, to shorten the writer's final sync.
 ///
-/// It promises nothing: the writer's own sync does. It has a descriptor of its own, because the system tells an error of the disk once
-/// to each: so the writer's sync hears of it too, also where both run at the same time. One at a time; any thread.
+/// Only the writer's own sync guarantees durability. This type opens its own descriptor, because Linux reports a disk
+/// error once per descriptor and the writer must see it too. Thread-safe; one sync runs at a time.
 final class EarlySync: Sendable {
     private let fileSystem: any FileSystem
     private let pool: any WorkerPool
@@ -18,7 +17,7 @@ final class EarlySync: Sendable {
         self.pool = pool
     }
 
-    /// Why a sync failed: what the disk holds of that segment is unknown.
+    /// The error of a failed sync, after which the segment's content on disk is unknown.
     var failure: FileError? {
         guard hasFailed.load(ordering: .acquiring) else { return nil }
         return error.withLock { $0 }
@@ -29,7 +28,7 @@ final class EarlySync: Sendable {
         guard isUnderWay.compareExchange(expected: false, desired: true, ordering: .acquiring).exchanged else { return }
         pool.submit { [self] in
             defer { isUnderWay.store(false, ordering: .releasing) }
-            // A segment that is gone, or that cannot be opened once more, has its writer's sync.
+            // A segment that cannot be opened is safe to skip, because its writer syncs it anyway.
             guard let file = try? fileSystem.open(path, .readWrite) else { return }
             defer { file.close() }
             do throws(FileError) { try file.synchronize() } catch {

@@ -1,20 +1,18 @@
 import KVBase
 package import KVEnvironment
 
-/// How many records a log had when it was closed in good order: a file beside its segments.
+/// The log's record count at its last clean close, stored in a file next to the segments.
 ///
-/// Each segment says how long the one before it was, and nothing says so of the last: without this, nobody would notice that it is gone. It is
-/// not taken away when the log goes on, since a log only grows at its end. What was appended behind a close and before a crash it does not
-/// cover.
+/// Each segment records its predecessor's length, so only this file can reveal the loss of the last segment. The count
+/// stays valid as a lower bound when the log grows again, but does not protect the later records.
 package enum LogEnd: Equatable, Sendable {
-    /// The log was never closed, or by an older program.
+    /// The log was never closed, or was closed by an older release.
     case unknown
-    /// It had records through this number.
+    /// The sequence of the last record at the close.
     case through(UInt64)
-    /// The file does not read; that says nothing about the log.
+    /// The END file is unreadable; the log itself may be intact.
     case damaged
 
-    /// The name of the file.
     package static let name = "END"
     private static let magic: UInt64 = 0x444e_4547_4f4c_564b
     private static let version: UInt32 = 1
@@ -61,9 +59,9 @@ package enum LogEnd: Equatable, Sendable {
 }
 
 extension LogWriter {
-    /// Notes beside a closed log how many records it has, so that the loss of its last segment shows (`LogEnd`).
+    /// Writes the `LogEnd` file, so that the loss of the last segment can be detected.
     ///
-    /// - Precondition: it is a closed log of segments.
+    /// - Precondition: the log is segmented and closed.
     package func recordEnd() throws(LogError) {
         precondition(isClosed, "a log that goes on has no end")
         guard let directory = segments?.directory else { preconditionFailure("a log of one file") }

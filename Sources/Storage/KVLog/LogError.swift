@@ -2,26 +2,22 @@ package import KVEnvironment
 
 /// Why a log cannot be written or opened.
 package enum LogError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// A file operation failed; where it was a write or a sync of the log, the writer is poisoned from now on.
+    /// A file operation failed; a failed write or sync also poisons the writer.
     case file(FileError)
-    /// A write or sync failed before, for this reason: nothing more is written.
-    ///
-    /// Reopen and recover.
+    /// An earlier write or sync failed; the log must be reopened and recovered.
     case poisoned(FileError)
     /// The next segment cannot be made, for this reason; nothing was written, and the call may be tried again.
     case segmentUnavailable(FileError)
-    /// The writer was closed.
     case closed
     /// The record is longer than `LogFormat.recordBytesMax`.
     case recordTooLong(Int)
-    /// The log cannot be believed as far as it goes: a verdict of corruption or an input/output error.
+    /// Reading the log ended with corruption or an I/O error.
     case damaged(LogVerdict)
     /// The file belongs to another log.
     case foreign(path: String, expected: [UInt8], found: [UInt8])
     /// The file is of a version that this program does not know.
     case unsupportedVersion(path: String, version: UInt32)
 
-    /// One line for a person.
     package var description: String {
         switch self {
         case .file(let error): "log: \(error)"
@@ -41,36 +37,33 @@ package enum LogError: Error, Equatable, Sendable, CustomStringConvertible {
 
 /// A location in a log.
 package struct LogLocation: Equatable, Sendable, CustomStringConvertible {
-    /// The file.
     package var path: String
     /// The byte in the file.
     package var offset: UInt64
     /// The byte counted over the whole log.
     package var position: UInt64
 
-    /// A location.
     package init(path: String, offset: UInt64, position: UInt64) {
         self.path = path
         self.offset = offset
         self.position = position
     }
 
-    /// One phrase for a person.
     package var description: String { "\(path), offset \(offset) (position \(position))" }
 }
 
 /// How reading a log ended.
 package enum LogVerdict: Equatable, Sendable, CustomStringConvertible {
-    /// Nothing follows; `isClosed` where the last writer said so.
+    /// The log ends after a complete record; `isClosed` is true if the writer closed it.
     case cleanEnd(LogLocation, isClosed: Bool)
-    /// A write that was never claimed durable is not whole: the log ends here.
+    /// The log ends with an incomplete write that was never reported as durable.
     case tornTail(LogLocation)
-    /// Bytes that were durable once, up to the position `provenDurableThrough`, do not read: never cut here.
+    /// Bytes before `provenDurableThrough` were durable but are now invalid; never truncate the log here.
     case corruption(LogLocation, provenDurableThrough: UInt64, LogDamage)
     /// The disk could not be read.
     case inputOutput(FileError)
 
-    /// Whether the log may be continued where it ends.
+    /// Whether it is safe to append to the log.
     package var isUsable: Bool {
         switch self {
         case .cleanEnd, .tornTail: true
@@ -78,15 +71,15 @@ package enum LogVerdict: Equatable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// What is wrong where a padded file of this size, which reads to this end, is not all that was written: cut between two records it
-    /// reads well, as what it was once.
+    /// Describes the damage if a padded file's size shows that it was truncated.
+    ///
+    /// A file truncated between two records would otherwise pass as an older version of itself.
     package func lossOfEnd(ofPadded fileBytes: UInt64) -> String? {
         if LogFormat.isPadded(fileBytes) { return nil }
         if case .cleanEnd(_, isClosed: true) = self { return nil }
         return "the file was cut short at \(fileBytes) bytes: durable edits are lost"
     }
 
-    /// One line for a person.
     package var description: String {
         switch self {
         case .cleanEnd(let location, let isClosed): "clean end\(isClosed ? ", closed," : "") at \(location)"
@@ -98,32 +91,31 @@ package enum LogVerdict: Equatable, Sendable, CustomStringConvertible {
     }
 }
 
-/// What is wrong with bytes that were durable once.
+/// A kind of damage to bytes that were durable.
 package enum LogDamage: Equatable, Sendable, CustomStringConvertible {
-    /// No valid chunk where one has to be.
+    /// An expected chunk is missing or invalid.
     case badChunk
-    /// The file's header record does not read.
+    /// The file's header record is unreadable.
     case badHeader
     /// A segment between two others is not there.
     case missingSegment(UInt32)
     /// The file is shorter than its successor says.
     case shortFile(expected: UInt64, found: UInt64)
-    /// The segment's records are not as many as its successor says.
+    /// The segment's record count disagrees with its successor's header.
     case recordCount(expected: UInt64, found: UInt64)
     /// A successor does not begin where its predecessor ends.
     case disconnected(expected: UInt64, found: UInt64)
-    /// A record is well framed but does not say what its owner writes.
+    /// A record is framed correctly, but its payload is invalid.
     case badRecord
-    /// The log ends before an entry that was in it, by the word of its owner's other files.
+    /// The log ends before an entry that the node's other files refer to.
     case missingEntries(group: UInt32, last: UInt64, expected: UInt64)
-    /// An entry is of another term than the one that was there, by the word of its owner's other files.
+    /// An entry's term disagrees with the node's other files.
     case otherTerm(group: UInt32, index: UInt64, expected: UInt64, found: UInt64)
-    /// The log was closed with more records than are there.
+    /// The log has fewer records than when it was closed.
     case lostEnd(expected: UInt64, found: UInt64)
-    /// `walreplay truncate` took a part of the log away and kept it in this file.
+    /// `walreplay truncate` removed part of the log and saved it in `backup`.
     case cutByHand(backup: String)
 
-    /// One phrase for a person.
     package var description: String {
         switch self {
         case .badChunk: "no valid chunk"

@@ -1,19 +1,19 @@
 import KVBase
 
-/// The numbers of the record log, described in docs/formats/log.md.
+/// The constants of the log format, described in docs/formats/log.md.
 package enum LogFormat {
     /// The version that the header record of each file carries.
     package static let version: UInt32 = 1
     /// A chunk never crosses a multiple of this many bytes.
     package static let blockBytes = 32 * 1024
-    /// The size of a chunk's header; fewer bytes at the end of a block are zeros.
+    /// If fewer bytes than this remain in a block, they are filled with zeros.
     package static let chunkHeaderBytes = 20
     /// The least size of a padded file.
     static let paddedBytesMin: UInt64 = 32 * 1024
-    /// The longest record, its kind included: a write batch and what a group's log puts around it.
+    /// The longest record: a write batch, the Raft log's framing and the kind byte.
     package static let recordBytesMax = Limits.batchBytesMax * 2
 
-    // Where the fields of a chunk's header stand.
+    // The offsets of the fields in a chunk's header.
     static let checksumOffset = 0
     static let lengthOffset = 4
     static let positionOffset = 6
@@ -21,11 +21,11 @@ package enum LogFormat {
     static let numberOffset = 8
     static let syncedOffset = 12
 
-    /// What part of a record a chunk is.
+    /// A chunk's position within its record.
     enum Position: UInt8 {
         /// Bytes that were zero-filled and never written.
         case zeroed = 0
-        /// A whole record; with length 0 no record but a note of how far is durable.
+        /// A whole record or, with length 0, a marker that only carries the durable position.
         case full = 1
         case first = 2
         case middle = 3
@@ -34,7 +34,7 @@ package enum LogFormat {
         case endOfFile = 5
     }
 
-    /// Whether a padded file that was not closed may have this size: the least one, doubled any number of times.
+    /// Whether `size` is valid for an unclosed padded file: a power of two, at least `paddedBytesMin`.
     package static func isPadded(_ size: UInt64) -> Bool {
         size >= paddedBytesMin && size & (size - 1) == 0
     }
@@ -45,7 +45,7 @@ package enum LogFormat {
         return String(repeating: "0", count: max(0, 8 - digits.count)) + digits + segmentSuffix
     }
 
-    /// The number in a segment's name; nil where `name` is none.
+    /// Parses a segment's file name; nil for any other name.
     package static func segmentNumber(_ name: String) -> UInt32? {
         guard name.hasSuffix(segmentSuffix) else { return nil }
         let digits = name.dropLast(segmentSuffix.count)
@@ -53,10 +53,10 @@ package enum LogFormat {
         return UInt32(digits)
     }
 
-    /// What stands between the name of a segment and a number where `walreplay truncate` kept what it cut off.
+    /// `walreplay truncate` names its backups with the segment's name, this infix and a number.
     package static let backupInfix = ".backup-"
 
-    /// The backup of a cut segment among the names of a log's directory: the log lacks what is in it.
+    /// Finds a backup made by `walreplay truncate`, which shows that the log is incomplete.
     package static func backup(in names: [String]) -> String? {
         names.ordered().first { name in
             guard let range = name.firstRange(of: backupInfix) else { return false }
@@ -64,22 +64,19 @@ package enum LogFormat {
         }
     }
 
-    /// What ends the name of a segment.
     package static let segmentSuffix = ".log"
-    /// What ends the name of a file that is being made and is worth nothing after a restart.
+    /// Marks a file that is still being created, and is discarded after a restart.
     package static let temporarySuffix = ".tmp"
 }
 
-/// What a record is: its first byte.
+/// The kind of a record, stored as its first byte.
 package struct LogRecordKind: Hashable, Sendable, RawRepresentable, CustomStringConvertible {
-    /// The byte.
     package let rawValue: UInt8
-    /// The kind with this byte.
     package init(rawValue: UInt8) { self.rawValue = rawValue }
 
     /// The first record of each file, written by `LogWriter` itself.
     package static let header = LogRecordKind(rawValue: 1)
-    /// A write batch of a lone tablet.
+    /// A write batch of a standalone tablet.
     package static let batch = LogRecordKind(rawValue: 2)
     /// A run of entries of one Raft group.
     package static let raftEntries = LogRecordKind(rawValue: 3)
@@ -91,12 +88,11 @@ package struct LogRecordKind: Hashable, Sendable, RawRepresentable, CustomString
     package static let segmentState = LogRecordKind(rawValue: 6)
     /// An edit of a group's manifest.
     package static let groupEdit = LogRecordKind(rawValue: 7)
-    /// One Raft group's log begins anew after a snapshot.
+    /// Resets one Raft group's log after a snapshot.
     package static let raftReset = LogRecordKind(rawValue: 8)
     /// The node's replica of one Raft group was deleted.
     package static let raftForgotten = LogRecordKind(rawValue: 9)
 
-    /// The name for people.
     package var description: String {
         switch self {
         case .header: "header"

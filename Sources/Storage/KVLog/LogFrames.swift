@@ -1,17 +1,17 @@
 import KVBase
 
-/// Frames records into chunks, in one buffer that is written at once and used again.
+/// Frames records into chunks, in a reusable buffer that is written with one call.
 ///
-/// A record is put in pieces of any size: `begin(count)`, `put` until the count is reached, `end`. Each byte is copied once and
-/// read once more for its checksum while it is still in the cache.
+/// To add a record, call `begin(count)`, then `put` for each piece, then `end`. Each byte is copied once, and
+/// checksummed while it is still in the CPU cache.
 ///
 /// SAFETY: every copy is bounded by `chunkLeft`, and `openChunk` reserves the whole chunk before it is filled.
 final class LogFrames {
-    /// How many bytes wait.
+    /// The number of buffered bytes.
     private(set) var count = 0
     private var base: UnsafeMutableRawPointer
     private var capacity: Int
-    /// Where in its block of the file the next byte goes.
+    /// The offset of the next byte within its file block.
     private var blockOffset: Int
 
     private var number: UInt32 = 0
@@ -35,7 +35,7 @@ final class LogFrames {
 
     var bytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: base, count: count) }
 
-    /// Forgets the bytes, which are in the file now.
+    /// Empties the buffer after it has been written.
     func removeAll() {
         precondition(!isOpen, "a record is under way")
         count = 0
@@ -51,7 +51,7 @@ final class LogFrames {
         blockOffset = 0
     }
 
-    /// Goes on after `count` bytes that are in the file already.
+    /// Advances past `count` bytes that are already in the file.
     func skip(_ count: Int) {
         precondition(self.count == 0, "bytes wait")
         blockOffset = (blockOffset + count) % LogFormat.blockBytes
@@ -95,7 +95,7 @@ final class LogFrames {
         isOpen = false
     }
 
-    /// Puts a chunk that holds no record: a note of what is durable, or the end of the file.
+    /// Adds a chunk without a record, which marks the durable position or the end of the file.
     func putEmptyChunk(_ position: LogFormat.Position, number: UInt32, synced: UInt64) {
         precondition(!isOpen, "a record is under way")
         self.number = number
@@ -112,7 +112,7 @@ final class LogFrames {
         return LogFormat.chunkHeaderBytes + (left < LogFormat.chunkHeaderBytes ? left : 0)
     }
 
-    /// A chunk's header never crosses the end of a block: zeros fill what is too short for one.
+    /// Fills the rest of the block with zeros if a chunk header does not fit.
     private func padIfNeeded() {
         let left = LogFormat.blockBytes - blockOffset
         guard left < LogFormat.chunkHeaderBytes else { return }
@@ -133,7 +133,7 @@ final class LogFrames {
         chunkLeft = length
         recordLeft -= length
         putHeader(position, length: length)
-        // Where a block has room for a header only, its chunk is empty and the record goes on in the next.
+        // If only the header fits, the chunk is empty and the record continues in the next block.
         if length == 0 { sealChunk() }
     }
 

@@ -1,16 +1,16 @@
 import KVBase
 
-/// What the first record of each file says: which log it belongs to and where its predecessor ends.
+/// The first record of each file, which identifies the log and the end of the previous file.
 package struct LogHeader: Equatable, Sendable {
     /// The position of the file's first byte, counted over the whole log.
     package var start: UInt64
-    /// The file before this one; 0: none.
+    /// The previous file's number, or 0 if there is none.
     package var predecessorNumber: UInt32
-    /// How many bytes of the file before count; what stands after them is not part of the log.
+    /// The previous file's valid length; later bytes are not part of the log.
     package var predecessorLength: UInt64
-    /// How many records (headers aside) the log holds before this file.
+    /// How many records (excluding headers) the log holds before this file.
     package var lastSequence: UInt64
-    /// Whose log it is: bytes that the owner chose.
+    /// Opaque bytes that identify the log's owner.
     package var identity: [UInt8]
 
     init(start: UInt64, predecessorNumber: UInt32, predecessorLength: UInt64, lastSequence: UInt64, identity: [UInt8]) {

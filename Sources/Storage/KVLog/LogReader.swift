@@ -3,11 +3,9 @@ package import KVEnvironment
 
 /// One record of a log as it is read.
 package struct LogRecord {
-    /// What it is.
     package let kind: LogRecordKind
-    /// Its bytes without the kind, valid inside the call that hands it over.
+    /// The bytes after the kind; valid only during the callback.
     package let payload: UnsafeRawBufferPointer
-    /// Where it stands.
     package let location: LogRecordLocation
     /// Its number over the whole log, from 1.
     package let sequence: UInt64
@@ -15,9 +13,7 @@ package struct LogRecord {
 
 /// One file of a log.
 package struct LogSegment: Equatable, Sendable {
-    /// Its number.
     package var number: UInt32
-    /// Its path.
     package var path: String
     /// The position of its first byte over the whole log.
     package var start: UInt64
@@ -25,11 +21,11 @@ package struct LogSegment: Equatable, Sendable {
     package var length: UInt64
     /// How many records the log holds before it.
     package var sequenceBefore: UInt64
-    /// How many records were read from it, the header aside.
+    /// How many records were read from it, excluding the header.
     package var recordCount: UInt64
 }
 
-/// What a log holds, without its records.
+/// A summary of a log, without its records.
 package struct LogContents: Equatable, Sendable {
     /// The files, oldest first.
     package var segments: [LogSegment] = []
@@ -39,7 +35,6 @@ package struct LogContents: Equatable, Sendable {
     package var provenThrough: UInt64 = 0
     /// The number of the last record.
     package var lastSequence: UInt64 = 0
-    /// How it ends.
     package var verdict: LogVerdict
 
     /// A log that holds nothing yet.
@@ -54,10 +49,10 @@ package struct LogContents: Equatable, Sendable {
 
 /// Reads whole logs.
 package enum LogReader {
-    /// Reads a log that is one file; `body` gets each record in order.
+    /// Reads a single-file log and passes each record to `body`, in order.
     ///
-    /// `number` 0: whatever number the file carries. `identity` nil: whoever's it is.
-    /// - Throws: `foreign`, `unsupportedVersion`, and what `body` throws. Damage is a verdict, not an error.
+    /// A `number` of 0 or an `identity` of nil accepts any value.
+    /// - Throws: `foreign`, `unsupportedVersion`, or an error from `body`. Damage is returned as a verdict.
     package static func read(
         _ fileSystem: any FileSystem,
         path: String,
@@ -74,12 +69,11 @@ package enum LogReader {
         }
     }
 
-    /// Reads a log of segments in `directory`; `body` gets each record in order.
+    /// Reads the segments in `directory` and passes each record to `body`, in order.
     ///
-    /// Removes nothing, changes nothing.
-    ///
-    /// It stops at the first damage. A missing oldest segment is not damage here: the owner knows what it dropped.
-    /// - Throws: `foreign`, `unsupportedVersion`, and what `body` throws. Damage is a verdict, not an error.
+    /// It modifies nothing, and stops at the first damage. A missing oldest segment is not damage, because only the
+    /// owner knows which segments it dropped.
+    /// - Throws: `foreign`, `unsupportedVersion`, or an error from `body`. Damage is returned as a verdict.
     package static func readSegments(
         _ fileSystem: any FileSystem,
         directory: String,
@@ -111,7 +105,7 @@ package enum LogReader {
             if index + 1 < numbers.count {
                 let following = try openSegment(fileSystem, directory, numbers[index + 1], identity)
                 next = following
-                // Its header is what says where this one ends; without it the rest of the chain hangs in the air.
+                // Only the successor's header says where this segment ends, so reading cannot continue without it.
                 guard case .opened(let successor) = following else {
                     if case .failed(let verdict) = following { contents.verdict = verdict }
                     return contents
@@ -121,7 +115,7 @@ package enum LogReader {
             contents.verdict = try readRecords(opened, limit: limit, fileSystem, &contents, body)
             if index + 1 < numbers.count {
                 guard case .cleanEnd = contents.verdict else {
-                    // Nothing but the last segment may be torn.
+                    // Only the last segment may be torn.
                     if case .tornTail(let location) = contents.verdict, case .opened(let successor) = next {
                         contents.verdict = .corruption(
                             location,
@@ -137,7 +131,7 @@ package enum LogReader {
         return contents
     }
 
-    /// A log that was closed with more records than there are has lost its last segment, or a part of it.
+    /// Detects the loss of the last segment, or part of it, by comparing the record count with `LogEnd`.
     private static func checkEnd(
         _ fileSystem: any FileSystem,
         _ directory: String,
@@ -154,7 +148,7 @@ package enum LogReader {
         }
     }
 
-    // MARK: Inside
+    // MARK: Internals
 
     struct OpenedSegment {
         let file: any File
@@ -196,7 +190,7 @@ package enum LogReader {
         let location = LogLocation(path: path, offset: 0, position: 0)
         guard reader.next(), reader.kind == .header, reader.recordOffset == 0 else {
             if case .inputOutput(let error) = reader.verdict { return .failed(.inputOutput(error)) }
-            // A file gets its name after its header was synced, so this was durable once.
+            // A segment is named only after its header is synced, so a bad header is corruption.
             return .failed(.corruption(location, provenDurableThrough: reader.provenThrough, .badHeader))
         }
         let header: LogHeader
@@ -215,7 +209,7 @@ package enum LogReader {
         return .opened(OpenedSegment(file: file, reader: reader, header: header, number: reader.number))
     }
 
-    /// Whether a segment goes on where the one before it ended; nil where it does.
+    /// Checks that a segment starts where its predecessor ends; returns nil if it does.
     static func verdictOfConnection(
         _ contents: LogContents,
         _ opened: OpenedSegment,

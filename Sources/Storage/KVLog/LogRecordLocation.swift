@@ -1,4 +1,4 @@
-/// Where a record stands in a log.
+/// The location of a record in a log.
 package struct LogRecordLocation: Equatable, Sendable {
     /// The segment.
     package var number: UInt32
@@ -7,7 +7,6 @@ package struct LogRecordLocation: Equatable, Sendable {
     /// The position of that byte over the whole log.
     package var position: UInt64
 
-    /// A location.
     package init(number: UInt32, offset: UInt64, position: UInt64) {
         self.number = number
         self.offset = offset

@@ -1,22 +1,22 @@
 import KVBase
 package import KVEnvironment
 
-/// Reads the records of one file, one after the other, and says how it ends.
+/// Reads the records of one file in order, and classifies the file's end.
 ///
-/// 1. `next` reads chunks until a record is whole; a record of one chunk is a view into the window, others are put together.
-/// 2. At the first byte that is no valid chunk it stops and looks at everything behind: a valid chunk that names a durable position
-///    beyond this place proves damage; without one it is a torn tail; with nothing but zeros it is the end.
-/// 3. Where `limit` is given (the successor's header named it), everything before it is proven, and nothing after it is read.
+/// 1. `next` reads chunks until a record is complete. A single-chunk record is returned without copying.
+/// 2. At the first invalid chunk, it scans the rest of the file. A later chunk that claims this position as durable
+/// proves corruption. Other non-zero bytes mean a torn tail, and only zeros mean a clean end.
+/// 3. If the successor's header gives a `limit`, all bytes before it must be valid, and none after it are read.
 ///
-/// Bytes are never believed: whatever they are, it returns. Not thread-safe.
+/// No input can make it trap or hang. Not thread-safe.
 package final class LogSegmentReader {
     /// The record's kind, after `next` returned true.
     package private(set) var kind = LogRecordKind.header
     /// The record's bytes without the kind, valid until the next call.
     package private(set) var payload = UnsafeRawBufferPointer(start: nil, count: 0)
-    /// Where the record's first chunk stands in the file.
+    /// The file offset of the record's first chunk.
     package private(set) var recordOffset: UInt64 = 0
-    /// What comes after the last whole record's last chunk.
+    /// The file offset just after the last complete record.
     package private(set) var endOffset: UInt64 = 0
     /// The durable position that the last read chunk names.
     package private(set) var claimedPosition: UInt64 = 0
@@ -24,30 +24,27 @@ package final class LogSegmentReader {
     package private(set) var provenThrough: UInt64 = 0
     /// How the file ends, after `next` returned false.
     package private(set) var verdict: LogVerdict?
-    /// The file's number; from its first chunk where none was given.
+    /// The file's number; taken from its first chunk if the caller gave none.
     package private(set) var number: UInt32
-    /// The position of the file's first byte; the owner sets it once the header told.
+    /// The log position of the file's first byte; the caller sets it after reading the header.
     package var start: UInt64 = 0 {
         didSet { provenThrough = max(provenThrough, start) }
     }
 
     private let file: any File
     private var size: UInt64
-    /// Where the segment ends by its successor's word; nil for the last.
+    /// The segment's length according to its successor's header; nil for the last segment.
     private let limit: UInt64?
     /// Where the next chunk is looked for.
     private var offset: UInt64 = 0
     private let window: UnsafeMutableRawBufferPointer
     private var windowStart: UInt64 = 0
     private var windowCount = 0
-    /// A record of several chunks, and how much of it is there.
+    /// The buffer in which a record of several chunks is assembled.
     private var gathered = UnsafeMutableRawBufferPointer(start: nil, count: 0)
     private var gatheredCount = 0
 
-    /// Reads `file` from its start.
-    ///
-    /// `number` 0: the first chunk says it.
-    /// - Throws: where the size cannot be read.
+    /// Reads `file` from its start; if `number` is 0, it is taken from the first chunk.
     package init(
         _ file: any File,
         number: UInt32 = 0,
@@ -66,8 +63,7 @@ package final class LogSegmentReader {
         gathered.deallocate()
     }
 
-    /// Goes on at `offset`, where a record begins, with fresh bytes from the file.
-    /// - Throws: where the size cannot be read.
+    /// Moves to the record at `offset`, and discards buffered bytes.
     package func seek(to offset: UInt64) throws(FileError) {
         size = try file.size()
         self.offset = offset
@@ -76,9 +72,7 @@ package final class LogSegmentReader {
         verdict = nil
     }
 
-    /// Goes to the next record.
-    ///
-    /// False at the end: `verdict` says which.
+    /// Advances to the next record; at the end, sets `verdict` and returns false.
     package func next() -> Bool {
         guard verdict == nil else { return false }
         do {
@@ -126,7 +120,7 @@ package final class LogSegmentReader {
                 guard !isInside else { return try stop(recordOffset, isInside: true) }
                 note(chunk)
                 endOffset = offset
-                // An empty one is no record: it only names a durable position.
+                // An empty chunk only carries a durable position.
                 if chunk.payload.isEmpty { continue }
                 return deliver(chunk.payload)
             case .first:
@@ -160,7 +154,7 @@ package final class LogSegmentReader {
         provenThrough = max(provenThrough, chunk.synced)
     }
 
-    /// What is too short for a header at the end of a block is zeros; false where it is not.
+    /// Skips the padding at the end of a block; returns false unless it is all zeros.
     private func skipBlockEnd() throws(FileError) -> Bool {
         let left = UInt64(LogFormat.blockBytes) - offset % UInt64(LogFormat.blockBytes)
         guard left < UInt64(LogFormat.chunkHeaderBytes) else { return true }
@@ -175,8 +169,9 @@ package final class LogSegmentReader {
         return true
     }
 
-    /// A clean close writes its chunk twice, the second after the first is durable: so the first is proven, and of damage to the
-    /// second the first still tells.
+    /// Reads the second end-of-file chunk.
+    ///
+    /// A clean close writes it after the first is durable, so damage to either one is detectable.
     private func takeSecondEnd() throws(FileError) {
         if let limit, offset >= limit { return }
         let before = offset
@@ -188,9 +183,9 @@ package final class LogSegmentReader {
         }
     }
 
-    // MARK: Judging
+    // MARK: Verdicts
 
-    /// Judges the place where no valid chunk is, or one that cannot follow; `cut` is where the last whole record ends.
+    /// Sets the verdict at an invalid or out-of-order chunk; `cut` is the end of the last complete record.
     private func stop(_ cut: UInt64, isInside: Bool = false) throws(FileError) -> Bool {
         if let limit {
             verdict = .corruption(location(offset), provenDurableThrough: start &+ limit, .badChunk)
@@ -209,9 +204,10 @@ package final class LogSegmentReader {
         return false
     }
 
-    /// Whether anything but zeros follows, and the greatest durable position beyond `cut` that a valid chunk there names.
+    /// Scans the rest of the file for non-zero bytes, and for the highest durable position claimed beyond `cut`.
     ///
-    /// Every offset is tried, for the chain of lengths is broken: the file's number in the right place is what makes it quick.
+    /// Chunk boundaries are unknown after damage, so every offset is tried. Checking the file number first keeps this
+    /// fast.
     private func evidence(from: UInt64, claiming cut: UInt64) throws(FileError) -> (proven: UInt64?, hasData: Bool) {
         var proven: UInt64?
         var hasData = false
@@ -249,11 +245,11 @@ package final class LogSegmentReader {
         return bytes[offset...].allSatisfy { $0 == 0 }
     }
 
-    // MARK: Behind damage
+    // MARK: Resuming after damage
 
-    /// Goes on behind damage: at the first offset from `offset` on where a valid chunk that begins a record stands.
+    /// Skips to the first valid chunk at or after `offset` that begins a record, for salvage tools.
     ///
-    /// Nil where none follows; else where it stands. For tools that save what can be read.
+    /// Returns its offset, or nil if there is none.
     package func resume(from offset: UInt64) throws(FileError) -> UInt64? {
         var block = offset - offset % UInt64(LogFormat.blockBytes)
         while block < size {
@@ -299,7 +295,7 @@ package final class LogSegmentReader {
         return chunk(in: bytes, at: inBlock, fileOffset: offset)
     }
 
-    /// The chunk at `offset` of a block's bytes; nil where none is valid.
+    /// The chunk at `offset` of a block's bytes; nil if none is valid.
     ///
     /// A header of zeros is the chunk `zeroed`.
     private func chunk(in bytes: UnsafeRawBufferPointer, at offset: Int, fileOffset: UInt64) -> Chunk? {
@@ -324,7 +320,7 @@ package final class LogSegmentReader {
             littleEndian: header.loadUnaligned(fromByteOffset: LogFormat.checksumOffset, as: UInt32.self)
         )
         guard CRC32C.checksum(checked) == checksum else { return nil }
-        // Nobody can vouch for what comes after. The first chunk is read before the file's start is known.
+        // A chunk cannot claim later bytes as durable. The first chunk is exempt, because `start` is not yet known.
         guard fileOffset == 0 || synced <= start &+ fileOffset else { return nil }
         if position == .endOfFile && length != 0 { return nil }
         return Chunk(
@@ -348,7 +344,7 @@ package final class LogSegmentReader {
                 if count == 0 { break }
                 windowCount += count
             }
-            // The file may grow while it is read; what it had at first is what is judged.
+            // Ignore bytes that were appended after reading began.
             windowCount = Int(min(UInt64(windowCount), size > block ? size - block : 0))
         }
         let from = Int(block - windowStart)

@@ -1,10 +1,10 @@
 package import KVEnvironment
 
-/// Gives back what the newest segment of a log has of room and never used, so that there is some to open the log with on a full disk.
+/// Frees the unused space of the newest segment, so that the log can be opened on a full disk.
 ///
-/// Only zeros behind the last record go, which mean the same as the end of the file. The log must not be open.
+/// Only trailing zeros are removed, which readers treat like the end of the file. The log must not be open.
 package enum LogSlack {
-    /// Cuts the zeros at the end of the newest segment in `directory`; nothing where there is no segment.
+    /// Truncates the trailing zeros of the newest segment in `directory`, if there is one.
     package static func cut(_ fileSystem: any FileSystem, directory: String) throws(FileError) {
         guard fileSystem.exists(directory),
             let number = try fileSystem.list(directory).compactMap(LogFormat.segmentNumber).max()

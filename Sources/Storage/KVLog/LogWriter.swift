@@ -1,18 +1,18 @@
 package import KVEnvironment
 
-/// Appends records to a log: a series of segments, or one file.
+/// Appends records to a log, which is either a series of segments or a single file.
 ///
-/// 1. `append` frames a record into a buffer; `flush` writes the buffer with one call; `sync` makes all of it durable.
-/// 2. Each chunk carries the position (counted over the whole log) before which everything was durable when it was framed. This is
-///    how a reader tells a torn tail from damage.
-/// 3. Where a segment is full, `roll` syncs it and goes on in the next, whose synced header says where this one ends. A record
-///    never spans two segments; one that is longer than a segment makes its segment longer.
-/// 4. `close` ends the file with a chunk that says so.
+/// 1. `append` frames a record into a buffer, `flush` writes the buffer, and `sync` makes it durable.
+/// 2. Each chunk carries the log's durable position at the time of framing. Readers use it to distinguish a torn tail
+/// from corruption.
+/// 3. When a segment is full, `roll` syncs it and starts the next, whose header records the previous segment's end. A
+/// record never spans segments; an oversized record extends its segment.
+/// 4. `close` writes an end-of-file chunk.
 ///
-/// After a failed write or sync it is poisoned: what the disk holds is unknown, every later call throws, and only reopening
-/// the log tells. One that `waitsForRoom` outlives a write for which there was none. Not thread-safe: one owner at a time.
+/// A failed write or sync poisons the writer: the disk's content is unknown, and every call throws until the log is
+/// reopened. With `waitsForRoom`, a write that finds the disk full can be retried instead. Not thread-safe.
 package final class LogWriter {
-    /// The file that is written now: the segment's number, or the one given for a single file.
+    /// The number of the current segment, or of the single file.
     package private(set) var number: UInt32
     /// The path of the file that is written now.
     package private(set) var path: String
@@ -22,30 +22,31 @@ package final class LogWriter {
     package private(set) var durablePosition: UInt64
     /// The offset in the file of the next record's first chunk, at the earliest.
     package var fileOffset: UInt64 { writtenOffset + UInt64(frames.count) }
-    /// How many records (headers aside) the log holds.
+    /// How many records (excluding headers) the log holds.
     package private(set) var lastSequence: UInt64
     /// The position of the file's first byte.
     package private(set) var start: UInt64
-    /// Whether an append to a full segment rolls; off where the owner asks `wouldRoll` and opens segments with a record of its own.
+    /// Whether appending to a full segment starts a new one; if false, the owner uses `wouldRoll` and `roll`.
     package var rollsByItself = true
-    /// Whether a write that finds the disk full throws `segmentUnavailable` and leaves everything in the buffer, for the next `flush` to
-    /// write again; otherwise it is the end of the log.
+    /// Whether a write to a full disk throws `segmentUnavailable` instead of poisoning the writer.
+    ///
+    /// The data then stays buffered for the next `flush`.
     package var waitsForRoom = false
     /// How many bytes the segment has room for.
     package private(set) var segmentBytes: UInt64 = 0
     /// How often the file was synced.
     private var syncsInFile: UInt64 = 0
-    /// How many writes of the segment were long; after so many the rest of it goes through the cache.
+    /// The number of long writes to this segment; after `longBatchesMax`, direct I/O is turned off.
     private var longBatches = 0
     private static let longBatchesMax = 16
-    /// From how many bytes a sync on, on average, the next segment is not filled with zeros and goes through the system's cache.
+    /// If syncs average at least this many bytes, the next segment is not zero-filled and uses buffered I/O.
     private static let longBatchBytes: UInt64 = 32 * 1024
-    /// Why nothing more is written, once something failed.
+    /// The error that poisoned the writer.
     package private(set) var failure: FileError?
 
     let fileSystem: any FileSystem
     private let identity: [UInt8]
-    /// Nil where the log is one file.
+    /// Nil if the log is one file.
     let segments: SegmentPlan?
     private let frames: LogFrames
     private var file: any File
@@ -56,15 +57,15 @@ package final class LogWriter {
     private var hasUnsyncedRecords = false
     private var recordsInFile: UInt64 = 0
     private(set) var isClosed = false
-    /// Through where the file's blocks were written, with records or zeros.
+    /// The offset up to which the file holds records or written zeros.
     private var filledThrough: UInt64 = 0
-    /// Through where what was written was sent on its way to the disk.
+    /// The offset up to which writeback has been started.
     private var hastenedThrough: UInt64 = 0
-    /// Syncs a segment while it is written; nil where nobody works in the background.
+    /// Nil if there is no worker pool.
     private let earlySync: EarlySync?
-    /// Through where that was asked for.
+    /// The offset up to which an early sync has been requested.
     private var earlySyncThrough: UInt64 = 0
-    /// Whether the size of the file, which is the whole log, tells that it was cut short.
+    /// Whether this single-file log is padded, so that its size reveals truncation.
     private let isPadded: Bool
 
     /// How segments are made.
@@ -104,11 +105,11 @@ package final class LogWriter {
 
     // MARK: Opening
 
-    /// A log that is one file without bound, such as a MANIFEST.
+    /// Creates an unbounded single-file log, such as a MANIFEST.
     ///
-    /// The file is made with its header in the buffer: nothing is on the disk before `sync`, and the name only after the
-    /// directory is synced, both by the caller. Where it `isPadded`, zeros fill it up to a size of which
-    /// `LogFormat.isPadded` is true until it is closed: one that is neither lost its end.
+    /// The header is only buffered, so the caller must call `sync` and then sync the directory. With `isPadded`, the
+    /// file is padded with zeros to a size that satisfies `LogFormat.isPadded` until it is closed. An unclosed file of
+    /// any other size was truncated.
     /// - Precondition: `number > 0`.
     /// - Throws: `file`.
     package static func create(
@@ -144,17 +145,16 @@ package final class LogWriter {
         return writer
     }
 
-    /// Goes on with a log of segments in `directory` that reads as `contents`; always in a new segment, which is durable with its
-    /// header when this returns.
+    /// Resumes the segmented log described by `contents` in a new segment, whose header is durable on return.
     ///
-    /// What of the last segment was never proven durable is written again, same bytes at the same place, and synced before
-    /// the new header vouches for it: after a failed sync the system may show bytes that the disk does not hold. With `fillsSecond`
-    /// the segment after that one is filled with zeros in the background; without, it only takes its room.
+    /// Bytes of the last segment that were never proven durable are first rewritten in place and synced. After a failed
+    /// sync, the page cache may hold bytes that the disk lacks.
     ///
-    /// `bypassesCache` is for logs that are synced after every write: they do not go through the system's cache. A log that holds
-    /// nothing yet begins with segment `firstNumber`.
+    /// With `fillsSecond`, the following segment is zero-filled in the background, not just preallocated.
+    /// `bypassesCache` selects direct I/O, for logs that sync after every write. An empty log starts at segment
+    /// `firstNumber`.
     /// - Precondition: `firstNumber > 0`.
-    /// - Throws: `damaged` where the contents' verdict is not usable; `file`; `segmentUnavailable`.
+    /// - Throws: `damaged` if the contents' verdict is not usable; `file`; `segmentUnavailable`.
     package static func open(
         _ fileSystem: any FileSystem,
         directory: String,
@@ -204,11 +204,11 @@ package final class LogWriter {
 
     // MARK: Appending
 
-    /// Appends a record of one piece to the buffer.
+    /// Appends a record to the buffer.
     ///
-    /// Where the segment is full it rolls first, which writes and syncs; a long record may be written early. Nothing is durable before
-    /// `sync`.
-    /// - Returns: where the record stands.
+    /// If the segment is full, it rolls first, which writes and syncs. A long record may be written early, but is not
+    /// durable before `sync`.
+    /// - Returns: the record's location.
     /// - Throws: `file`, `poisoned`, `closed`, `recordTooLong`, `segmentUnavailable`.
     @discardableResult
     package func append(_ kind: LogRecordKind, _ payload: UnsafeRawBufferPointer) throws(LogError) -> LogRecordLocation
@@ -219,7 +219,6 @@ package final class LogWriter {
         return location
     }
 
-    /// Appends a record of one piece to the buffer, as the other `append`.
     @discardableResult
     package func append(_ kind: LogRecordKind, _ payload: [UInt8]) throws(LogError) -> LogRecordLocation {
         try payload.withUnsafeBufferPointer { (bytes) throws(LogError) in
@@ -227,7 +226,9 @@ package final class LogWriter {
         }
     }
 
-    /// Begins a record of `count` bytes (its kind aside), which `put` fills and `end` ends; throws as `append` does.
+    /// Begins a record with `count` bytes of payload; follow with `put` and `end`.
+    ///
+    /// It throws the same errors as `append`.
     package func begin(_ kind: LogRecordKind, count: Int) throws(LogError) -> LogRecordLocation {
         try checkUsable()
         guard count < LogFormat.recordBytesMax else { throw .recordTooLong(count) }
@@ -246,7 +247,7 @@ package final class LogWriter {
 
     /// Ends the record that `begin` began.
     /// - Precondition: exactly as many bytes were put as `begin` was told.
-    /// - Throws: `file` where a full buffer could not be written.
+    /// - Throws: `file` if a full buffer could not be written.
     package func end() throws(LogError) {
         frames.end()
         lastSequence += 1
@@ -254,12 +255,13 @@ package final class LogWriter {
         hasUnsyncedRecords = true
         guard frames.count >= Self.bufferBytesMax else { return }
         do throws(LogError) { try flush() } catch .segmentUnavailable(_) where waitsForRoom {
-            // The record is in the buffer: the next flush tells.
+            // The record stays buffered; the next flush retries and reports the error.
         }
     }
 
-    /// Whether a record of `count` bytes goes to a new segment; whoever opens segments with records of its own asks first and calls
-    /// `roll` itself.
+    /// Whether a record of `count` bytes needs a new segment.
+    ///
+    /// An owner that begins each segment with its own record checks this, and calls `roll` itself.
     package func wouldRoll(_ count: Int) -> Bool {
         guard segments != nil, recordsInFile > 0 else { return false }
         return fileOffset + UInt64(LogFrames.sizeMax(count + 1) + LogFormat.chunkHeaderBytes) > segmentBytes
@@ -267,8 +269,8 @@ package final class LogWriter {
 
     // MARK: Durability
 
-    /// Writes what is in the buffer, with one call.
-    /// - Throws: `file`, `poisoned`, `closed`; `segmentUnavailable` where it `waitsForRoom` and there is none.
+    /// Writes the buffer with one call.
+    /// - Throws: `file`, `poisoned`, `closed`; with `waitsForRoom`, `segmentUnavailable` if the disk is full.
     package func flush() throws(LogError) {
         try checkUsable()
         guard frames.count > 0 else { return }
@@ -279,7 +281,7 @@ package final class LogWriter {
             try fillAhead()
             try file.write(frames.bytes, at: writtenOffset)
         } catch {
-            // What was written of it is written again, the same bytes at the same place; no sync was tried.
+            // Retrying is safe: no sync has failed, and the same bytes will be written at the same offset.
             if waitsForRoom, error.reason == .noSpace { throw .segmentUnavailable(error) }
             throw poison(error)
         }
@@ -303,10 +305,11 @@ package final class LogWriter {
         syncsInFile += 1
     }
 
-    /// Writes an empty chunk that names the durable position, unless a chunk named it already or records wait for their sync.
+    /// Writes an empty chunk with the durable position, without syncing.
     ///
-    /// The owner calls it when the log is idle, so that the last batch is proven too. Written, not synced.
-    /// - Returns: whether there was anything to write.
+    /// Call it when the log is idle, so that readers can tell that the last batch was durable. It does nothing if the
+    /// position is already recorded, or if records are unsynced.
+    /// - Returns: whether a chunk was written.
     /// - Throws: `file`, `poisoned`, `closed`.
     @discardableResult
     package func markSynced() throws(LogError) -> Bool {
@@ -318,8 +321,8 @@ package final class LogWriter {
         return true
     }
 
-    /// Syncs the segment and goes on in the next.
-    /// - Throws: `segmentUnavailable` where the next cannot be made, which changes nothing; `file`, `poisoned`, `closed`.
+    /// Syncs the segment and continues in the next.
+    /// - Throws: `segmentUnavailable` if the next cannot be made, which changes nothing; `file`, `poisoned`, `closed`.
     /// - Precondition: the log has segments.
     package func roll() throws(LogError) {
         guard let segments else { preconditionFailure("a log of one file does not roll") }
@@ -331,7 +334,7 @@ package final class LogWriter {
             lastSequence: lastSequence,
             identity: identity
         )
-        // The way around the cache waits for the disk twice: before the sync, too.
+        // Direct I/O waits for the disk twice, in the write and in the sync, which slows down long batches.
         let hasLongBatches = fileOffset / max(1, syncsInFile) >= Self.longBatchBytes
         let made = try Self.makeSegment(
             fileSystem,
@@ -342,8 +345,7 @@ package final class LogWriter {
         )
         if let error = made.failure { throw poison(error) }
         file.close()
-        // A sync of little data is quicker in a file of zeros. One of much is not, and the zeros would take half of the disk's speed
-        // just when all of it is needed.
+        // Zero-filling speeds up only small syncs. With long batches it would waste half of the disk's bandwidth.
         let isFilled = !hasLongBatches
         syncsInFile = 0
         start = header.start
@@ -352,10 +354,10 @@ package final class LogWriter {
         segments.preparer?.prepare(filled: isFilled)
     }
 
-    /// Ends the log with a chunk that says so, cuts what was zero-filled, syncs and closes the file.
+    /// Writes an end-of-file chunk, truncates the zero-filled rest, syncs and closes the file.
     ///
-    /// The chunk is written twice, the second time after the first is durable: one proves the other, so that damage to any byte of
-    /// a closed log shows. Idempotent.
+    /// A second end-of-file chunk follows once the first is durable, so that damage to any byte of a closed log is
+    /// detectable. Idempotent.
     /// - Throws: `file`, `poisoned`.
     package func close() throws(LogError) {
         if isClosed { return }
@@ -363,9 +365,9 @@ package final class LogWriter {
         frames.putEmptyChunk(.endOfFile, number: number, synced: durablePosition)
         try flush()
         do {
-            // A crash may keep the cut and not the chunk: then it would look like a file that lost its end.
+            // Sync first: if only the truncation survived a crash, the file would appear to have lost its end.
             if isPadded { try file.synchronize() }
-            // The second chunk keeps its room, so that a full disk does not come between the two.
+            // Keep space allocated for the second chunk, so that writing it cannot fail on a full disk.
             try file.truncate(to: writtenOffset + UInt64(frames.emptyChunkBytes))
             filledThrough = .max
             try file.synchronize()
@@ -385,22 +387,24 @@ package final class LogWriter {
         file.close()
     }
 
-    // MARK: Ahead and behind
+    // MARK: Padding and writeback
 
-    /// Lets the file grow to the next size that it may have, where the buffer does not fit into this one.
+    /// Grows the file to the next valid padded size if the buffer does not fit.
     private func pad() throws(FileError) {
         let end = writtenOffset + UInt64(frames.count)
         guard isPadded, end > filledThrough else { return }
         var size = max(filledThrough, LogFormat.paddedBytesMin)
         while size < end { size *= 2 }
         try file.truncate(to: size)
-        // Before the records: a crash that kept them without it would leave a size between two. At first nobody names the file yet.
+        // Sync the size before writing records, or a crash could leave an invalid size. Nothing refers to a new file
+        // yet, so it needs no sync.
         if filledThrough > 0 { try file.synchronize() }
         filledThrough = size
     }
 
-    /// Puts zeros where the next records go, in a segment that only has its room, once it shows that its batches are small: such a sync
-    /// is a third cheaper where nothing but bytes changes.
+    /// Zero-fills ahead of the records in a preallocated segment, if its batches turn out to be small.
+    ///
+    /// A sync that changes no file metadata is a third cheaper.
     private func fillAhead() throws(FileError) {
         guard segments != nil, syncsInFile >= Self.fillAheadAfterSyncs,
             fileOffset / syncsInFile < Self.fillAheadBatchBytesMax
@@ -415,10 +419,9 @@ package final class LogWriter {
         filledThrough = end + count
     }
 
-    /// Where nothing is synced before the segment is full, what is written goes to the disk piece by piece, so that the end need not wait
-    /// for all of it.
+    /// Starts writeback piece by piece in a segment that has had no sync, to shorten the final one.
     ///
-    /// The last piece stays: the next record goes into its pages, and would wait for them.
+    /// The last piece is left out, because the next record would block on its pages.
     private func startWriteback() {
         guard segments != nil, syncsInFile == 0, writtenOffset - hastenedThrough >= 2 * Self.writebackBytes else {
             return
@@ -427,24 +430,24 @@ package final class LogWriter {
         let end = (writtenOffset / Self.writebackBytes - 1) * Self.writebackBytes
         file.startWriteback(hastenedThrough..<end)
         hastenedThrough = end
-        // What left the system may still wait in the disk's own cache, which only a sync empties.
+        // After writeback, data may still be in the drive's cache, which only a sync flushes.
         guard let earlySync, let segments, end - earlySyncThrough >= segments.segmentBytes / 8 else { return }
         earlySync.start(path)
         earlySyncThrough = end
     }
 
-    // MARK: Inside
+    // MARK: Internals
 
-    /// How many bytes are filled with zeros ahead of the records, at once.
+    /// The number of bytes that `fillAhead` zero-fills at a time.
     private static let fillAheadBytes: UInt64 = 1 << 20
-    /// The mean batch up to which that pays: the zeros are written too.
+    /// The largest mean batch size for which zero-filling is worth its extra writes.
     private static let fillAheadBatchBytesMax: UInt64 = 2 << 10
-    /// After how many syncs the mean says something.
+    /// The number of syncs needed for a meaningful mean batch size.
     private static let fillAheadAfterSyncs: UInt64 = 8
-    /// How many written bytes begin their way to the disk together.
+    /// Writeback is started in pieces of this size.
     private static let writebackBytes: UInt64 = 1 << 20
 
-    /// The buffer is written early past this.
+    /// A buffer that exceeds this size is flushed early.
     private static let bufferBytesMax = 4 << 20
 
     private func checkUsable() throws(LogError) {
@@ -458,7 +461,7 @@ package final class LogWriter {
         return .file(error)
     }
 
-    /// Takes a segment over whose header is durable.
+    /// Switches to a segment whose header is durable.
     private func enter(_ made: MadeSegment) {
         file = made.file
         path = made.path
@@ -484,11 +487,11 @@ package final class LogWriter {
         let isFilled: Bool
         /// How many bytes it has room for.
         let bytes: UInt64
-        /// Set where the file has its header but whether its name is durable is unknown.
+        /// Set if the header was written, but the file's name may not be durable.
         var failure: FileError?
     }
 
-    /// Makes the file with its synced header under a temporary name and gives it its own: a segment that has a name has a header.
+    /// Syncs the header under a temporary name and then renames the file, so that every segment has a header.
     private static func makeSegment(
         _ fileSystem: any FileSystem,
         _ plan: SegmentPlan,
@@ -513,7 +516,7 @@ package final class LogWriter {
             try file.synchronize()
         } catch {
             file.close()
-            // Whatever is left of it is removed when the log is opened again.
+            // A leftover file is removed when the log is next opened.
             try? fileSystem.remove(temporary)
             throw .segmentUnavailable(error)
         }
@@ -533,10 +536,9 @@ package final class LogWriter {
         return made
     }
 
-    /// Cuts what stands behind the end of each older segment, now that the new one's header says where they end: zeros that were
-    /// filled ahead, or a torn tail.
+    /// Truncates zero-fill and torn tails from older segments, once the new header records their ends.
     ///
-    /// From then on every byte of them is proven by a checksum.
+    /// Checksums then cover all their bytes.
     private static func cutSlack(_ fileSystem: any FileSystem, _ segments: [LogSegment]) throws(LogError) {
         do throws(FileError) {
             for segment in segments where try fileSystem.size(segment.path) > segment.length {

@@ -1,17 +1,17 @@
 package import KVEnvironment
 import Synchronization
 
-/// Makes the next segment ahead of its use: a file full of zeros, synced, name and all.
+/// Creates the next segment in advance: zero-filled, synced and with a durable name.
 ///
-/// A sync of a write into such a file costs a third less than into one that grows, and want of space shows here, before anything is
-/// appended. One file at a time; any thread.
+/// Syncing such a file costs a third less than syncing a growing one, and a full disk is noticed before any append. A
+/// small spare file lets the log continue if a whole segment does not fit.
 ///
-/// A small spare is kept beside it: with that the log goes on where the disk has no room for a whole segment.
+/// Thread-safe; it prepares one file at a time.
 package final class SegmentPreparer: Sendable {
     private let fileSystem: any FileSystem
     private let directory: String
     private let segmentBytes: UInt64
-    /// How large the spare is; 0: there is none.
+    /// The size of the spare file, or 0 for none.
     let spareBytes: UInt64
     private let bytesToLeave: (@Sendable () -> UInt64)?
     let pool: (any WorkerPool)?
@@ -24,16 +24,16 @@ package final class SegmentPreparer: Sendable {
         var isReadyFilled = false
         var isUnderWay = false
         var failure: FileError?
-        /// How much room is others' before a file is made.
+        /// The bytes of disk space that must stay free for other uses.
         var roomOfOthers: UInt64 = 0
         var madeCount = 0
         var isStopped = false
     }
 
-    /// A preparer for segments of `segmentBytes` in `directory`; without a pool it works inside `prepare`.
+    /// Creates a preparer; without a pool, `prepare` does the work synchronously.
     ///
-    /// `onChange` hears, on whatever thread, why a file could not be made, and nil once one is ready. `bytesToLeave` says, whenever a
-    /// segment is made, how much of the disk has to be left for others then; the spare, of `spareBytes`, is made all the same.
+    /// `onChange` is called on any thread, with an error after a failure, or with nil when a file is ready.
+    /// `bytesToLeave` returns the disk space that a new segment must leave free. The spare file ignores that limit.
     package init(
         _ fileSystem: any FileSystem,
         directory: String,
@@ -52,24 +52,21 @@ package final class SegmentPreparer: Sendable {
         self.onChange = onChange
     }
 
-    /// Why the last attempt failed; nil where it did not.
+    /// Why the last attempt failed; nil if it did not.
     package var failure: FileError? { state.withLock { $0.failure } }
 
-    /// Whether a file is being made.
     package var isUnderWay: Bool { state.withLock { $0.isUnderWay } }
 
-    /// Whether a file is ready.
     package var isReady: Bool { state.withLock { $0.ready != nil } }
 
-    /// Whether the spare is there.
     package var hasSpare: Bool { state.withLock { $0.spare != nil } }
 
-    /// How many bytes a new segment leaves to others.
+    /// The bytes of disk space that a new segment must leave free.
     var roomOfOthers: UInt64 { max(state.withLock { $0.roomOfOthers }, bytesToLeave?() ?? 0) }
 
-    /// Starts to make a file unless one is ready or under way.
+    /// Starts preparing a file, or retries after a failure, unless one is ready or in progress.
     ///
-    /// After a failure it tries again. Where it is not to be `filled`, the file only takes its room on the disk.
+    /// If `filled` is false, the file is only preallocated.
     package func prepare(filled isFilled: Bool = true) {
         let number: Int? = state.withLock { state in
             let isWhole = state.ready != nil && (spareBytes == 0 || state.spare != nil)
@@ -83,7 +80,7 @@ package final class SegmentPreparer: Sendable {
         pool.submit { [self] in make(number, isFilled) }
     }
 
-    /// Gives the ready file away, under a temporary name, and whether it is filled; nil where none is ready.
+    /// Hands over the prepared file, which still has a temporary name; nil if none is ready.
     package func take() -> (file: any File, isFilled: Bool)? {
         state.withLock { state in
             guard let file = state.ready else { return nil }
@@ -92,7 +89,7 @@ package final class SegmentPreparer: Sendable {
         }
     }
 
-    /// Gives the spare away, under a temporary name; nil where it is not there.
+    /// Hands over the spare file, which still has a temporary name; nil if there is none.
     func takeSpare() -> (any File)? {
         state.withLock { state in
             defer { state.spare = nil }
@@ -100,15 +97,15 @@ package final class SegmentPreparer: Sendable {
         }
     }
 
-    /// Removes the ready file, or else the spare, so that its room can be had; that is told as any want of room.
+    /// Removes the prepared file, or else the spare, to free space, and reports a full disk.
     ///
-    /// For disks on which a file's room is not its own: there a write fails although the file was filled before.
+    /// This is for file systems on which even overwriting a filled file needs free space.
     package func giveUp() {
         guard let pool else { return giveBack(.max) }
         pool.submit { [self] in giveBack(.max) }
     }
 
-    /// Leaves so many bytes of the disk's room to others from now on: makes no file in them, and gives a ready one back where they lack them.
+    /// Keeps `bytes` of disk space free from now on, removing the prepared file if necessary.
     package func leaveRoom(_ bytes: UInt64) {
         let isToLook = state.withLock { state in
             state.roomOfOthers = bytes
@@ -119,9 +116,9 @@ package final class SegmentPreparer: Sendable {
         pool.submit { [self] in giveBack(bytes) }
     }
 
-    /// Removes the ready file unless the disk has room for so many bytes beside it; that is told as any want of room.
+    /// If fewer than `bytes` are free, removes the prepared file and reports a full disk.
     private func giveBack(_ bytes: UInt64) {
-        // Where it cannot be told the file stays.
+        // If the free space is unknown, keep the file.
         guard let free = try? fileSystem.freeSpace(directory), free < bytes else { return }
         let given = state.withLock { state -> (any File, FileError)? in
             if state.ready == nil, bytes == .max { swap(&state.ready, &state.spare) }
@@ -133,12 +130,12 @@ package final class SegmentPreparer: Sendable {
         }
         guard let (file, error) = given else { return }
         file.close()
-        // What is left is removed when the log is opened again.
+        // A leftover file is removed when the log is next opened.
         try? fileSystem.remove(file.path)
         onChange?(error)
     }
 
-    /// Makes no more, and removes a file that is ready.
+    /// Stops preparing files, and removes those that are ready.
     package func stop() {
         let files = state.withLock { state in
             defer { (state.isStopped, state.ready, state.spare) = (true, nil, nil) }
@@ -146,7 +143,7 @@ package final class SegmentPreparer: Sendable {
         }
         for file in files {
             file.close()
-            // What is left is removed when the log is opened again.
+            // A leftover file is removed when the log is next opened.
             try? fileSystem.remove(file.path)
         }
     }
@@ -154,7 +151,7 @@ package final class SegmentPreparer: Sendable {
     private func makeSpare(_ number: Int) {
         guard spareBytes > 0, !hasSpare else { return }
         let path = directory + "/spare-\(number)" + LogFormat.temporarySuffix
-        // Without it the log goes on with what is left of its segment.
+        // Without a spare, the log can still use the rest of its current segment.
         guard let file = try? reserved(path, spareBytes) else {
             try? fileSystem.remove(path)
             return
@@ -163,7 +160,7 @@ package final class SegmentPreparer: Sendable {
             if !state.isStopped { state.spare = file }
             return !state.isStopped
         }
-        // Stopped meanwhile: what is left is removed when the log is opened again.
+        // The preparer may have stopped meanwhile. A leftover file is removed when the log is next opened.
         if !isWanted { try? fileSystem.remove(path) }
     }
 
@@ -184,11 +181,11 @@ package final class SegmentPreparer: Sendable {
                 state.isReadyFilled = isFilled
                 return !state.isStopped
             }
-            // Stopped meanwhile: what is left is removed when the log is opened again.
+            // The preparer may have stopped meanwhile. A leftover file is removed when the log is next opened.
             if !isWanted { try? fileSystem.remove(path) }
             onChange?(nil)
         } catch {
-            // Room is what may be short: give back what was taken. What is left is removed when the log is opened again.
+            // The disk may be full, so remove the partial file now; failing that, the next open removes it.
             try? fileSystem.remove(path)
             state.withLock { state in
                 state.isUnderWay = false
@@ -198,7 +195,7 @@ package final class SegmentPreparer: Sendable {
         }
     }
 
-    /// A file with all its room on the disk and nothing written.
+    /// Creates a preallocated file without writing to it.
     private func reserved(_ path: String, _ bytes: UInt64) throws(FileError) -> any File {
         if fileSystem.exists(path) { try fileSystem.remove(path) }
         let file = try fileSystem.open(path, .createNew)
@@ -211,7 +208,7 @@ package final class SegmentPreparer: Sendable {
     private func filled(_ path: String) throws(FileError) -> any File {
         if fileSystem.exists(path) { try fileSystem.remove(path) }
         let file = try fileSystem.open(path, .createNew)
-        // Nobody reads the zeros.
+        // The zeros are never read, so keep them out of the page cache.
         file.bypassCache()
         let zeros = [UInt8](repeating: 0, count: Int(min(segmentBytes, 256 << 10)))
         var offset: UInt64 = 0
@@ -222,7 +219,7 @@ package final class SegmentPreparer: Sendable {
             }
             offset += UInt64(count)
         }
-        // The zeros may reach through the end of a block. This also ends the way around the cache: not every log goes it.
+        // Direct writes may have padded the last block. Truncating also ends direct I/O, which not every log uses.
         try file.truncate(to: segmentBytes)
         try file.synchronize()
         try fileSystem.synchronizeDirectory(directory)

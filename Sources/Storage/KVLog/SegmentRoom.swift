@@ -1,11 +1,11 @@
 import KVEnvironment
 
-/// Finds a file for the next segment: one that was made ahead, one made now, or, where the disk has no room for a whole one, a small one.
+/// Provides the next segment's file: a prepared one, a new one or, if the disk is nearly full, a small one.
 struct SegmentRoom {
     private let fileSystem: any FileSystem
     private let plan: LogWriter.SegmentPlan
 
-    /// A segment that is smaller is no use.
+    /// The smallest useful segment.
     private static let bytesMin: UInt64 = 8 << 10
 
     init(_ fileSystem: any FileSystem, _ plan: LogWriter.SegmentPlan) {
@@ -13,9 +13,9 @@ struct SegmentRoom {
         self.plan = plan
     }
 
-    /// A file that has its room on the disk; one that is made now gets the name `temporary`.
+    /// Returns a preallocated file; a newly created one is named `temporary`.
     ///
-    /// - Throws: why there is none; nothing is left of it then.
+    /// A failure leaves no file behind.
     func find(_ temporary: String) throws(FileError) -> (file: any File, bytes: UInt64, isFilled: Bool) {
         if let prepared = plan.preparer?.take() { return (prepared.file, plan.segmentBytes, prepared.isFilled) }
         do throws(FileError) {
@@ -34,7 +34,7 @@ struct SegmentRoom {
         }
     }
 
-    /// The largest that there is room for, from `bytesMax` on down.
+    /// Creates the largest segment that fits on the disk, up to `bytesMax`.
     private func makeSmall(
         _ temporary: String,
         _ bytesMax: UInt64
@@ -48,7 +48,7 @@ struct SegmentRoom {
         }
     }
 
-    /// What is not filled ahead has to have its room, or an append would meet the end of it.
+    /// Creates and preallocates a file, so that appends cannot fail on a full disk.
     private func make(_ path: String, _ bytes: UInt64) throws(FileError) -> any File {
         if fileSystem.exists(path) { try fileSystem.remove(path) }
         let file = try fileSystem.open(path, .createNew)
@@ -56,7 +56,7 @@ struct SegmentRoom {
             try file.reserve(bytes)
         } catch {
             file.close()
-            // Whatever is left of it is removed when the log is opened again.
+            // A leftover file is removed when the log is next opened.
             try? fileSystem.remove(path)
             throw error
         }

@@ -1,15 +1,15 @@
 import KVBase
 package import KVEnvironment
 
-/// What can be said of a chunk that does not read.
+/// The diagnosis of an invalid chunk.
 package struct ChunkDiagnosis: Equatable, Sendable {
-    /// Where the chunk should stand in the file.
+    /// The chunk's expected offset in the file.
     package var offset: UInt64
-    /// Its checksum as stored, and that of the bytes there; nil where the length does not fit the block.
+    /// The stored and the computed checksum; nil if the chunk's length exceeds its block.
     package var checksums: (stored: UInt32, found: UInt32)?
-    /// Where the next chunk that begins a record stands; nil where none follows.
+    /// The offset of the next chunk that begins a record, if any.
     package var resumesAt: UInt64?
-    /// The byte in the file whose bit `flippedBit` explains everything; nil where no single bit does.
+    /// The file offset of the damaged byte, if a single flipped bit explains the damage.
     package var flippedByte: UInt64?
     /// The bit of that byte, 0 the lowest.
     package var flippedBit: Int?
@@ -21,8 +21,7 @@ package struct ChunkDiagnosis: Equatable, Sendable {
 }
 
 extension LogInspection {
-    /// Says what is wrong with the chunk at `offset` of a file whose number is `number`.
-    /// - Throws: where the file cannot be read.
+    /// Diagnoses the chunk at `offset` of log file `number`.
     package static func diagnose(
         _ fileSystem: any FileSystem,
         path: String,
@@ -33,7 +32,7 @@ extension LogInspection {
         let file = try fileSystem.open(path, .read)
         defer { file.close() }
         let reader = try LogSegmentReader(file, number: number)
-        // The file's own start may be what is lost: then no claim is too great.
+        // The file's start position may be lost, so accept any durable position that a chunk claims.
         reader.start = 1 << 62
         result.resumesAt = try reader.resume(from: offset + 1)
         let blockEnd = (offset / UInt64(LogFormat.blockBytes) + 1) * UInt64(LogFormat.blockBytes)
@@ -58,9 +57,9 @@ extension LogInspection {
         return result
     }
 
-    /// The bit of `chunk` that, turned over, makes it valid.
+    /// Finds a bit whose flipping makes `chunk` valid.
     private static func flippedBit(_ chunk: [UInt8], number: UInt32) -> Int? {
-        // A flip in the length moves the end of what is checked, so each of its bits is tried; the checksum's arithmetic finds others.
+        // A flipped length bit changes the checksummed range, so try each of those. Other bits follow from the CRC.
         let lengthBits = (0..<16).map { LogFormat.lengthOffset * 8 + $0 }
         for bit in lengthBits where holds(flipping(chunk, bit), number) { return bit }
         guard let (stored, found) = checksums(chunk) else { return nil }

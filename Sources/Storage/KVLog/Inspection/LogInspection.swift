@@ -1,45 +1,44 @@
 import KVBase
 package import KVEnvironment
 
-/// What a look at one file of a log found.
+/// The result of inspecting one log file.
 package struct LogFileReport: Equatable, Sendable {
-    /// The file.
     package var path: String
-    /// Its number, by its name or its first chunk.
+    /// The file's number, from its name or its first chunk.
     package var number: UInt32
     /// Its size in bytes.
     package var size: UInt64
-    /// Its header record; nil where it does not read.
+    /// Its header record; nil if it is unreadable.
     package var header: LogHeader?
-    /// Where the log's bytes end in it.
+    /// The offset at which the log's data ends.
     package var length: UInt64 = 0
-    /// How many records were read, the header aside.
+    /// How many records were read, excluding the header.
     package var recordCount: UInt64 = 0
     /// The greatest position that a chunk here says was durable.
     package var provenThrough: UInt64 = 0
-    /// How reading it ended.
+    /// The state of the file's end: clean, torn or damaged.
     package var verdict: LogVerdict
-    /// Where something other than zeros stands behind the end, although the file was ended in good order.
+    /// The offset of the first non-zero byte after a clean end.
     package var slackOffset: UInt64?
-    /// Why it cannot be this log's at all, such as another owner or version.
+    /// Set if the file does not belong to this log or has an unsupported version.
     package var refusal: LogError?
 
-    /// Whether anything of it is not as it was written, a torn tail aside.
+    /// A torn tail does not count as damage.
     package var isDamaged: Bool { refusal != nil || slackOffset != nil || !verdict.isUsable }
 
-    /// Whether the last writer ended it.
+    /// Whether the last writer closed the file cleanly.
     package var isClosed: Bool {
         if case .cleanEnd(_, let isClosed) = verdict { isClosed } else { false }
     }
 }
 
-/// Reads a log file by file, each to its end or its damage, for tools; changes nothing.
+/// Inspects a log file by file, read-only, for the offline tools.
 ///
-/// The verdicts are those of `LogReader`, which the owner goes by; beyond them it looks at the bytes behind a file's end, which
-/// nobody reads, and goes on with the next file behind damage.
+/// It reaches the same verdicts as `LogReader`. It also checks the bytes after each file's end, and continues with the
+/// next file after damage.
 package enum LogInspection {
-    /// Looks at every segment in `directory`, oldest first; `body` gets each record that reads.
-    /// - Throws: where the directory cannot be listed.
+    /// Inspects every segment in `directory`, oldest first, and passes each valid record to `body`.
+    /// - Throws: if the directory cannot be listed.
     package static func segments(
         _ fileSystem: any FileSystem,
         directory: String,
@@ -69,12 +68,12 @@ package enum LogInspection {
             )
             let isLast = index + 1 == numbers.count
             if !isLast, case .tornTail(let location) = report.verdict {
-                // Nothing but the last segment may be torn.
+                // Only the last segment may be torn.
                 report.verdict = .corruption(location, provenDurableThrough: location.position, .badChunk)
             }
             reports.append(report)
         }
-        // A torn segment keeps its tail until the segment after it has a record: opening the log was cut short there.
+        // A crash while opening the log can leave a torn tail in the segment before the new, empty one.
         if reports.count > 1, reports[reports.count - 1].recordCount == 0, !reports[reports.count - 1].isClosed {
             reports[reports.count - 2].slackOffset = nil
         }
@@ -101,9 +100,9 @@ package enum LogInspection {
         )
     }
 
-    /// The header record of a file; nil where it does not read.
+    /// The header record of a file; nil if it is unreadable.
     package static func header(_ fileSystem: any FileSystem, path: String, number: UInt32) -> LogHeader? {
-        // Why it does not read is told where the file itself is looked at.
+        // Ignore errors here; the inspection of that file reports them.
         guard
             case .opened(let opened)? = try? LogReader.openSegment(
                 fileSystem,

@@ -2,21 +2,20 @@ package import KVEnvironment
 
 /// Bytes of a log that no record could be read from.
 package struct LogGap: Equatable, Sendable {
-    /// The file.
     package var path: String
     /// Where the unreadable bytes start.
     package var offset: UInt64
-    /// How many there are, up to the next record that reads or to the end of the file.
+    /// The number of bytes up to the next valid record or the end of the file.
     package var length: UInt64
 }
 
 extension LogInspection {
-    /// Reads every record of a file that is whole, those behind damage too; `body` gets each with where it stands.
+    /// Passes every intact record of a file to `body`, including those after damage.
     ///
-    /// Bytes of a value may look like a record, so what comes from behind damage is no proof. Records' sequences count what was
-    /// read. Reading ends at `limit` where one is given: what stands behind it is not of the log.
-    /// - Returns: what could not be read.
-    /// - Throws: where the file cannot be read, and what `body` throws.
+    /// Records after damage may be spurious, because a value's bytes can look like a record. Sequences count only the
+    /// records that were read. Reading stops at `limit`, if given.
+    /// - Returns: the unreadable ranges.
+    /// - Throws: if the file cannot be read, or `body` throws.
     package static func salvage<Failure: Error>(
         _ fileSystem: any FileSystem,
         path: String,
@@ -27,7 +26,7 @@ extension LogInspection {
         let file = try fileSystem.open(path, .read)
         defer { file.close() }
         let reader = try LogSegmentReader(file, number: number)
-        // The header, which names the start, may be what is lost: then no claim is too great.
+        // Without a header the start position is unknown, so accept any durable position that a chunk claims.
         let header = self.header(fileSystem, path: path, number: number)
         reader.start = header?.start ?? 1 << 62
         let end = min(limit ?? .max, try file.size())

@@ -1,9 +1,9 @@
 import Glibc
 
-/// A mutex and a condition for "there is room", at one fixed place in memory, which pthread demands.
+/// A pthread mutex that supports condition variables, allocated at a fixed address as pthread requires.
 ///
-/// `Synchronization.Mutex` has no condition and is slow where threads contend for it.
-// SENDABLE: pthread's own objects are for any thread.
+/// `Synchronization.Mutex` has no condition variables, and is slow under contention.
+// SENDABLE: pthread objects are thread-safe.
 package final class BlockingGate: @unchecked Sendable {
     private let mutex: UnsafeMutablePointer<pthread_mutex_t>
 
@@ -31,9 +31,7 @@ package final class BlockingGate: @unchecked Sendable {
         precondition(result == 0, "cannot unlock: error \(result)")
     }
 
-    /// Waits for a signal of `condition`, with the gate let go meanwhile.
-    ///
-    /// Wakes without cause too.
+    /// Releases the gate while waiting for `condition`; spurious wake-ups are possible.
     package func wait(for condition: BlockingCondition) {
         let result = pthread_cond_wait(condition.pointer, mutex)
         precondition(result == 0, "cannot wait: error \(result)")

@@ -1,9 +1,8 @@
-/// A view over bytes that somebody else keeps alive: a base that is never nil, and a count.
+/// An unowned view of bytes, whose base is never nil.
 ///
-/// Trivially copyable, so that passing one costs neither a retain nor a check.
+/// It is trivially copyable, so passing it costs neither a retain nor a check.
 ///
-/// SAFETY: whoever makes one holds the owner (a memtable's arena, a pinned block, a caller's buffer) while it is
-/// used.
+/// SAFETY: its creator keeps the owner (an arena, a pinned block or a buffer) alive while the view is used.
 struct ByteView {
     let base: UnsafeRawPointer
     let count: Int
@@ -26,7 +25,7 @@ struct ByteView {
     var array: [UInt8] { [UInt8](buffer) }
 }
 
-/// What the base of an empty view points at.
+/// Provides the base address of empty views.
 let noBytes = NoBytes()
 
 // SENDABLE: one allocation that is never written nor freed.
@@ -42,11 +41,9 @@ extension [UInt8] {
     }
 }
 
-/// Orders two byte strings as RocksDB and LevelDB do: unsigned bytes, a prefix first.
+/// Compares lexicographically by unsigned bytes, as RocksDB does; the result is negative, zero or positive.
 ///
-/// Negative, zero or positive.
-///
-/// Eight bytes a step: 2.5 ns for 32 bytes where `memcmp` takes 5 (storage page of the design).
+/// It compares eight bytes at a time, and takes 2.5 ns for 32 bytes, against 5 ns for `memcmp`.
 @inline(__always)
 func compareBytes(_ a: ByteView, _ b: ByteView) -> Int {
     let shared = a.count < b.count ? a.count : b.count
@@ -85,7 +82,7 @@ func sharedPrefix(_ a: ByteView, _ b: ByteView) -> Int {
     return offset
 }
 
-/// Compares two keys that are kept as arrays (file bounds, options: never in a loop over entries).
+/// Compares keys stored as arrays, such as table bounds; not for hot loops.
 func compareKeys(_ a: [UInt8], _ b: [UInt8]) -> Int {
     a.withView { x in b.withView { y in compareBytes(x, y) } }
 }

@@ -1,6 +1,6 @@
-/// What an entry does to its key.
+/// The operation of an entry.
 ///
-/// The numbers are stored in tables and batches (docs/formats/sstable.md).
+/// These numbers are stored in tables and batches (docs/formats/sstable.md).
 package enum WriteKind {
     package static let delete: UInt8 = 0
     package static let put: UInt8 = 1
@@ -10,7 +10,7 @@ package enum WriteKind {
 
 /// The sequence and the kind of an entry in one number: `sequence << 8 | kind`.
 ///
-/// Entries of one key are ordered by falling tag.
+/// Entries of one key are ordered by descending tag.
 package enum EntryTag {
     /// The greatest sequence: 56 bits.
     package static let sequenceMax: UInt64 = (1 << 56) - 1

@@ -1,12 +1,12 @@
-/// Bytes that grow, on memory of their own: what blocks are built in.
+/// A growable byte buffer, used to build blocks.
 ///
-/// SAFETY: the pointer leaves only as a view that is used before the next append.
+/// SAFETY: the pointer escapes only in views, which must be used before the next append.
 final class GrowBuffer {
     private(set) var base: UnsafeMutableRawPointer
     private(set) var count = 0
     private var capacity: Int
 
-    /// Room for `capacity` bytes; with none, nothing is allocated before the first byte comes.
+    /// If `capacity` is 0, allocation is deferred until the first append.
     init(capacity: Int = 4096) {
         self.capacity = capacity == 0 ? 0 : max(capacity, 64)
         base =

@@ -2,7 +2,7 @@
 ///
 /// All fields are zero in a tablet that never kept a history.
 package struct HistoryMark: Equatable, Sendable {
-    /// Orders the cluster's settings of the retention; the shard ignores orders that were made under an earlier one.
+    /// The version of the cluster's retention setting; the shard ignores commands issued under an older version.
     package var generation: UInt64 = 0
     /// The revision after which every change is kept.
     package var start: UInt64 = 0

@@ -1,27 +1,23 @@
 package import KVEnvironment
 
-/// Why the storage engine could not do what was asked.
+/// An error of the storage engine.
 package enum StorageError: Error, Equatable, Sendable, CustomStringConvertible {
     /// A file operation failed.
     case file(FileError)
-    /// Stored bytes are not what was written: which file, where, how many bytes, what is wrong.
-    ///
-    /// They were not returned.
+    /// Stored bytes are corrupt; they were not returned to the caller.
     case corruption(file: String, offset: UInt64, length: UInt64, what: String)
     /// A file is of a format that this version does not read.
     case unsupported(file: String, what: String)
-    /// Memtables hold as much as they may and flushing does not keep up: try again later.
+    /// The memtables are full because flushing has fallen behind; retry later.
     ///
-    /// The proposer should have stopped.
+    /// Backpressure should have stopped the proposer before this.
     case memtablesFull
-    /// A batch is longer than a batch may be.
     case batchTooLong(bytes: Int, bytesMax: Int)
     /// The tablet takes no writes any more; the text says why and what to do.
     case readOnly(String)
     /// The tablet is closed or has failed to open.
     case closed
 
-    /// One line for a person.
     package var description: String {
         switch self {
         case .file(let error): "\(error)"

@@ -1,12 +1,12 @@
 package import KVBase
 
-/// How far a tablet is: what the applier knows after a batch, stored with the batch's data and never ahead of it.
+/// The applier's state after a batch, stored atomically with the batch's data.
 ///
-/// What a tablet says after it is opened is the exact prefix of history that its data holds.
+/// After a tablet is opened, its mark identifies exactly which prefix of the log its data contains.
 package struct TabletMark: Equatable, Sendable {
-    /// The Raft index of the last entry that is in.
+    /// The Raft index of the last applied entry.
     package var appliedIndex: LogIndex
-    /// Its term.
+    /// The term of the last applied entry.
     package var appliedTerm: Term
     /// The shard's revision counter.
     package var revision: UInt64
@@ -14,20 +14,16 @@ package struct TabletMark: Equatable, Sendable {
     package var loggedTime: UInt64
     /// The shard's ownership epoch.
     package var epoch: Epoch
-    /// Whether the shard is frozen, and what else is a flag.
     package var flags: Flags
     /// The hash over all applied mutations, chained.
     package var chainedHash: UInt64
     /// The extent of the shard's history of changes.
     package var history = HistoryMark()
 
-    /// Yes-or-no state of a shard.
     package struct Flags: OptionSet, Sendable {
-        /// The bits as stored.
         package let rawValue: UInt64
-        /// Flags with these bits.
         package init(rawValue: UInt64) { self.rawValue = rawValue }
-        /// The shard serves nobody: it is being moved away.
+        /// The shard is being moved, and serves no requests.
         package static let frozen = Flags(rawValue: 1)
         /// The shard left the group and its data was deleted; only the epoch remains.
         package static let released = Flags(rawValue: 8)
@@ -72,7 +68,7 @@ enum TabletMarkFormat {
 }
 
 extension TabletMark {
-    /// Appends the fields that are not zero: what is absent reads as zero.
+    /// Encodes the non-zero fields; absent fields decode as zero.
     package func encode(into bytes: inout [UInt8]) {
         func append(_ tag: UInt64, _ value: UInt64) {
             if value != 0 { TagLength.append(tag, value, to: &bytes) }

@@ -1,12 +1,10 @@
 import KVBase
 
-/// Mutations that take effect together, staged in one buffer in the order given; each takes a sequence of its own, so
-/// that a later one of the same key wins.
+/// An ordered list of mutations that apply atomically.
 ///
-/// Reuse one batch: `removeAll` keeps the memory.
+/// Each gets its own sequence, so the last write to a key wins. Reuse a batch, because `removeAll` keeps its memory.
 ///
-/// The staged bytes are what a tablet's own log stores: `u8 kind · varint key length · varint value length · key ·
-/// value`.
+/// A tablet's own log stores the same encoding: `u8 kind · varint key length · varint value length · key · value`.
 package struct WriteBatch: Sendable {
     /// The staged operations.
     package private(set) var bytes: [UInt8] = []
@@ -15,18 +13,16 @@ package struct WriteBatch: Sendable {
     /// How many bytes the keys and values of point operations take.
     package private(set) var payloadBytes = 0
 
-    /// The longest stored key: the longest user key and what its owner puts before it.
+    /// The longest stored key: the longest user key plus its prefix.
     package static let keyBytesMax = Limits.keyBytesMax + 1024
 
-    /// An empty batch.
     package init() {}
 
-    /// Sets a key.
     package mutating func put(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
         add(WriteKind.put, key, value)
     }
 
-    /// Removes a key; nothing happens where it is absent.
+    /// Removes a key, if it exists.
     package mutating func delete(_ key: UnsafeRawBufferPointer) {
         add(WriteKind.delete, key, UnsafeRawBufferPointer(start: nil, count: 0))
     }
@@ -36,14 +32,7 @@ package struct WriteBatch: Sendable {
         add(WriteKind.deleteRange, start, end)
     }
 
-    /// Sets a key whose parts, and its value's, lie apart: they are put together here and nowhere before.
-    ///
-    /// - Parameters:
-    ///   - keyPrefix: The key's first byte.
-    ///   - key: The rest of it.
-    ///   - header: The value's first bytes.
-    ///   - first: What follows them.
-    ///   - second: What follows that.
+    /// Sets the key `keyPrefix + key` to `header + first + second`, without an intermediate copy.
     package mutating func put(
         _ keyPrefix: UInt8,
         _ key: UnsafeRawBufferPointer,
@@ -57,24 +46,22 @@ package struct WriteBatch: Sendable {
         if !second.isEmpty { bytes.append(contentsOf: second) }
     }
 
-    /// Removes a key whose first byte lies apart.
+    /// Removes the key `keyPrefix + key`.
     package mutating func delete(_ keyPrefix: UInt8, _ key: UnsafeRawBufferPointer) {
         begin(WriteKind.delete, keyPrefix, key, valueCount: 0)
     }
 
-    /// Shows the last `count` bytes staged: of a put the value, before that the key.
+    /// Calls `body` with the last `count` staged bytes; a put ends with its key and then its value.
     ///
-    /// - Precondition: So many bytes are staged.
+    /// - Precondition: at least `count` bytes are staged.
     package borrowing func withLast(_ count: Int, _ body: (UnsafeRawBufferPointer) -> Void) {
         bytes.withUnsafeBytes { body(UnsafeRawBufferPointer(rebasing: $0[($0.count - count)...])) }
     }
 
-    /// Sets a key.
     package mutating func put(_ key: [UInt8], _ value: [UInt8]) {
         key.withUnsafeBytes { key in value.withUnsafeBytes { put(key, $0) } }
     }
 
-    /// Removes a key.
     package mutating func delete(_ key: [UInt8]) {
         key.withUnsafeBytes { delete($0) }
     }
@@ -91,19 +78,19 @@ package struct WriteBatch: Sendable {
         payloadBytes = 0
     }
 
-    /// How much was staged at some moment, to go back to.
+    /// A savepoint for `rollBack(to:)`.
     package struct Mark: Sendable {
         fileprivate let byteCount: Int
         fileprivate let count: Int
         fileprivate let payloadBytes: Int
     }
 
-    /// How much is staged now.
+    /// A savepoint at the current end of the batch.
     package var mark: Mark { Mark(byteCount: bytes.count, count: count, payloadBytes: payloadBytes) }
 
-    /// Takes off what was staged since `mark`.
+    /// Removes the operations staged since `mark`.
     ///
-    /// - Precondition: the mark is of this batch, which was not emptied since.
+    /// - Precondition: `mark` came from this batch, which has not been emptied since.
     package mutating func rollBack(to mark: Mark) {
         precondition(mark.byteCount <= bytes.count, "a mark at \(mark.byteCount) of \(bytes.count) bytes")
         bytes.removeLast(bytes.count - mark.byteCount)
@@ -111,13 +98,12 @@ package struct WriteBatch: Sendable {
         payloadBytes = mark.payloadBytes
     }
 
-    /// Whether nothing is staged.
     package var isEmpty: Bool { count == 0 }
 
     /// How many bytes are staged; at most `Limits.batchBytesMax` are taken.
     package var byteCount: Int { bytes.count }
 
-    /// Stages an operation but for its value, which must follow at once.
+    /// Stages an operation's header and key; the caller must append the value next.
     private mutating func begin(
         _ kind: UInt8,
         _ keyPrefix: UInt8,
@@ -174,7 +160,7 @@ struct WriteBatchCursor {
     }
 }
 
-/// Reads a varint at `position`, never past `limit`: where it is cut or too long, `position` ends past `limit`.
+/// Reads a varint without reading past `limit`; if it is truncated or too long, `position` ends up past `limit`.
 @inline(__always)
 func readVarint(_ base: UnsafeRawPointer, _ position: inout Int, _ limit: Int) -> UInt64 {
     guard position < limit else {

@@ -1,18 +1,18 @@
-// A disk that is nearly full has no room for a usual compaction, which writes everything that overlaps before it removes anything. One table
-// at a time needs little: it is written again in its place without what newer tables delete of it, and the newer tables stay as they are.
+// A normal compaction writes all its output before it removes any input, which a nearly full disk has no room for. A
+// frugal compaction rewrites a single table in its level, dropping the entries that newer tables delete.
 
 extension CompactionPicker {
-    /// Plans a compaction that frees more than it takes, or one that keeps level 0 short.
+    /// Plans a compaction that frees more space than it uses, or one that keeps level 0 short.
     ///
-    /// Tables with the most to free come first; those that a range deletion covers take no room at all.
+    /// Tables with the most garbage come first. A table covered by a range deletion needs no space at all.
     ///
     /// - Parameters:
     ///   - version: The tables.
-    ///   - bytesMax: How much may be written.
-    ///   - judged: Through which sequence newer tables were held against a table already, by its number.
-    ///   - oldestSnapshot: What readers are pinned at: what was deleted later is still read.
-    ///   - countsOverwrites: Whether newer tables without deletions count, too, since they may have newer values.
-    /// - Returns: nil where there is none.
+    ///   - bytesMax: The most that the compaction may write.
+    ///   - judged: By table number, the sequence through which newer tables were already checked against it.
+    ///   - oldestSnapshot: Entries deleted after this sequence must be kept.
+    ///   - countsOverwrites: Whether to consider newer tables without deletions, which may overwrite values.
+    /// - Returns: nil if there is no such compaction.
     func planFrugal(
         _ version: Version,
         bytesMax: UInt64,
@@ -52,7 +52,9 @@ extension CompactionPicker {
         a.metadata.overlaps(smallest: b.metadata.smallest, largest: b.metadata.largest)
     }
 
-    /// What a table may lose by what is newer, as a share of its entries; nil where nothing is new, or there is no room to write it again.
+    /// Estimates the fraction of a table that newer tables make obsolete.
+    ///
+    /// It is nil if there is nothing newer, or no space for the rewrite.
     private func gain(
         _ file: SSTableFile,
         _ shadowing: [SSTableFile],
@@ -64,15 +66,17 @@ extension CompactionPicker {
         if shadowing.contains(where: { $0.metadata.rangeCount > 0 }) { return .infinity }
         guard file.metadata.size <= bytesMax else { return nil }
         let deletions = shadowing.reduce(0) { $0 + $1.metadata.tombstoneCount }
-        // Something, so that newer values count where nothing is deleted.
+        // The 0.5 gives overwrites a positive score even if nothing is deleted.
         return (Double(deletions) + 0.5) / Double(max(1, file.metadata.entryCount))
     }
 
-    /// Makes one table of the newest ones of level 0: deletions on a full disk bring many small ones, for which writers would have to wait.
+    /// Merges the newest level-0 tables into one.
+    ///
+    /// Deletions on a full disk create many small tables, which would stall writers.
     private func planMerge(ofLevelZero files: [SSTableFile], _ bytesMax: UInt64) -> CompactionPlan? {
         guard files.count >= options.levelZeroCompactAt else { return nil }
         var bytes: UInt64 = 0
-        // A large one is not written again and again for the sake of small ones.
+        // Avoid rewriting a large table repeatedly just to absorb small ones.
         let inputs = files.prefix { file in
             let fits = bytes + file.metadata.size <= bytesMax && (bytes == 0 || file.metadata.size <= 4 * bytes)
             bytes += file.metadata.size
@@ -91,6 +95,6 @@ extension CompactionPicker {
 }
 
 extension SSTableMetadata {
-    /// Whether anything in the table deletes what is in older ones.
+    /// Whether the table has point or range deletions.
     var hasDeletions: Bool { tombstoneCount > 0 || rangeCount > 0 }
 }

@@ -1,21 +1,17 @@
-// Space that deletions free is given back without anybody asking: where no level is over its target, tables with many
-// deletions are compacted towards the last level, and there they are rewritten without them.
+// Reclaims the space of deleted rows automatically. If no level exceeds its target, tables with many deletions are
+// compacted towards the last level, where the deletions are dropped.
 
 extension CompactionPicker {
-    /// Deletions count from this share of the entries on, one in so many, while nothing is written.
+    /// An idle tablet reclaims space once 1 in this many entries is a deletion.
     static let reclaimShare: UInt64 = 8
-    /// The same while writes go on: they bring compactions of their own.
+    /// Replaces `reclaimShare` during writes, which cause compactions anyway.
     static let reclaimShareWhileBusy: UInt64 = 2
-    /// The same during a purge, which `GarbageLedger` starts.
+    /// Replaces `reclaimShare` during a purge, which `GarbageLedger` starts.
     static let purgeShare: UInt64 = 64
 
-    /// A compaction for the sake of space only.
+    /// Plans a compaction whose only purpose is to free space; nil if there is little to gain.
     ///
-    /// - Parameters:
-    ///   - version: The tables.
-    ///   - oldestSnapshot: What readers are pinned at: deletions that are newer stay anyway.
-    ///   - isQuiet: Whether nothing was written for a while.
-    /// - Returns: nil where there is little to gain.
+    /// Deletions newer than `oldestSnapshot` cannot be dropped. `isQuiet` means that nothing was written recently.
     func planReclaiming(_ version: Version, oldestSnapshot: UInt64?, isQuiet: Bool) -> CompactionPlan? {
         let share = isQuiet ? Self.reclaimShare : Self.reclaimShareWhileBusy
         if isWorthReclaiming(version.levels[0].files, version, share) {
@@ -50,7 +46,7 @@ extension CompactionPicker {
 
     /// Merges level 0 with the tables below it into one table, if it has deletions.
     ///
-    /// This is for a disk without inodes. The tables may be too small to be worth their bytes, but each one takes an inode.
+    /// This is for a disk that is out of inodes, where even merging tiny tables helps.
     func planFewerTables(_ version: Version) -> CompactionPlan? {
         let files = version.levels[0].files
         guard files.contains(where: \.metadata.hasDeletions) else { return nil }
@@ -58,7 +54,7 @@ extension CompactionPicker {
         return plan.bytesWrittenMax <= options.tableBytes ? plan : nil
     }
 
-    /// Whether the deletions in level 0 remove a good part of what the tablet holds.
+    /// Whether the deletions in level 0 remove a significant part of the tablet's data.
     private func isWorthReclaiming(_ files: [SSTableFile], _ version: Version, _ share: UInt64) -> Bool {
         guard files.contains(where: \.metadata.hasDeletions) else { return false }
         var entries: UInt64 = 0
@@ -72,7 +68,7 @@ extension CompactionPicker {
         return files.reduce(0) { $0 + $1.metadata.tombstoneCount } * share >= entries
     }
 
-    /// Whether a good part of a table are deletions.
+    /// Whether deletions make up a significant part of the table.
     private func isDense(_ file: SSTableFile, _ share: UInt64) -> Bool {
         let metadata = file.metadata
         if metadata.rangeCount > 0 { return true }

@@ -1,4 +1,4 @@
-/// What to compact next.
+/// The inputs and the output level of a compaction.
 struct CompactionPlan {
     let inputLevel: Int
     let outputLevel: Int
@@ -10,12 +10,12 @@ struct CompactionPlan {
     let grandparents: [SSTableFile]
     /// Whether the inputs can change their level without being rewritten.
     let isTrivialMove: Bool
-    /// Newer tables, which stay as they are: the one input is written again in its place without what they delete or replace.
+    /// For an in-place rewrite, the newer tables that delete or replace entries of the input; otherwise empty.
     ///
-    /// Empty for every other compaction.
+    /// These tables are only read.
     var shadowing: [SSTableFile] = []
 
-    /// How much it writes, at most, about.
+    /// An approximate upper bound on the output's size.
     var bytesWrittenMax: UInt64 {
         isTrivialMove ? 0 : (inputs + overlapped).reduce(0) { $0 + $1.metadata.size }
     }
@@ -35,15 +35,14 @@ extension CompactionPlan {
     }
 }
 
-/// Chooses compactions: pure, from a version and the options; one at a time for each tablet.
+/// Chooses a tablet's next compaction, as a pure function of its version and options.
 ///
-/// 1. A score for each level: level 0 by number of tables, the others by bytes against their target. The greatest
-///    score of at least 1 wins.
-/// 2. Level 0: tables that overlap nothing move to the base level as they are; where there are none, every table of it
-///    is rewritten into that level at once. Deeper: the table with the least overlap below for its size.
-/// 3. Where no level is over its target: tables with many deletions, for the space these free.
-/// 4. The output level's overlapping tables join; so all versions of a key that lie at or above the output level and
-///    are older than an input are either inputs or still above it.
+/// 1. Each level gets a score: level 0 by its table count, the others by their size relative to their target. The
+/// highest score of at least 1 wins.
+/// 2. In level 0, tables that overlap nothing move to the base level. If there are none, all of level 0 is merged into
+/// the base level. In deeper levels, the table with the least overlap below, relative to its size, is chosen.
+/// 3. If no level exceeds its target, tables with many deletions are chosen, to free space.
+/// 4. Overlapping tables of the output level are added, so that no older version of a key ends up above a newer one.
 struct CompactionPicker {
     let options: CompactionOptions
 
@@ -58,8 +57,7 @@ struct CompactionPicker {
         return best.level == 0 ? levelZero(version, targets.baseLevel) : deeper(version, best.level)
     }
 
-    /// A compaction of everything above the last level that holds data, one level; nil where only one level holds
-    /// any.
+    /// Plans the next step of a full compaction, one level at a time; nil once all data is in one level.
     func planForced(_ version: Version) -> CompactionPlan? {
         guard let deepest = version.levels.lastIndex(where: { !$0.files.isEmpty }) else { return nil }
         guard let level = version.levels.firstIndex(where: { !$0.files.isEmpty }), level < deepest || level == 0 else {
@@ -85,16 +83,12 @@ struct CompactionPicker {
         )
     }
 
-    /// A compaction of level 0 into the base level.
+    /// Plans a compaction of a non-empty level 0 into the base level: a trivial move if possible, otherwise a rewrite.
     ///
-    /// Tables that overlap no other of level 0 and none of the base level only change their level: so it is with all of them where
-    /// keys come in order. One that a newer table overlaps stays, though it could go first: the next rewrite would take it up again.
+    /// A table can move if it overlaps no table in either level, as happens when keys arrive in order. A table that
+    /// only newer ones overlap could move too, but the next rewrite would include it anyway.
     ///
-    /// - Parameters:
-    ///   - version: The tables; level 0 has some.
-    ///   - baseLevel: Where they go.
-    ///   - movesDeletions: Whether tables with deletions may move; a rewrite can leave these out.
-    /// - Returns: A move where any can, else the rewrite.
+    /// If `movesDeletions` is false, tables with deletions do not move, because a rewrite can drop the deletions.
     func levelZero(_ version: Version, _ baseLevel: Int, movesDeletions: Bool = true) -> CompactionPlan {
         let files = version.levels[0].files
         let movable = files.filter { file in
@@ -128,7 +122,7 @@ struct CompactionPicker {
         return version.levels[outputLevel + 1].overlapping(smallest: smallest, largest: largest)
     }
 
-    /// Whether a table over these can be compacted further down one day without too much work.
+    /// Whether a table that overlaps these grandparents will be cheap enough to compact later.
     private func isLight(_ grandparents: [SSTableFile]) -> Bool {
         grandparents.reduce(0) { $0 + $1.metadata.size } <= 10 * options.tableBytes
     }

@@ -1,17 +1,13 @@
-/// Which versions of a key a rewrite (flush or compaction) may leave out.
+/// Decides which versions of a key a flush or compaction may drop; pure, and independent of time.
 ///
-/// Pure; never by time.
-///
-/// Snapshots cut the sequences into stripes: two versions in one stripe are seen by the same readers, so the older
-/// one is never seen. A deletion itself may go only where every reader is at or past it and nothing below the output
-/// can hold the key.
+/// Snapshots divide the sequences into stripes. Within a stripe, only the newest version is visible to any reader. A
+/// deletion can be dropped only if every reader sees it and no level below the output can hold the key.
 struct DropRules {
-    /// Sequences that readers are pinned at, rising.
+    /// The sequences of live snapshots, ascending.
     let snapshots: [UInt64]
     /// Range deletions of the inputs.
     let ranges: RangeTombstoneSet
-    /// The levels below the output, whose tables may hold older versions; empty for the last level, nil where
-    /// anything may.
+    /// The levels below the output, which may hold older versions; nil to assume that any key has older versions.
     let below: [Level]?
 
     private let currentKey = GrowBuffer(capacity: 256)
@@ -24,9 +20,7 @@ struct DropRules {
         self.below = below
     }
 
-    /// Whether the next entry of the merge must be written.
-    ///
-    /// `isNewKey` is set where it is the first of its key.
+    /// Whether the merge's next entry must be written; sets `isNewKey` if it is the first entry of its key.
     @inline(__always)
     mutating func keeps(_ key: ByteView, _ tag: UInt64, isNewKey: inout Bool) -> Bool {
         let sequence = EntryTag.sequence(tag)

@@ -2,8 +2,9 @@ import KVBase
 
 /// Remembers what surveys have found out about a tablet's garbage, and decides what is worth a compaction.
 ///
-/// Counting deletions misses two cases. A few deletions can free most of a table's bytes, which samples of its rows show.
-/// And deletions that free little space can still slow down scans, so they are *purged*: compacted at a lower threshold.
+/// Counting deletions misses two cases. A few deletions can free most of a table's bytes, which samples of its rows
+/// show. And deletions that free little space can still slow down scans, so they are *purged*: compacted at a lower
+/// threshold.
 struct GarbageLedger: Sendable {
     struct Table: Sendable {
         var samples: [RowSample]
@@ -29,7 +30,7 @@ struct GarbageLedger: Sendable {
     private var lastDeletions: UInt64 = 0
     private var skipped: UInt64 = 0
 
-    /// The writes through this sequence must be flushed before the garbage can go.
+    /// The writes through this sequence must be flushed before the garbage can be dropped.
     var neededSequence: UInt64 {
         tables.values.reduce(purgeSequence ?? 0) { $1.isWasteful ? max($0, $1.sequence) : $0 }
     }
@@ -64,7 +65,8 @@ struct GarbageLedger: Sendable {
         return Table(samples: isWasteful ? live : samples, sequence: sequence, isWasteful: isWasteful)
     }
 
-    /// Plans to rewrite a wasteful table; the writes through `settledSequence` are flushed, and every snapshot sees them.
+    /// Plans to rewrite a wasteful table; the writes through `settledSequence` are flushed, and every snapshot sees
+    /// them.
     func planRewrite(_ version: Version, settledSequence: UInt64) -> CompactionPlan? {
         let due = tables.filter { $0.value.isWasteful && $0.value.sequence <= settledSequence }
         guard !due.isEmpty, let (level, file) = version.allFiles.first(where: { due[$0.file.metadata.number] != nil })

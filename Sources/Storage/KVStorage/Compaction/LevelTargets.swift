@@ -1,7 +1,8 @@
-/// How large each level may be, from the size of the last one: then the last level holds about nine tenths of the
-/// data however much there is (dynamic level sizes).
+/// The target size of each level, derived from the size of the last level (dynamic level sizing).
+///
+/// The last level thus always holds about 90 % of the data.
 struct LevelTargets: Equatable {
-    /// Where level 0 is compacted to; levels between hold nothing.
+    /// The level into which level 0 is compacted; the levels in between are empty.
     let baseLevel: Int
     /// Per level; 0 above the base.
     let targets: [UInt64]
@@ -19,7 +20,7 @@ struct LevelTargets: Equatable {
             targets[level - 1] = max(targets[level] / multiplier, 1)
             level -= 1
         }
-        // A level that holds tables is never skipped: what comes from level 0 is newer than all of it.
+        // Never skip a non-empty level, or newer data from level 0 would end up below older data.
         if let firstUsed = sizes.indices.dropFirst().first(where: { sizes[$0] > 0 }), firstUsed < level {
             for missing in stride(from: level - 1, through: firstUsed, by: -1) {
                 targets[missing] = max(targets[missing + 1] / multiplier, 1)

@@ -1,9 +1,9 @@
 import KVEnvironment
 
-/// Rewrites a merge into new tables: what flush and compaction share.
+/// Writes the output tables of a flush or compaction.
 ///
-/// Outputs are cut only between keys, so that all versions of a key stay in one table, and range deletions are
-/// clipped to the output they fall into: the outputs are disjoint.
+/// Outputs are split only between keys, so all versions of a key stay in one table. Range deletions are clipped to each
+/// output, so the outputs are disjoint.
 struct SSTableWriting {
     let environment: SSTableEnvironment
     let options: CompactionOptions
@@ -11,13 +11,13 @@ struct SSTableWriting {
     let reason: SSTableReason
     let job: UInt64
     let codec: BlockCodec
-    /// A table is ended once it is this large; nil: never.
+    /// The size at which a new table is started; nil for no limit.
     var tableBytesMax: UInt64?
     let grandparents: [SSTableFile]
     let makeNumber: () -> UInt64
-    /// Set where only the entries of the merge's last run are written, with these range deletions; the others say what to leave out.
+    /// If set, only the merge's last run and these range deletions are written; the other runs only shadow entries.
     var lastRunOnly: RangeTombstoneSet?
-    /// Whose idle threads compress blocks meanwhile; nil: nobody's.
+    /// An optional pool whose idle threads help to compress blocks.
     var helpers: (any WorkerPool)?
     /// Whether to stop early (the tablet closes).
     let isCancelled: () -> Bool
@@ -66,7 +66,7 @@ struct SSTableWriting {
             var isKept = rules.keeps(key, merge.tag, isNewKey: &isNewKey)
             if lastRunOnly != nil {
                 if !merge.isInLastRun { isKept = false }
-                // Its first entry in the table may not be the first of its key.
+                // A key's first entry in the output may not be its first in the merge.
                 if isKept {
                     isNewKey = lastKey.map { compareKeys($0, key.array) != 0 } ?? true
                     lastKey = key.array
@@ -151,7 +151,7 @@ struct SSTableWriting {
 extension SSTableEnvironment {
     /// Removes a table's file.
     ///
-    /// A failure is nobody's business: the next open removes what the manifest does not name.
+    /// Failures are ignored, because the next open removes all files that the manifest does not list.
     func removeTable(_ number: UInt64) {
         try? fileSystem.remove(directory + "/" + SSTableFormat.name(number))
     }

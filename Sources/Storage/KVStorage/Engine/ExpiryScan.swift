@@ -25,7 +25,7 @@ package struct ExpiryScan: Sendable {
     package init(_ tablet: Tablet, _ query: ExpiryQuery) {
         self.tablet = tablet
         self.query = query
-        // Before the view, which then has every row through this sequence.
+        // Read the sequence before the view, so that the view has every row through that sequence.
         sequence = tablet.lastSequence
         guard tablet.options.expiry != nil else { return }
         let view = tablet.currentView
@@ -111,7 +111,7 @@ package struct ExpiryScan: Sendable {
             return false
         }
         try tablet.get(key.buffer) { result in
-            // A newer row with another expiry has its own place in an index.
+            // A newer row with a different expiry has its own index entry, so skip it here.
             guard case .found(let row) = result, expiry.moment(key, tag, ByteView(row)) == moment else { return }
             body(key.buffer, row)
         }

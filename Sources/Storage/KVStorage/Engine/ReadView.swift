@@ -1,9 +1,9 @@
 import KVBase
 import Synchronization
 
-/// What a read needs to hold: memtables newest first, and a version.
+/// The memtables, newest first, and the version that a read uses.
 ///
-/// Immutable; while somebody holds it, nothing in it is freed or removed.
+/// It is immutable, and keeps its memtables and table files alive.
 final class ReadView: Sendable {
     let memtables: [Memtable]
     let version: Version
@@ -14,9 +14,9 @@ final class ReadView: Sendable {
     }
 }
 
-/// A moment of a tablet that reads can go back to while this object lives.
+/// A consistent point-in-time view of a tablet; thread-safe.
 ///
-/// Flush and compaction keep what it sees. Any thread may use it.
+/// While it lives, flushes and compactions keep the versions that it sees.
 package final class Snapshot: Sendable {
     /// The last sequence that it sees.
     package let sequence: UInt64
@@ -32,12 +32,14 @@ package final class Snapshot: Sendable {
 
 /// The sequences that live snapshots are at.
 ///
-/// Any thread.
+/// Thread-safe.
 final class SnapshotRegistry: Sendable {
     private let counts = Mutex<[UInt64: Int]>([:])
 
-    /// A snapshot at the sequence that `current` gives: read under the same lock that `sequences` takes, so that a
-    /// rewrite that did not see the snapshot started before the sequence was read.
+    /// Registers a snapshot at the sequence that `current` returns.
+    ///
+    /// `current` runs under the same lock as `sequences`. Any compaction that misses the snapshot therefore started
+    /// before its sequence was read.
     func make(_ current: () -> UInt64) -> Snapshot {
         counts.withLock { counts in
             let sequence = current()
@@ -53,24 +55,22 @@ final class SnapshotRegistry: Sendable {
         }
     }
 
-    /// The oldest; nil where there is none.
+    /// The oldest; nil if there is none.
     var oldest: UInt64? { counts.withLock { $0.keys.min() } }
 
-    /// The newest; nil where there is none.
+    /// The newest; nil if there is none.
     var newest: UInt64? { counts.withLock { $0.isEmpty ? nil : $0.keys.max() } }
 
-    /// Rising, each once.
+    /// Ascending, without duplicates.
     var sequences: [UInt64] { counts.withLock { $0.keys.ordered() } }
 }
 
-/// What a look-up found.
-///
-/// The bytes are good only inside the closure they are given to.
+/// The result of a lookup, whose bytes are valid only inside the closure that receives it.
 package enum GetResult {
     /// The key's value, a view over pinned memory.
     case found(UnsafeRawBufferPointer)
     /// The key is absent.
     case absent
-    /// Memory does not tell: run it again on a worker, where it may read the disk.
+    /// The answer is not in memory; repeat the lookup on a worker, which may read the disk.
     case needsDisk
 }

@@ -1,10 +1,9 @@
 import Synchronization
 
 extension Tablet {
-    /// Brings the active memtable into tables where it has waited long enough: its deletions free much of what the
-    /// tables hold, or it is old.
+    /// Flushes the active memtable if it is old, or if its deletions would free much space.
     ///
-    /// Call it now and then (a second is often enough). Home scheduler only.
+    /// Call it about once a second. Home scheduler only.
     package func flushIfDue() {
         let now = options.clock.monotonicNanoseconds
         let isAwaited = reviewGarbage(now: now)
@@ -18,7 +17,7 @@ extension Tablet {
 
     private var hasDeletions: Bool { active.tombstoneCount > 0 || active.rangeTombstones != nil }
 
-    /// Whether the active memtable's deletions remove a good part of what the tablet holds.
+    /// Whether the active memtable's deletions remove a significant part of the tablet's data.
     private var isWorthReclaiming: Bool {
         var (entries, bytes) = (UInt64(active.entryCount), UInt64(active.used))
         for level in background.withLock({ $0.version }).levels {

@@ -2,9 +2,7 @@ import KVEnvironment
 import Synchronization
 
 extension Tablet {
-    /// Starts what background work is due.
-    ///
-    /// Any thread; cheap where nothing is.
+    /// Starts any background work that is due; thread-safe, and cheap if there is none.
     func scheduleWork() {
         let now = options.clock.monotonicNanoseconds
         var startsFlush = false
@@ -40,8 +38,7 @@ extension Tablet {
         if finishesClose { options.workers.submit { self.finishClose() } }
     }
 
-    /// Runs a job on a worker and then, when the job has let go of the tables it read, removes those that nobody else
-    /// reads.
+    /// Runs a job on a worker, and then removes the obsolete tables that are no longer referenced.
     private func submit(on workers: (any WorkerPool)? = nil, _ job: @escaping @Sendable () -> Void) {
         (workers ?? options.workers).submit {
             job()
@@ -69,7 +66,7 @@ extension Tablet {
         return plan.bytesWrittenMax <= options.shared.reserve?.rules.bytesForCompaction ?? .max ? plan : nil
     }
 
-    /// What to compact now; what the disk has no room for is done in smaller steps, as far as these free anything.
+    /// Plans the next compaction; if it does not fit on the disk, falls back to smaller steps that free space.
     func plan(_ state: borrowing BackgroundState) -> CompactionPlan? {
         let usual = usualPlan(state) ?? (state.compactsAll ? picker.planForced(state.version) : nil)
         guard let rules = options.shared.reserve?.rules else { return usual }
@@ -98,7 +95,7 @@ extension Tablet {
         )
     }
 
-    /// Level 0 grows and the disk has no room for its compaction: it counts as full before writers have to wait for that.
+    /// Treats the disk as full if level 0 cannot be compacted for lack of space, before writers stall.
     private func noteBlockedCompaction() {
         guard options.shared.reserve != nil else { return }
         let isBlocked = background.withLock { state -> Bool in
@@ -113,11 +110,9 @@ extension Tablet {
         if isBlocked { enter(.diskFull) }
     }
 
-    /// Retries what failed and is due, and removes files that nobody reads any more.
+    /// Retries failed jobs, removes obsolete files and returns freed memory to the system.
     ///
-    /// Gives freed memory back to the system.
-    ///
-    /// Call it now and then (a second is often enough). Any thread.
+    /// Call it about once a second, from any thread.
     package func maintain() {
         scheduleWork()
         options.shared.memory.trimArenas(options.clock.monotonicNanoseconds)
@@ -130,9 +125,9 @@ extension Tablet {
         if environment.obsolete.hasAny { options.workers.submit { self.removeObsoleteFiles() } }
     }
 
-    /// Ends the tablet: running jobs are awaited (compactions stop early), then `completion` is called, on a worker.
+    /// Closes the tablet: cancels compactions, waits for running jobs, and calls `completion` on a worker.
     ///
-    /// What was not flushed stays in the log only. Home scheduler only; nothing may be written after.
+    /// Unflushed writes remain only in the log. Home scheduler only; no write may follow.
     package func close(_ completion: (@Sendable () -> Void)? = nil) {
         refusesWrites.store(true, ordering: .releasing)
         let waiters = background.withLock { state -> [FlushWaiter]? in
@@ -188,7 +183,7 @@ extension Tablet {
         options.shared.forgetBlocks(of: Set(obsolete.map(\.uid)))
     }
 
-    /// Changes the state and says so; the worse of two states stays.
+    /// Changes the state and notifies the observer, unless the current state is more severe.
     func enter(_ next: TabletState) {
         let isNew = background.withLock { state -> Bool in
             guard state.state != next, next.severity >= state.state.severity || state.state.isPassing else {
@@ -206,10 +201,9 @@ extension Tablet {
 }
 
 extension TabletState {
-    /// Whether stored bytes are not what was written.
     var isDamaged: Bool { if case .damaged = self { true } else { false } }
 
-    /// Whether it ends by itself when work succeeds again.
+    /// Whether the state is transient, and clears once background work succeeds.
     var isPassing: Bool {
         switch self {
         case .healthy, .diskFull, .retrying: true

@@ -1,8 +1,7 @@
 extension Tablet {
-    /// Bytes of tables that are above their level's target and wait for compaction: all of level 0 from the number of tables on
-    /// that starts one, and of every other level what is past its target.
+    /// The bytes that wait for compaction; thread-safe.
     ///
-    /// Any thread.
+    /// This is each level's excess over its target, plus all of level 0 once it reaches its compaction trigger.
     package var compactionBacklogBytes: UInt64 {
         let version = background.withLock { $0.version }
         let sizes = version.levels.enumerated().map { $0 == 0 ? 0 : $1.bytes }

@@ -18,7 +18,7 @@ extension Tablet {
     /// Takes no lock while the workers keep up.
     package var isBehind: Bool { (mayBeBehind.load(ordering: .acquiring) || isOverBytes) && roomOutlook == .soon }
 
-    /// Whether a memtable is on its way to the disk, and can be expected to get there.
+    /// Whether a flush is pending and expected to succeed.
     package var isFreeingMemory: Bool { background.withLock { !$0.sealed.isEmpty && $0.state == .healthy } }
 
     /// The error for work that is refused because the disk is full.
@@ -31,7 +31,7 @@ extension Tablet {
     /// Replaces the previous observer.
     package func observeRoom(_ observer: @escaping @Sendable () -> Void) { roomObserver.withLock { $0 = observer } }
 
-    /// Any thread.
+    /// Thread-safe.
     package var roomOutlook: RoomOutlook {
         if refusesWrites.load(ordering: .acquiring) { return .never }
         return background.withLock { state in
@@ -41,7 +41,7 @@ extension Tablet {
         }
     }
 
-    /// Whether the memtables take more than they may while one of them is on its way to the disk.
+    /// Whether the memtables exceed their limit while a flush is pending.
     var isOverBytes: Bool { activeBytes.load(ordering: .relaxed) > activeBytesMax.load(ordering: .acquiring) }
 
     /// Whether flushes and compactions keep up, judged by the number of sealed memtables and level-0 tables.

@@ -1,8 +1,7 @@
 import KVEnvironment
 import Synchronization
 
-/// A moment of a tablet that a checkpoint is to be made of: what was written before it was taken, all of it in tables
-/// soon.
+/// The point in a tablet's history that a checkpoint will capture, once the earlier writes are flushed.
 package struct CheckpointTicket: Sendable {
     /// The mark at that moment.
     package let mark: TabletMark
@@ -19,15 +18,16 @@ extension Tablet {
         return CheckpointTicket(mark: active.mark, memtableID: active.id - 1)
     }
 
-    /// Marks what is in tables now, without what is not: for tests of whoever forgets that.
+    /// A ticket that omits unflushed writes, for planted-bug tests.
     package var ticketOfTables: CheckpointTicket { CheckpointTicket(mark: durableMark, memtableID: 0) }
 
-    /// Makes `directory` a tablet of its own with the content at the ticket's moment: waits for the flush, then links
-    /// the tables, or copies them where the disk knows no links, and writes a manifest.
+    /// Creates an independent tablet in `directory` with the content at `ticket`, replacing anything there.
     ///
-    /// `completion` is called on a worker after everything is durable. Whatever was in `directory` is removed first.
-    /// Call in the loop turn of `sealForCheckpoint`: later flushes would go into it too. Where `mark` is given, the new tablet
-    /// starts with it: it goes on in another log.
+    /// It waits for the flush, hard-links or copies the tables, and writes a manifest. `completion` runs on a worker
+    /// once everything is durable.
+    ///
+    /// Call it in the same loop turn as `sealForCheckpoint`, or later flushes may be included. Pass `mark` if the new
+    /// tablet will follow a different log.
     package func checkpoint(
         _ ticket: CheckpointTicket,
         into directory: String,
@@ -44,7 +44,7 @@ extension Tablet {
         scheduleWork()
     }
 
-    /// Both parts: seals and makes the checkpoint.
+    /// Seals the active memtable and creates a checkpoint.
     ///
     /// Home scheduler only.
     package func checkpoint(

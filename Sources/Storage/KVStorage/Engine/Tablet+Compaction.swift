@@ -40,7 +40,7 @@ extension Tablet {
         background.withLock { $0.isCompacting = false }
     }
 
-    /// Tells those who asked for a compaction of everything that there is nothing left to do, or no room for the rest.
+    /// Completes the `compactAll` calls, because the work is finished or the rest does not fit on the disk.
     private func endCompactAll() {
         let (waiters, isDone) = background.withLock {
             state -> ([@Sendable (Result<Void, StorageError>) -> Void], Bool) in
@@ -52,13 +52,12 @@ extension Tablet {
         for waiter in waiters { waiter(isDone ? .success(()) : .failure(noSpaceError)) }
     }
 
-    /// Compacts everything into one level (the last that holds data, or the base), what was sealed before included, and
-    /// then calls `completion`.
+    /// Compacts all tables and sealed memtables into the deepest non-empty level, or the base level.
     ///
-    /// Where the disk has no room for that, it frees what deleted and replaced entries take, table by table. It ends with an error if there
-    /// is no room even for that, or nothing to free; what else passes is waited for.
+    /// If the disk has no room for that, it drops deleted and replaced entries table by table. `completion` gets an
+    /// error if even that does not fit or frees nothing. Other transient failures are retried.
     package func compactAll(_ completion: @escaping @Sendable (Result<Void, StorageError>) -> Void) {
-        // Whoever asks does not wait for the next try.
+        // An explicit request skips the retry delay.
         let last = background.withLock { state in
             state.retryAt = 0
             state.compactionRetryAt = 0
@@ -79,7 +78,7 @@ extension Tablet {
         }
     }
 
-    /// Writes a table again in its place without what newer ones delete or replace.
+    /// Rewrites a table in its level, dropping the entries that newer tables delete or replace.
     private func reclaim(_ plan: CompactionPlan, _ version: Version, _ job: UInt64) throws(StorageError) {
         let file = plan.inputs[0]
         var newer: [RangeTombstone] = []
@@ -96,7 +95,7 @@ extension Tablet {
             let runs = (plan.shadowing + [file]).map { SSTableRun(Level([$0]), 0..<1, fillCache: false) }
             var writing = makeWriting(plan, job, isBottom: isBottom)
             writing.lastRunOnly = own ?? RangeTombstoneSet([])
-            // Tables of level 0 are whole memtables: their sequences must not be those of several.
+            // Level-0 tables are ordered by sequence range, so one must not be split into several.
             if plan.outputLevel == 0 { writing.tableBytesMax = nil }
             let ranges = RangeTombstoneSet(newer + (own?.tombstones ?? []))
             tables = try writing.run(
@@ -104,7 +103,7 @@ extension Tablet {
                 DropRules(snapshots: held, ranges: ranges, below: below)
             )
         }
-        // What is not worth its edit is not judged again before there are newer deletions.
+        // If the rewrite saves too little, skip this table until there are newer deletions.
         let through = plan.shadowing.map(\.metadata.sequenceMax).max() ?? 0
         let isWorthIt = tables.reduce(0) { $0 + $1.size } <= file.metadata.size / 16 * 15
         background.withLock { state in
@@ -155,7 +154,7 @@ extension Tablet {
         for file in plan.inputs + plan.overlapped where file.metadata.rangeCount > 0 {
             if let ranges = try file.openReader().ranges { tombstones += ranges.tombstones }
         }
-        // Within level 0 older tables of it may hold what is deleted, too.
+        // Within level 0, older level-0 tables may also hold the deleted keys.
         let isWithinZero = plan.outputLevel == 0
         let below = isWithinZero ? nil : Array(version.levels[(plan.outputLevel + 1)...])
         var writing = makeWriting(plan, job, isBottom: below?.allSatisfy { $0.files.isEmpty } ?? false)
@@ -209,7 +208,7 @@ extension Tablet {
     }
 
     func compactionInstalled(_ result: Result<Void, StorageError>) {
-        // Where no flush waits either, nothing else would tell that what failed before goes well again.
+        // If no flush is pending, only this compaction can clear an earlier failure state.
         let mayBeWell = background.withLock { state in
             defer { state.isStoppedByCompaction = false }
             state.isCompacting = false
@@ -223,17 +222,18 @@ extension Tablet {
         scheduleWork()
     }
 
-    /// A full disk or a failed operation: the job is dropped and tried again later.
+    /// Handles a failed compaction.
     ///
-    /// Where level 0 takes no more tables meanwhile, the tablet says so: writers would wait for this very work.
+    /// After a full disk or an I/O error, the job is retried later. If level 0 is full, the tablet also reports the
+    /// failure, because writers depend on this job.
     ///
-    /// Lasting damage: the tablet compacts no more, so that the damaged input stays as it is for whoever repairs.
+    /// After permanent damage, the tablet stops compacting, which preserves the damaged input for repair.
     private func compactionFailed(_ error: StorageError, _ plan: CompactionPlan) {
         counters.failures.add(1, ordering: .relaxed)
         if error.isNoSpace, !plan.shadowing.isEmpty || plan.outputLevel == 0,
             options.shared.reserve?.lend(plan.bytesWrittenMax, wasRefused: true) == true
         {
-            // It frees more than it takes, or lets writers go on: now there is room for it.
+            // This compaction frees space or unblocks writers, and the reserve has made room for it, so retry now.
             background.withLock { $0.isCompacting = false }
             return scheduleWork()
         }

@@ -24,12 +24,12 @@ extension Tablet {
         }
     }
 
-    /// What the table of a memtable takes, at most, with the edit that names it.
+    /// An upper bound on the disk space needed to flush a memtable, including the manifest edit.
     private static func roomForTable(of memtable: Memtable) -> UInt64 {
         UInt64(memtable.used + memtable.used / 8) + roomForManifest
     }
 
-    /// What a new MANIFEST takes, about.
+    /// The approximate size of a new MANIFEST.
     private static let roomForManifest: UInt64 = 16 << 10
 
     private func writeLevelZero(_ memtable: Memtable, _ job: UInt64) throws(StorageError) -> [SSTableMetadata] {
@@ -84,7 +84,7 @@ extension Tablet {
             log?.removeSegments(before: background.withLock { $0.logNumber })
         case .failure: counters.failures.add(1, ordering: .relaxed)
         }
-        // Only now may the next flush start: marks are told in order.
+        // The next flush may start only now, so that durable marks are reported in order.
         background.withLock { $0.isFlushing = false }
         noteRoom()
         scheduleWork()
@@ -103,7 +103,7 @@ extension Tablet {
         scheduleWork()
     }
 
-    /// Tells those who do not wait for room that there is none.
+    /// Fails the flush waiters that do not wait for disk space.
     private func endWaiting(with error: StorageError) {
         let waiters = background.withLock { state in
             defer { state.flushWaiters.removeAll { !$0.waitsForRoom } }
@@ -112,7 +112,7 @@ extension Tablet {
         for waiter in waiters { waiter.completion(.failure(error)) }
     }
 
-    /// When to try again what needs `bytes` on the disk: immediately if the reserve had room for it, else later each time.
+    /// When to retry a job that needs `bytes`: immediately if the reserve lent space, otherwise after a backoff.
     func nextTry(after error: StorageError, needing bytes: UInt64) -> UInt64 {
         let now = options.clock.monotonicNanoseconds
         if error.isNoSpace, options.shared.reserve?.lend(bytes, wasRefused: true) == true { return now }
@@ -124,10 +124,12 @@ extension Tablet {
         }
     }
 
-    /// The wait between tries doubles so many times: eight seconds where it starts with one.
+    /// The retry delay doubles at most this many times.
     private static let backOffMax: UInt64 = 3
 
-    /// Work succeeded: what was passing has passed, but for a full disk that has no room to spare yet, and a compaction that writers wait for.
+    /// Clears a transient failure state after a job succeeds.
+    ///
+    /// The state remains if the disk is still nearly full, or if writers wait for a failed compaction.
     func recover() {
         if background.withLock({ $0.isStoppedByCompaction }) { return }
         background.withLock { $0.failuresInRow = 0 }
@@ -143,10 +145,10 @@ extension Tablet {
         }
     }
 
-    /// How many bytes the disk has left; 0 where that cannot be told.
+    /// The free bytes on the disk; 0 if unknown.
     private var freeSpace: UInt64 { (try? options.fileSystem.freeSpace(options.directory)) ?? 0 }
 
-    /// Lets a flush that failed for want of room be tried at once where somebody made enough for it since.
+    /// Cancels the retry delay of a flush that failed on a full disk, if enough space has been freed since.
     func retryInNewRoom() {
         guard isDiskFull else { return }
         let free = freeSpace
@@ -160,7 +162,7 @@ extension Tablet {
         if isNew { scheduleWork() }
     }
 
-    /// Completes the reserve as far as there is room, and takes over whether the disk is full.
+    /// Refills the reserve, and updates the tablet's disk-full state from it.
     func lookAtDisk() {
         guard let reserve = options.shared.reserve else { return }
         reserve.look(memtableBytes: options.shared.memtableBytes)
@@ -170,9 +172,9 @@ extension Tablet {
 
     // MARK: Installing
 
-    /// Queues an edit for the manifest and, unless somebody is at it, writes what is queued.
+    /// Queues a manifest edit, and drains the queue unless another thread is doing so.
     ///
-    /// Edits become durable and visible in the order queued.
+    /// Edits become durable and visible in queue order.
     func install(_ install: PendingInstall) {
         let isMine = background.withLock { state -> Bool in
             state.installs.append(install)
@@ -206,7 +208,7 @@ extension Tablet {
         }
     }
 
-    /// Makes an edit durable: appended to the MANIFEST, or as part of a new one where the old one failed or is long.
+    /// Makes an edit durable by appending it to the MANIFEST, or starts a new one if the old one failed or is too long.
     private func writeEdit(_ install: PendingInstall) throws(StorageError) {
         if !manifest.needsNewFile {
             var edit = install.edit
@@ -258,7 +260,7 @@ extension Tablet {
         return true
     }
 
-    /// Makes a durable edit the tablet's state; returns who waited for it.
+    /// Applies a durable edit to the in-memory state, and returns the waiters that it satisfies.
     private func apply(_ install: PendingInstall) -> [(FlushWaiter, FlushedState)] {
         background.withLock { state in
             let removed = Set(install.edit.removed)
@@ -288,7 +290,7 @@ extension Tablet {
 }
 
 extension BackgroundState {
-    /// The whole state as the first edit of a MANIFEST, with one more edit in it.
+    /// The full state, including `install`, as the first edit of a new MANIFEST.
     func snapshotEdit(with install: PendingInstall?) -> VersionEdit {
         let removed = Set(install?.edit.removed ?? [])
         var edit = VersionEdit()

@@ -1,12 +1,12 @@
 import Synchronization
 
-// Tables of older releases have no expiry index. Each is first read once, which gives it an index in memory. When no other
-// compaction is due, those with expiries are rewritten, and the others get a note in the manifest.
+// Tables of older releases have no expiry index. Each is first read once, which gives it an index in memory. When no
+// other compaction is due, those with expiries are rewritten, and the others get a note in the manifest.
 
 extension Tablet {
     /// How many tables have no expiry index on disk yet.
     ///
-    /// Any thread.
+    /// Thread-safe.
     package var unindexedTableCount: Int { currentView.version.olderTables.count { $0.file.needsExpiryIndex } }
 
     /// Makes the next table after `number` searchable by time, and returns its number; nil if none is left.

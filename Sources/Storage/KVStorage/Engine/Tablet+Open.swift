@@ -3,10 +3,10 @@ package import KVEnvironment
 import KVLog
 
 extension Tablet {
-    /// Makes an empty tablet in `options.directory`, which holds none yet.
+    /// Creates an empty tablet in `options.directory`, durably.
     ///
-    /// Durable at return. Call from a storage thread.
-    /// - Throws: `file`, also where there is a tablet already.
+    /// Call it from a storage thread.
+    /// - Throws: `file`, also if a tablet already exists there.
     package static func create(_ options: TabletOptions, mark: TabletMark = TabletMark()) throws(StorageError) -> Tablet
     {
         guard !exists(options.fileSystem, options.directory) else {
@@ -32,7 +32,7 @@ extension Tablet {
         var state = contents.state
         let names: [String]
         do throws(FileError) { names = try options.fileSystem.list(options.directory) } catch { throw .file(error) }
-        // A number that was ever used is never used again, whatever the manifest knew.
+        // Never reuse a file number, even one that the manifest does not know.
         for name in names {
             if let number = fileNumber(name) { state.nextFileNumber = max(state.nextFileNumber, number + 1) }
         }
@@ -124,9 +124,9 @@ extension Tablet {
         return tablet
     }
 
-    /// Removes what the manifest does not name: outputs of jobs that a crash cut short, old MANIFESTs.
+    /// Removes files that the manifest does not list, such as outputs of interrupted jobs and old MANIFESTs.
     ///
-    /// A failure is nobody's business: the next open tries again.
+    /// Failures are ignored, because the next open retries.
     private static func removeUnlisted(_ options: TabletOptions, _ version: Version, _ manifestNumber: UInt64) {
         let live = Set(version.allFiles.map { SSTableFormat.name($0.file.metadata.number) })
         guard let names = try? options.fileSystem.list(options.directory) else { return }

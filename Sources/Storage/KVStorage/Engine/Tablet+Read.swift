@@ -5,13 +5,13 @@ extension Tablet {
     ///
     /// Tables of older releases do not count.
     ///
-    /// Any thread.
+    /// Thread-safe.
     package var longValueBytes: Int { currentView.version.longValueBytes }
 
-    /// Looks a key up, as of `snapshot` or now, and gives `body` what it found, without a copy.
+    /// Looks up a key, at `snapshot` or now, and passes the result to `body` without copying.
     ///
-    /// Any thread. With `memoryOnly` it never reads the disk: where memory does not tell, `body` gets `.needsDisk`.
-    /// - Throws: `file`, `corruption` where a block that the answer depends on cannot be read.
+    /// Thread-safe. With `memoryOnly`, `body` gets `.needsDisk` instead of waiting for the disk.
+    /// - Throws: `file` or `corruption` if a required block cannot be read.
     package func get<R>(
         _ key: UnsafeRawBufferPointer,
         at snapshot: Snapshot? = nil,
@@ -19,7 +19,7 @@ extension Tablet {
         _ body: (GetResult) -> R
     ) throws(StorageError) -> R {
         let key = ByteView(key)
-        // The view first: everything in it is at or before the sequence that is read after, or invisible to both.
+        // Take the view before the sequence, so that no compaction has dropped a version that this read needs.
         let view = currentView
         let sequence = snapshot?.sequence ?? visible.load(ordering: .acquiring)
         let seekTag = EntryTag.seek(sequence)
@@ -92,9 +92,9 @@ extension Tablet {
         return body(.absent)
     }
 
-    /// Looks a key up and copies its value; nil where it is absent.
+    /// Looks a key up and copies its value; nil if it is absent.
     ///
-    /// Any thread.
+    /// Thread-safe.
     package func get(_ key: [UInt8], at snapshot: Snapshot? = nil) throws(StorageError) -> [UInt8]? {
         try key.withUnsafeBufferPointer { (bytes) throws(StorageError) -> [UInt8]? in
             try get(UnsafeRawBufferPointer(bytes), at: snapshot) { result in
@@ -104,9 +104,7 @@ extension Tablet {
         }
     }
 
-    /// A moment that reads can go back to while the object lives: now.
-    ///
-    /// Any thread.
+    /// Takes a snapshot of the current state; thread-safe.
     package func snapshot() -> Snapshot {
         pinned.withLock { _ in snapshots.make { visible.load(ordering: .acquiring) } }
     }
@@ -119,11 +117,11 @@ extension Tablet {
         }
     }
 
-    /// A cursor over the keys in `lower ..< upper` (nil: without bound), as of `snapshot` or now.
+    /// Creates an iterator over `lower ..< upper`, at `snapshot` or now; a nil bound is unlimited.
     ///
-    /// It stands nowhere before a seek. Any thread may make one; one thread at a time uses it. Moves may read the
-    /// disk.
-    /// - Throws: `file`, `corruption` where a table cannot be opened.
+    /// It is invalid until the first seek, and may read the disk. Any thread may create it, but only one may use it at
+    /// a time.
+    /// - Throws: `file` or `corruption` if a table cannot be opened.
     package func makeIterator(
         _ snapshot: Snapshot? = nil,
         lower: [UInt8]? = nil,
@@ -154,13 +152,12 @@ extension Tablet {
         try makeIterator(snapshot, lower: prefix, upper: KeyPrefix.end(of: prefix), fillCache: fillCache)
     }
 
-    /// A read met bytes that are not what was written, or a place that has not been readable for long: the tablet says so from now on.
+    /// Marks the tablet as damaged if a read error is permanent.
     func noteReadError(_ error: StorageError) {
         if isLasting(error) { enter(.damaged(error)) }
     }
 
-    /// Whether trying again would not help: bytes are not what was written, or a table does not read half a minute after it did not for the
-    /// first time.
+    /// Whether an error is permanent: corruption, or a table that is still unreadable after half a minute.
     func isLasting(_ error: StorageError) -> Bool {
         if case .corruption = error { return true }
         guard case .file(let error) = error, error.operation == .read, error.reason == .inputOutput,
@@ -173,7 +170,7 @@ extension Tablet {
             return first
         }
         guard now >= first + Self.readRefusalMax else { return false }
-        // The first may have been passing, and so may this one.
+        // Both failures may have been transient, so check the whole table.
         do throws(StorageError) { try SSTableCheck.run(options.fileSystem, error.path) } catch { return true }
         background.withLock { $0.readRefusals[error.path] = nil }
         return false
@@ -182,9 +179,9 @@ extension Tablet {
     private static var readRefusalMax: UInt64 { 30_000_000_000 }
 }
 
-/// Bounds of the keys that begin alike.
+/// Computes the bounds of a prefix scan.
 enum KeyPrefix {
-    /// The first key after all that begin with `prefix`; nil where none is.
+    /// The first key after all that begin with `prefix`; nil if none is.
     static func end(of prefix: [UInt8]) -> [UInt8]? {
         guard let last = prefix.lastIndex(where: { $0 < 0xff }) else { return nil }
         return Array(prefix[..<last]) + [prefix[last] + 1]

@@ -10,9 +10,9 @@ package struct RememberedKey: Hashable, Sendable {
     }
 }
 
-// A writer that reads its own rows again and again can keep copies in the block cache. That spares it the search through
-// memtables and tables, and the disk read after a flush. The tablet does not connect the copies with its rows: the writer must
-// replace a copy whenever it changes the row.
+// A writer that reads its own rows again and again can keep copies in the block cache. That spares it the search
+// through memtables and tables, and the disk read after a flush. The tablet does not connect the copies with its rows:
+// the writer must replace a copy whenever it changes the row.
 
 extension Tablet {
     /// Keeps `value` while the cache has room; nil forgets the old value.
@@ -22,10 +22,10 @@ extension Tablet {
 
     /// The value that was last remembered; nil if the cache has dropped it.
     ///
-    /// Any thread.
+    /// Thread-safe.
     package func recall(_ key: RememberedKey) -> [UInt8]? {
         guard case .remembered(let value) = options.shared.blockCache.value(of: blockKey(key)) else { return nil }
-        // The caller would otherwise wait for one line of memory after the other.
+        // Prefetch, or the caller would take one cache miss after another.
         value.withUnsafeBytes { if let base = $0.baseAddress { prefetchMemory(base, count: $0.count + 63) } }
         return value
     }

@@ -2,7 +2,7 @@ package import KVBase
 import Synchronization
 
 extension Tablet {
-    /// Says that `batch` will be written next: `prefetch` looks up what that needs, with what others announce.
+    /// Adds the keys of the next batch to `prefetch`, which looks them up together with those of other tablets.
     ///
     /// Home scheduler only.
     package func announce(_ batch: borrowing WriteBatch, to prefetch: inout WritePrefetch) {
@@ -11,7 +11,7 @@ extension Tablet {
         batch.withStaged { prefetch.add($0, to: active) }
     }
 
-    /// Says that these keys, each behind `prefix`, will be read next, so that their searches overlap.
+    /// Prefetches the keys `prefix + key` for upcoming reads, overlapping their cache misses.
     ///
     /// Home scheduler only.
     package func announceReads(_ prefix: UInt8, _ keys: [UnsafeRawBufferPointer]) {
@@ -22,7 +22,8 @@ extension Tablet {
 
     /// Applies a batch atomically and moves the tablet to `mark`.
     ///
-    /// An empty batch only moves the mark. The batch is not durable on return, unless a `TabletLog` made it so. Home scheduler only.
+    /// An empty batch only moves the mark. The batch is not durable on return, unless a `TabletLog` made it so. Home
+    /// scheduler only.
     /// - Precondition: `mark.appliedIndex` is not below the current one.
     /// - Throws: `batchTooLong`, `memtablesFull`, `readOnly`, `closed`, or the log's error. Nothing was applied then.
     package func write(_ batch: borrowing WriteBatch, mark: TabletMark) throws(StorageError) {
@@ -41,7 +42,8 @@ extension Tablet {
         sealIfFull()
     }
 
-    /// Makes room for a batch; returns false if `write` would throw `memtablesFull`, and leaves other errors to `write`.
+    /// Makes room for a batch; returns false if `write` would throw `memtablesFull`, and leaves other errors to
+    /// `write`.
     package func makeRoom(for batch: borrowing WriteBatch) -> Bool {
         let bytes = batch.withStaged { $0.memtableBytes }
         guard !active.fits(bytes: bytes) else { return true }
@@ -51,7 +53,8 @@ extension Tablet {
         return true
     }
 
-    // The steps of a write: checkLength, prepare, apply, sealIfFull. A writer that logs several batches with one sync calls them itself.
+    // The steps of a write: checkLength, prepare, apply, sealIfFull. A writer that logs several batches with one sync
+    // calls them itself.
 
     /// - Throws: `batchTooLong`.
     package func checkLength(_ byteCount: Int) throws(StorageError) {
@@ -112,7 +115,7 @@ extension Tablet {
         visible.store(sequence - 1, ordering: .releasing)
     }
 
-    /// With so many range deletions a memtable is full, whatever else it holds.
+    /// A memtable with this many range deletions counts as full.
     private static let rangesMax = 128
 
     /// Seals the active memtable once it is full, if another may be sealed.
@@ -121,7 +124,7 @@ extension Tablet {
         guard !refusesWrites.load(ordering: .acquiring) else { return }
         let isFull = active.used >= (active.isInOrder ? sealInOrderAt : sealAt) || active.rangeCount >= Self.rangesMax
         guard isFull || options.shared.shouldSeal(active.used + active.indexBytes) else { return }
-        // Where no more memtables may be sealed, the active one goes on while it has room.
+        // If too many memtables are sealed already, keep using the active one while it has room.
         do throws(StorageError) { try seal(room: 0) } catch {}
     }
 
@@ -134,7 +137,7 @@ extension Tablet {
         let capacity = max(TabletOptions.memtableCapacity(sealedAt: size), room + 4096)
         if active.isClean && active.fits(bytes: room) { return }
         let sealed = active
-        // Only this scheduler seals: the count does not grow between here and the exchange.
+        // Only this scheduler seals, so the count cannot grow before the memtables are swapped.
         guard sealed.isClean || background.withLock({ $0.sealed.count < options.sealedHardMax }) else {
             counters.stalls.add(1, ordering: .relaxed)
             scheduleWork()
@@ -154,7 +157,7 @@ extension Tablet {
             rewrittenPrefix: options.rewrittenPrefix
         )
         let now = options.clock.monotonicNanoseconds
-        // Before the view, which says by it whether writers have to look for room.
+        // Reset this first, because publishing the view uses it to decide whether writers must check for room.
         activeBytes.store(0, ordering: .relaxed)
         background.withLock { state in
             if !sealed.isClean {
@@ -171,28 +174,27 @@ extension Tablet {
         scheduleWork()
     }
 
-    /// Starts to bring everything written so far into tables.
+    /// Starts flushing all writes so far.
     ///
     /// Home scheduler only.
     package func flush() {
         do throws(StorageError) { try seal(room: 0) } catch {
-            // All memtables are full: their flushes are on the way already.
+            // All memtables are full, so flushes are already pending.
         }
         scheduleWork()
     }
 
-    /// Starts to bring what was applied up to `index` into tables; to be called as often as one likes.
+    /// Starts flushing the writes through `index`; safe to call repeatedly.
     ///
-    /// What is on its way already brings no further memtable with it: while the disk is full, these would pile up until writers had to
-    /// wait, even those that make room. Home scheduler only.
+    /// It seals no memtable if those writes are already sealed. On a full disk, sealed memtables would otherwise pile
+    /// up and block even deletions. Home scheduler only.
     package func flush(through index: LogIndex) {
         if let first = active.firstIndex, first <= index { flush() } else { scheduleWork() }
     }
 
-    /// Brings everything written so far into tables and then calls `completion`, on a worker, with the mark that is
-    /// durable.
+    /// Flushes all writes so far, and calls `completion` on a worker with the durable mark.
     ///
-    /// Home scheduler only. While the disk is full it waits.
+    /// It waits while the disk is full. Home scheduler only.
     package func forceFlush(_ completion: @escaping @Sendable (Result<TabletMark, StorageError>) -> Void) {
         do throws(StorageError) {
             try seal(room: 0)
@@ -203,7 +205,9 @@ extension Tablet {
         scheduleWork()
     }
 
-    /// Calls `completion` once the memtable `id` and all before it are in tables; or with the error, where the disk is full and it does not wait for room.
+    /// Calls `completion` once memtable `id` and all earlier ones are flushed.
+    ///
+    /// On a full disk it reports an error, unless the caller waits for room.
     func awaitFlushed(
         through id: UInt64,
         waitsForRoom: Bool = true,

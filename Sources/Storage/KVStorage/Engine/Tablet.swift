@@ -2,25 +2,24 @@ package import KVBase
 import KVEnvironment
 import Synchronization
 
-/// One LSM tree in one directory: a sorted map of byte keys to byte values that survives crashes as an exact prefix
-/// of what was written, named by a mark.
+/// One LSM tree in one directory: a sorted map from bytes to bytes.
 ///
-/// 1. `write` (home scheduler only) puts a batch into the active memtable and then makes it visible at once. Nothing
-///    of it is durable yet: the Raft log is (or a `TabletLog`).
-/// 2. A full memtable is sealed; workers write sealed memtables to level 0, strictly in order. The manifest edit that
-///    names the table records the mark at which that memtable was sealed, so after any crash `mark` says exactly what
-///    the data holds.
-/// 3. Workers compact level 0 into sorted levels, each ten times the one above.
-/// 4. Reads hold a view (memtables and version) and never wait for writers. Any thread. Only making a snapshot or an
-///    iterator may wait, for the end of one batch.
+/// After a crash it holds an exact prefix of its writes, identified by `mark`.
+///
+/// 1. `write` (home scheduler only) inserts a batch into the active memtable and makes it visible atomically.
+/// Durability comes from the Raft log or a `TabletLog`.
+/// 2. A full memtable is sealed, and workers flush sealed memtables to level 0 in order. The manifest edit that adds
+/// the table also records the memtable's mark.
+/// 3. Workers compact level 0 into sorted levels, each ten times as large as the one above.
+/// 4. Reads, on any thread, hold a `ReadView` and never wait for writers. Creating a snapshot or an iterator may wait
+/// for one batch.
 ///
 /// It never drops data by time, never sleeps, and never returns bytes that failed their checksum.
 ///
-/// Locks, in this order: `background`, then `viewSlot`; `pinned`, then `snapshots`. None is held across I/O or a callback.
-// SENDABLE: what is marked "writer" is touched only on the home scheduler; `manifest` only by whoever holds the
-// install turn; everything else is in a mutex or atomic.
+/// Lock order: `background`, then `viewSlot`; `pinned`, then `snapshots`. None is held across I/O or a callback.
+// SENDABLE: the writer's fields are used only on the home scheduler, and `manifest` only by the thread that set
+// `isInstalling`. All other state is atomic or in a mutex.
 package final class Tablet: @unchecked Sendable {
-    /// How the tablet was set up.
     package let options: TabletOptions
     let environment: SSTableEnvironment
     let picker: CompactionPicker
@@ -34,32 +33,32 @@ package final class Tablet: @unchecked Sendable {
     let background: Mutex<BackgroundState>
     let manifest: ManifestStore
     let activeBytes = Atomic<Int>(0)
-    /// How many bytes the active memtable may have before it is one with the sealed ones too many; no bound where none is sealed.
+    /// The active memtable's share of `memtablesBytesMax` after the sealed ones; unlimited if none is sealed.
     let activeBytesMax = Atomic<Int>(.max)
     let counters = TabletCounters()
     /// Sets this tablet's remembered values apart from those of all others in the block cache.
     let cacheSpace: UInt64
-    /// Set with `background.state` where writes must stop.
+    /// Set together with `background.state` when writes must stop.
     let refusesWrites = Atomic<Bool>(false)
-    /// False where the workers were not behind when memtables or version last changed: spares writers the look.
+    /// False if the workers were keeping up when the view last changed, so that writers can skip the lock.
     let mayBeBehind = Atomic<Bool>(true)
-    /// Told, on whatever thread, when writers may find room again or will find none.
+    /// Called on any thread when `roomOutlook` may have changed.
     let roomObserver = Mutex<(@Sendable () -> Void)?>(nil)
 
-    // Writer.
+    // The writer's fields.
     var active: Memtable
     private var isInBudget = true
-    /// Whether what the next batch needs was looked up already.
+    /// Whether the next batch's keys have been prefetched.
     var isAnnounced = false
     /// For batches that nobody announced.
     var prefetch = WritePrefetch()
     var nextMemtableID: UInt64
     /// The active memtable is sealed at this size.
     var sealAt: Int
-    /// The same where its keys came in order.
+    /// Replaces `sealAt` if the keys arrived in order.
     ///
-    /// Tables of such memtables overlap nothing and so may be smaller: some are flushed while the next fills, although two whole ones are
-    /// more than there may be.
+    /// The resulting tables overlap nothing, so they may be smaller. This lets flushing overlap with writing even if
+    /// two full-size memtables would exceed the memory limit.
     var sealInOrderAt: Int
     /// The log from `TabletOptions.logProvider`.
     ///
@@ -99,8 +98,6 @@ package final class Tablet: @unchecked Sendable {
         isInBudget = false
     }
 
-    /// How many bytes the memtable that takes writes holds.
-    ///
     /// Home scheduler only.
     package var activeMemtableBytes: Int { active.used }
 
@@ -109,20 +106,19 @@ package final class Tablet: @unchecked Sendable {
     /// Home scheduler only.
     package var mark: TabletMark { active.mark }
 
-    /// The mark that a crash now would come back to, before any log is replayed.
+    /// The mark that would survive a crash now, before log replay.
     ///
-    /// Any thread.
+    /// Thread-safe.
     package var durableMark: TabletMark { background.withLock { $0.durableMark } }
 
-    /// The applied index of the oldest batch that is not in tables yet; nil where all are.
+    /// The applied index of the oldest unflushed batch, if any.
     ///
-    /// The Raft log must keep from there on. Home scheduler only.
+    /// The Raft log must keep all entries from this index on. Home scheduler only.
     package var firstUnflushedIndex: LogIndex? {
         background.withLock { $0.sealed.first { !$0.isClean }?.firstIndex } ?? active.firstIndex
     }
 
-    /// How many bytes the oldest memtable that holds unflushed batches takes, and since when it has held them by the
-    /// monotonic clock; nil where everything is flushed.
+    /// The size of the oldest unflushed memtable and the monotonic time of its first batch; nil if all are flushed.
     ///
     /// Home scheduler only.
     package var oldestUnflushed: (bytes: Int, sinceNanoseconds: UInt64)? {
@@ -130,37 +126,36 @@ package final class Tablet: @unchecked Sendable {
         return oldest.isClean ? nil : (oldest.used, oldest.bornNanoseconds)
     }
 
-    /// How the background work fares.
-    ///
-    /// Any thread.
+    /// The health of the background work; thread-safe.
     package var state: TabletState { background.withLock { $0.state } }
 
     /// Whether a flush waits for space on the disk.
     ///
-    /// Any thread.
+    /// Thread-safe.
     package var isDiskFull: Bool { state == .diskFull }
 
     /// Whether the disk is full because it has too few free inodes.
     ///
-    /// Any thread.
+    /// Thread-safe.
     package var isOutOfInodes: Bool { isDiskFull && options.shared.isOutOfInodes }
 
     /// The tablet's random identity, drawn when it was made.
     ///
-    /// Any thread.
+    /// Thread-safe.
     package var identity: UInt64 { background.withLock { $0.identity } }
 
     /// The last sequence that readers see.
     ///
-    /// Any thread.
+    /// Thread-safe.
     package var lastSequence: UInt64 { visible.load(ordering: .acquiring) }
 
     /// From 0 (idle) to 1: at 1 the proposer must stop, or writes will fail with `memtablesFull`.
     ///
-    /// Any thread.
+    /// Thread-safe.
     package var pressure: Double {
         let (sealed, levelZero) = background.withLock { state in
-            // Damaged, it compacts no more: that would refuse writes for good where no other replica takes over.
+            // A damaged tablet stops compacting. Counting its level 0 would block writes forever if no other replica
+            // takes over.
             (state.sealed.count, state.state.isDamaged ? 0 : state.version.levels[0].files.count)
         }
         let fill = min(1, Double(activeBytes.load(ordering: .relaxed)) / Double(options.memtableBytes))
@@ -176,7 +171,7 @@ package final class Tablet: @unchecked Sendable {
         let sealedBytes = state.sealed.reduce(0) { $0 + $1.used }
         activeBytesMax.store(sealedBytes == 0 ? .max : options.memtablesBytesMax - sealedBytes, ordering: .releasing)
         mayBeBehind.store(!hasRoom(state), ordering: .releasing)
-        // The old view may be the last holder of tables: it is let go after the lock.
+        // The old view may hold the last references to tables, so release it outside the lock.
         let old = viewSlot.withLock { slot -> ReadView in
             defer { slot = view }
             return slot
@@ -187,12 +182,12 @@ package final class Tablet: @unchecked Sendable {
     var currentView: ReadView { viewSlot.withLock { $0 } }
 }
 
-/// What the background work shares; guarded by `Tablet.background`.
+/// The state shared by background jobs; guarded by `Tablet.background`.
 struct BackgroundState: Sendable {
     var version: Version
     /// Oldest first.
     var sealed: [Memtable] = []
-    /// The memtable that takes writes now; what views show first.
+    /// The memtable that receives writes.
     var active: Memtable
     var durableMark: TabletMark
     var durableSequence: UInt64
@@ -212,23 +207,22 @@ struct BackgroundState: Sendable {
     var isStoppedByCompaction = false
     /// When the disk first refused to read a table, by its path.
     var readRefusals: [String: UInt64] = [:]
-    /// Flushes and installs that failed since one succeeded.
+    /// The number of consecutive failed flushes and installs.
     var failuresInRow = 0
-    /// How many bytes the disk had left when one failed for want of room.
+    /// The disk's free bytes when a job last failed for lack of space.
     var freeAtFailure: UInt64 = 0
     /// When a memtable was last sealed.
     var sealedAtNanoseconds: UInt64 = 0
-    /// Open has not finished: no job starts.
+    /// No job starts until the tablet has finished opening.
     var isRecovering = true
     var isClosing = false
     var isClosed = false
     var closeCompletion: (@Sendable () -> Void)?
-    /// Waiting until the memtable with this id is in tables.
     var flushWaiters: [FlushWaiter] = []
     var compactsAll = false
-    /// Whether anything was freed since somebody asked for that.
+    /// Whether the current `compactAll` has freed any space.
     var hasReclaimed = false
-    /// Through which sequence newer tables were held against a table already, by its number: what they delete of it is gone.
+    /// By table number, the sequence through which newer deletions have already been checked against that table.
     var judgedThrough: [UInt64: UInt64] = [:]
     var garbage = GarbageLedger()
     var compactAllWaiters: [@Sendable (Result<Void, StorageError>) -> Void] = []
@@ -242,12 +236,12 @@ struct BackgroundState: Sendable {
     }
 }
 
-/// Somebody who waits until a memtable, and so all before it, is in tables.
+/// A caller that waits until a memtable and all earlier ones are flushed.
 struct FlushWaiter: Sendable {
     let memtableID: UInt64
-    /// Whether it waits also for room on a full disk.
+    /// Whether to keep waiting on a full disk, instead of failing.
     let waitsForRoom: Bool
-    /// Called with the lock not held; with the version just after that memtable came in.
+    /// Called outside the lock, with the version just after the memtable's flush.
     let completion: @Sendable (Result<FlushedState, StorageError>) -> Void
 }
 
@@ -258,7 +252,7 @@ struct FlushedState: Sendable {
     let lastSequence: UInt64
 }
 
-/// An edit on its way into the manifest.
+/// An edit that is queued for the manifest.
 struct PendingInstall: Sendable {
     let edit: VersionEdit
     let added: [(level: Int, file: SSTableFile)]

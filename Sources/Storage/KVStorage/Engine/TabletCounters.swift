@@ -1,8 +1,6 @@
 import Synchronization
 
-/// What a tablet counts.
-///
-/// Any thread.
+/// A tablet's event counters; thread-safe.
 final class TabletCounters: Sendable {
     let flushes = Atomic<UInt64>(0)
     let flushedBytes = Atomic<UInt64>(0)
@@ -16,11 +14,11 @@ final class TabletCounters: Sendable {
     let skippedDeletions = Atomic<UInt64>(0)
 }
 
-/// A tablet's numbers at one moment.
+/// A snapshot of a tablet's counters and sizes.
 package struct TabletStatistics: Sendable, Equatable {
     /// Memtables written to level 0.
     package var flushes: UInt64
-    /// Bytes of the tables they made.
+    /// Bytes of tables that flushes wrote.
     package var flushedBytes: UInt64
     /// Compactions that rewrote tables.
     package var compactions: UInt64
@@ -45,9 +43,7 @@ package struct TabletStatistics: Sendable, Equatable {
 }
 
 extension Tablet {
-    /// The tablet's numbers now.
-    ///
-    /// Any thread.
+    /// Thread-safe.
     package var statistics: TabletStatistics {
         let (version, sealed) = background.withLock { ($0.version, $0.sealed.count) }
         return TabletStatistics(

@@ -1,11 +1,9 @@
 import Synchronization
 
-/// A cursor over a tablet's keys at one moment, both ways.
+/// A bidirectional iterator over a consistent view of a tablet.
 ///
-/// One thread at a time.
-///
-/// Key and value are views that are good until the next move. After a move threw, it stands nowhere.
-// SENDABLE: handed from thread to thread whole; the holder sees to it that one uses it at a time.
+/// `key` and `value` are valid until the next move. If a move throws, the iterator becomes invalid.
+// SENDABLE: its holder ensures that only one thread uses it at a time.
 package final class TabletIterator: @unchecked Sendable {
     private let cursor: VisibleCursor
     private let view: ReadView
@@ -29,7 +27,7 @@ package final class TabletIterator: @unchecked Sendable {
         var memtables: [Memtable] = []
         for memtable in view.memtables {
             if let ranges = memtable.rangeTombstones { tombstones += ranges.tombstones }
-            // What comes to a memtable that is empty now is later than `sequence`, which was read before.
+            // Skip empty memtables: any later entry is newer than `sequence`, and thus invisible.
             if memtable.list.first() != 0 { memtables.append(memtable) }
         }
         for number in 0..<Version.levelCount {
@@ -81,55 +79,51 @@ package final class TabletIterator: @unchecked Sendable {
         return true
     }
 
-    /// Whether it stands on a key.
+    /// Whether the iterator is positioned at a key.
     package var isValid: Bool { cursor.isValid }
 
-    /// The key it stands on.
+    /// The current key.
     ///
     /// - Precondition: `isValid`.
     package var key: UnsafeRawBufferPointer { cursor.key.buffer }
 
-    /// That key's value.
+    /// The current value.
     ///
     /// - Precondition: `isValid`.
     package var value: UnsafeRawBufferPointer { cursor.value.buffer }
 
-    /// Goes to the first key.
     package func seekToFirst() throws(StorageError) {
         do throws(StorageError) { try cursor.seekToFirst() } catch { throw noted(error) }
     }
 
-    /// Goes to the last key.
     package func seekToLast() throws(StorageError) {
         do throws(StorageError) { try cursor.seekToLast() } catch { throw noted(error) }
     }
 
-    /// Goes to the first key not before `key`.
+    /// Moves to the first key at or after `key`.
     package func seek(_ key: UnsafeRawBufferPointer) throws(StorageError) {
         do throws(StorageError) { try cursor.seek(ByteView(key)) } catch { throw noted(error) }
     }
 
-    /// Goes to the last key not after `key`.
+    /// Moves to the last key at or before `key`.
     package func seekForPrevious(_ key: UnsafeRawBufferPointer) throws(StorageError) {
         do throws(StorageError) { try cursor.seekForPrevious(ByteView(key)) } catch { throw noted(error) }
     }
 
-    /// Goes to the next key.
     package func next() throws(StorageError) {
         do throws(StorageError) { try cursor.next() } catch { throw noted(error) }
     }
 
-    /// Goes to the key before.
     package func previous() throws(StorageError) {
         do throws(StorageError) { try cursor.previous() } catch { throw noted(error) }
     }
 
-    /// Goes to the first key not before `key`.
+    /// Moves to the first key at or after `key`.
     package func seek(_ key: [UInt8]) throws(StorageError) {
         try key.withUnsafeBufferPointer { (bytes) throws(StorageError) in try seek(UnsafeRawBufferPointer(bytes)) }
     }
 
-    /// Goes to the last key not after `key`.
+    /// Moves to the last key at or before `key`.
     package func seekForPrevious(_ key: [UInt8]) throws(StorageError) {
         try key.withUnsafeBufferPointer { (bytes) throws(StorageError) in
             try seekForPrevious(UnsafeRawBufferPointer(bytes))

@@ -51,7 +51,8 @@ extension Tablet {
     ///
     /// The workers flush it once the tablet is open.
     ///
-    /// If the tablet was reopened with smaller memtables, the log may not fit into them. They are then flushed on this thread.
+    /// If the tablet was reopened with smaller memtables, the log may not fit into them. They are then flushed on this
+    /// thread.
     private func sealWhileRecovering(room: Int) throws(StorageError) {
         while background.withLock({ state in
             guard state.sealed.count >= options.sealedHardMax else { return false }

@@ -1,24 +1,21 @@
 package import KVEnvironment
 
-/// How a tablet is set up.
+/// The options of a tablet.
 ///
-/// What is stored on disk does not depend on these: a tablet may be opened with others.
+/// They do not affect the storage format, so a tablet may be reopened with different options.
 package struct TabletOptions: Sendable {
-    /// The files.
     package var fileSystem: any FileSystem
-    /// The tablet's directory.
     package var directory: String
     /// Where flushes and compactions run.
     package var workers: any WorkerPool
-    /// Where flushes run instead, so that none waits for the end of a long compaction; nil for `workers`.
+    /// A separate pool for flushes, so that they do not queue behind long compactions; nil to use `workers`.
     package var flushWorkers: (any WorkerPool)?
-    /// Whose idle threads compress blocks for a flush, which writers may wait for; nil: it does so alone.
+    /// An optional pool whose idle threads compress blocks during flushes, to shorten write stalls.
     package var flushHelpers: (any WorkerPool)?
     /// Time: for the age of memtables, for retries, and for the creation time in tables.
     package var clock: any Clock
     /// Where the uids of tables come from.
     package var randomness: any Randomness
-    /// What tablets of a node share.
     package var shared: SharedResources
     /// Opens a write-ahead log for this tablet alone.
     ///
@@ -26,9 +23,9 @@ package struct TabletOptions: Sendable {
     package var logProvider: (any TabletLogProvider)?
     /// A memtable is sealed at this size.
     package var memtableBytes = 16 << 20
-    /// The first memtable after opening is sealed at this size already; at most `memtableBytes`.
+    /// The size at which the first memtable after opening is sealed; capped at `memtableBytes`.
     ///
-    /// Tablets that fill alike would flush all at once: where these sizes differ, they do so one after the other.
+    /// Different values stagger the flushes of tablets that fill at the same rate.
     package var firstMemtableBytes = Int.max
     /// The first byte of the keys whose values the memtable overwrites in place; nil for none.
     ///
@@ -38,7 +35,7 @@ package struct TabletOptions: Sendable {
     ///
     /// Tables store the index, so a tablet must never be opened with a different rule.
     package var expiry: RowExpiry?
-    /// How many sealed memtables make the pressure 1.
+    /// The number of sealed memtables at which `Tablet.pressure` reaches 1.
     package var sealedMax = 3
     /// How many sealed memtables there may be before writes fail with `memtablesFull`.
     package var sealedHardMax = 8
@@ -46,7 +43,7 @@ package struct TabletOptions: Sendable {
     package var memtablesBytesMax = Int.max
     /// A data block is ended at this raw size.
     package var blockBytes = 8 << 10
-    /// How many entries share prefixes between two whole keys.
+    /// The number of prefix-compressed entries from one restart point to the next.
     package var restartInterval = 16
     /// How level 0 and the levels above the last are compressed.
     package var upperCodec = BlockCodec.zstd(level: -1)
@@ -60,31 +57,29 @@ package struct TabletOptions: Sendable {
     package var levelMultiplier: UInt64 = 10
     /// Level 0 is compacted at this many tables.
     package var levelZeroCompactAt = 4
-    /// From this many tables in level 0 on there is pressure.
+    /// Backpressure starts at this many tables in level 0.
     package var levelZeroSlowAt = 8
     /// At this many tables in level 0 the pressure is 1.
     package var levelZeroStopAt = 20
-    /// From this age on a memtable whose deletions free much space is flushed.
+    /// The age at which a memtable is flushed if its deletions would free much space.
     package var reclaimAgeNanoseconds: UInt64 = 10_000_000_000
-    /// From this age on any memtable is flushed.
+    /// The age at which any memtable is flushed.
     package var memtableAgeNanoseconds: UInt64 = 1_200_000_000_000
-    /// A tablet that is smaller is not worth work for the sake of space.
+    /// Smaller tablets are not compacted just to reclaim space.
     package var reclaimBytesMin: UInt64 = 1 << 20
-    /// An object that the tablet keeps alive, so that the owner of the directory can tell when the last reader has finished.
+    /// An object that the tablet keeps alive, so that the owner of the directory can tell when the last reader has
+    /// finished.
     package var directoryLease: (any AnyObject & Sendable)?
     /// How long to wait after a failed flush or compaction before the next attempt.
     package var retryNanoseconds: UInt64 = 1_000_000_000
     /// Whether compactions start by themselves.
     package var compactsAutomatically = true
-    /// Called on a worker after each flush, with what is now durable.
-    ///
-    /// Must not block.
+    /// Called on a worker after each flush, with the durable mark; must not block.
     package var onDurable: (@Sendable (TabletMark) -> Void)?
     /// Called on a worker or the writer when the background state changes (disk full, damaged, read-only, or well
     /// again).
     package var onStateChange: (@Sendable (TabletState) -> Void)?
 
-    /// The usual options.
     package init(
         fileSystem: any FileSystem,
         directory: String,
@@ -118,25 +113,24 @@ extension TabletOptions {
         )
     }
 
-    /// The address space of a memtable: its size when it is sealed, and room for the batch that fills it or that
-    /// comes while none may be sealed.
+    /// The arena size of a memtable: its sealing size, plus headroom for the last batch or for delayed sealing.
     static func memtableCapacity(sealedAt bytes: Int) -> Int { bytes + bytes / 4 + 4096 }
 
-    /// The size of a memtable that follows one whose rows were often overwritten; holding all those rows saves most flushes.
+    /// The size of a memtable that follows one whose rows were often overwritten; holding all those rows saves most
+    /// flushes.
     var largeMemtableBytes: Int { max(memtableBytes, min(3 * memtableBytes, shared.memtableBytesMax / 8)) }
 }
 
-/// How a tablet's background work fares.
+/// The health of a tablet's background work.
 package enum TabletState: Equatable, Sendable {
-    /// All well.
     case healthy
     /// A flush found the disk full: it is retried, reads go on, writes go on while memtables have room.
     case diskFull
     /// A flush or compaction failed and is retried.
     case retrying(StorageError)
-    /// A table's bytes are not what was written: this tablet must be fetched again from a peer.
+    /// A table is corrupt, so the tablet must be fetched again from a peer.
     ///
-    /// Reads that do not touch the bytes still answer.
+    /// Reads that avoid the corrupt bytes still succeed.
     case damaged(StorageError)
     /// The manifest cannot be written: no flush can be recorded any more; reopen the tablet.
     case readOnly(StorageError)

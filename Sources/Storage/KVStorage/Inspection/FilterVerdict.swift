@@ -1,20 +1,18 @@
-/// What the filters say of a key: how many tables could hold it by their bounds, and how many of those their filters let pass.
+/// Counts the tables whose key range covers a key, and how many of their Bloom filters match it.
 package struct FilterVerdict: Sendable {
     /// Tables whose bounds hold the key.
     package private(set) var tables: UInt64 = 0
     /// Of these, the tables whose filter does not exclude it: they would be searched.
     package private(set) var passed: UInt64 = 0
 
-    /// Of no key.
     package init() {}
 
-    /// The sum of two.
     package mutating func add(_ other: FilterVerdict) {
         tables += other.tables
         passed += other.passed
     }
 
-    /// The share of tables that would be searched; of absent keys the false-positive rate.
+    /// The fraction of tables that would be searched; for absent keys, this is the false-positive rate.
     package var passedShare: Double { tables == 0 ? 0 : Double(passed) / Double(tables) }
 
     mutating func note(passes: Bool) {
@@ -24,10 +22,10 @@ package struct FilterVerdict: Sendable {
 }
 
 extension Tablet {
-    /// Asks the filters of all tables about a key, and searches none.
+    /// Probes the filters of all tables for a key, without searching them; for benchmarks.
     ///
-    /// Any thread. For figures.
-    /// - Throws: `file`, `corruption` where a table cannot be opened.
+    /// Thread-safe.
+    /// - Throws: `file` or `corruption` if a table cannot be opened.
     package func filterVerdict(_ key: UnsafeRawBufferPointer) throws(StorageError) -> FilterVerdict {
         let key = ByteView(key)
         let hash = hashKey(key)
@@ -42,7 +40,7 @@ extension Tablet {
 
     /// Whether no background work runs or is due: memtables are flushed and levels within their targets.
     ///
-    /// Any thread.
+    /// Thread-safe.
     package var isIdle: Bool {
         background.withLock { state in
             !state.isFlushing && !state.isCompacting && !state.isInstalling && state.sealed.isEmpty

@@ -1,8 +1,8 @@
 /// The result of verifying all files of a closed tablet.
 package struct InspectionReport: Equatable, Sendable {
-    /// What is wrong; empty where every byte that the manifest vouches for is good.
+    /// The damage found; empty if all live files are intact.
     package var findings: [InspectionFinding] = []
-    /// What is worth knowing and no damage.
+    /// Observations that are not damage.
     package var notes: [String] = []
     /// The mark in the manifest.
     package var mark = TabletMark()
@@ -17,6 +17,5 @@ package struct InspectionReport: Equatable, Sendable {
     /// Where a file ends in a write that was never acknowledged.
     package var tornTails: [String] = []
 
-    /// A report of nothing.
     package init() {}
 }

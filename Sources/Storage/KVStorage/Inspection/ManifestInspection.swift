@@ -4,56 +4,53 @@ package import KVLog
 
 /// One edit of a manifest.
 package struct InspectedEdit: Equatable, Sendable {
-    /// Where its record stands in the file.
+    /// The file offset of the edit's record.
     package var offset: UInt64
     /// Whether it holds the whole state.
     package var isSnapshot: Bool
-    /// The tables that came.
     package var added: [InspectedSSTable]
-    /// The numbers of the tables that went.
+    /// The numbers of the removed tables.
     package var removed: [UInt64]
-    /// How far the data went from then on.
+    /// The tablet's mark after this edit.
     package var mark: TabletMark?
     /// The last sequence in tables.
     package var lastSequence: UInt64?
     /// The number of the next file.
     package var nextFileNumber: UInt64?
-    /// Own log segments before this are not needed.
+    /// The oldest segment of the tablet's own log that is still needed.
     package var logNumber: UInt64?
 }
 
-/// What a tablet's CURRENT and MANIFEST say, as far as they read.
+/// The readable content of a tablet's CURRENT and MANIFEST.
 package struct ManifestReport: Equatable, Sendable {
-    /// The manifest in force; nil where CURRENT does not read.
+    /// The manifest in force; nil if CURRENT is unreadable.
     package var path: String?
-    /// What is wrong.
     package var findings: [InspectionFinding] = []
-    /// Every edit that reads, in order.
+    /// All readable edits, in order.
     package var edits: [InspectedEdit] = []
     /// The live tables, by level and key (level 0 newest first).
     package var tables: [InspectedSSTable] = []
-    /// How far the data goes.
+    /// The mark of the flushed data.
     package var mark = TabletMark()
     /// The last sequence in tables.
     package var lastSequence: UInt64 = 0
-    /// Own log segments before this are not needed.
+    /// The oldest segment of the tablet's own log that is still needed.
     package var logNumber: UInt64 = 0
     /// The tablet's random identity.
     package var identity: UInt64 = 0
     /// Where the manifest ends in a write that was never acknowledged.
     package var tornTail: LogLocation?
-    /// Whether the last process that had it open ended it.
+    /// Whether the manifest was closed cleanly.
     package var isClosed = false
 
-    /// A report of nothing.
     package init() {}
 }
 
-/// Reads what says of which files a tablet consists, for tools; changes nothing.
+/// Reads a tablet's manifest for the offline tools, without modifying it.
 package enum ManifestInspection {
     /// Whether `directory` is, or was, a tablet's: it has a CURRENT, a MANIFEST of a tablet or tables.
     package static func isTablet(_ fileSystem: any FileSystem, _ directory: String) -> Bool {
-        // What cannot be listed is no directory of a tablet.
+        // A directory that cannot be listed does not count as a tablet.
         let names = (try? fileSystem.list(directory)) ?? []
         return names.contains { $0 == ManifestStore.currentName || $0.hasPrefix("MANIFEST-") || $0.hasSuffix(".sst") }
     }
@@ -182,7 +179,7 @@ package enum ManifestInspection {
         report.identity = state.identity
     }
 
-    /// Takes a record in; returns what is wrong with it.
+    /// Applies a record to the report, and returns its problem, if any.
     private static func take(
         _ record: LogRecord,
         _ directory: String,
@@ -213,9 +210,8 @@ package enum ManifestInspection {
     }
 }
 
-/// What is wrong with a file of a record log, as findings.
+/// Converts a `LogFileReport` to findings.
 package enum LogFindings {
-    /// The findings of one file.
     package static func findings(of file: LogFileReport, _ fileSystem: any FileSystem) -> [InspectionFinding] {
         if let refusal = file.refusal {
             return [
@@ -260,7 +256,7 @@ package enum LogFindings {
         )
         switch damage {
         case .badChunk, .badHeader:
-            // Why it cannot be read is not worth hiding the damage for.
+            // Report the damage even if the diagnosis fails.
             guard
                 let diagnosis = try? LogInspection.diagnose(
                     fileSystem,

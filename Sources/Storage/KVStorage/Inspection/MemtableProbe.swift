@@ -1,8 +1,8 @@
 import CMemory
 
-/// A memtable by itself, for the figures of `kvbench engine`: what an insert costs without log, batch or tablet.
+/// A bare memtable, with which `kvbench engine` measures inserts without a log, batch or tablet.
 ///
-/// One thread uses it.
+/// Not thread-safe.
 package final class MemtableProbe {
     private let memtable: Memtable
     private var sequence: UInt64 = 0
@@ -18,9 +18,9 @@ package final class MemtableProbe {
         )
     }
 
-    /// Inserts a key with a sequence of its own, and settles with the memory's budget, as a tablet does for each batch.
+    /// Inserts a key with a new sequence and charges the memory budget, as a tablet does for each batch.
     ///
-    /// - Precondition: there is room: 96 bytes and the key's and the value's.
+    /// - Precondition: there is room for the key, the value and 96 more bytes.
     @inline(never)
     package func insert(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
         sequence &+= 1

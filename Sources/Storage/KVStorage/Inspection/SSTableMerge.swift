@@ -1,6 +1,6 @@
 import KVEnvironment
 
-/// A key as a merge of tables shows it: all its stored entries, newest first.
+/// A key with all its entries from the merged tables.
 package struct MergedKey: Equatable, Sendable {
     /// The stored key.
     package var key: [UInt8]
@@ -14,15 +14,16 @@ package struct MergedKey: Equatable, Sendable {
             && a.entries.elementsEqual(b.entries) { $0.entry == $1.entry && $0.table == $1.table }
     }
 
-    /// The entry that a reader sees; nil where the key is deleted.
+    /// The entry that a reader sees; nil if the key is deleted.
     package var visible: InspectedEntry? {
         guard let newest = entries.first?.entry, !newest.isDeletion, newest.sequence > rangeSequence else { return nil }
         return newest
     }
 }
 
-/// Walks the keys of many tables in order, a block of each in memory at a time; blocks that do not read are left out and are
-/// findings of their table.
+/// Iterates over the keys of many tables in order, with one block of each in memory.
+///
+/// Unreadable blocks are skipped, and recorded as findings of their table.
 package struct SSTableMerge {
     private var cursors: [Cursor]
     private let ranges: RangeTombstoneSet
@@ -33,7 +34,7 @@ package struct SSTableMerge {
         var blocks: ArraySlice<InspectedBlock>
         var entries: ArraySlice<InspectedEntry> = []
 
-        /// Sees to it that an entry is there, unless the table is at its end.
+        /// Loads blocks until an entry is available or the table ends.
         mutating func fill(from lower: [UInt8]?) {
             while entries.isEmpty, let block = blocks.popFirst() {
                 var found = table.entries(of: block)?[...] ?? []
@@ -43,7 +44,8 @@ package struct SSTableMerge {
         }
     }
 
-    /// A merge of these tables' keys from `lower`, inclusive, to `upper`, exclusive; `more` are range deletions from elsewhere.
+    /// A merge of these tables' keys from `lower`, inclusive, to `upper`, exclusive; `more` are range deletions from
+    /// elsewhere.
     package init(
         _ tables: [SSTableInspector],
         from lower: [UInt8]? = nil,

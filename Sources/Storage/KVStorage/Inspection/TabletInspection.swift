@@ -1,17 +1,14 @@
 package import KVEnvironment
 import KVLog
 
-/// Reads every byte of a tablet that nobody has open, and checks it.
+/// Verifies every byte of a closed tablet, without modifying it.
 ///
-/// Changes nothing.
-///
-/// 1. CURRENT and the MANIFEST it names. 2. Of every live table: header, footer, index, filter, properties; every
-///    block's checksum; the order of its entries; that each entry's key is in the filter and within the bounds of
-///    index, table and manifest; that the counts are those of the properties. 3. That tables of a level do not
-///    overlap. 4. Files that the manifest does not name are noted: a
-///    crash leaves them, and the next opening removes them; where the manifest is damaged, they may be live.
+/// 1. It reads CURRENT and the MANIFEST.
+/// 2. For each live table, it checks all checksums, the entry order and the counts. Each key must be in the filter, and
+/// within the bounds given by the index, the table and the manifest.
+/// 3. The tables of a sorted level must not overlap.
+/// 4. Unlisted files are only noted. They are usually leftovers of a crash, but may be live if the manifest is damaged.
 package enum TabletInspection {
-    /// Looks at the tablet in `directory`.
     package static func verify(_ fileSystem: any FileSystem, _ directory: String) -> InspectionReport {
         verify(fileSystem, directory, manifest: ManifestInspection.read(fileSystem, directory))
     }
@@ -88,7 +85,7 @@ package enum TabletInspection {
         let live = Set(
             manifest.tables.map(\.name) + [manifest.path.map { String($0.dropFirst(directory.count + 1)) } ?? ""]
         )
-        // What cannot be listed showed above.
+        // An unreadable directory has already been reported.
         for name in (try? fileSystem.list(directory)) ?? [] where !live.contains(name) {
             if name.hasSuffix(".sst"), !manifest.findings.isEmpty {
                 report.notes.append(
@@ -104,7 +101,7 @@ package enum TabletInspection {
 }
 
 extension ManifestReport {
-    /// What is lost with a table that it names and that cannot be read.
+    /// Describes the data that is lost if this table is unreadable.
     package func loss(of table: InspectedSSTable) -> String {
         let entries = "up to \(table.entryCount) entries"
         return findings.isEmpty ? entries : entries + ", unless an unreadable edit removed the table"

@@ -1,17 +1,17 @@
-/// Merges memtables and table runs into one sequence of entries: key ascending, tag descending, both ways.
+/// A bidirectional merge of memtables and table runs, ordered by ascending key and descending tag.
 ///
-/// 1. Every source is a struct in one raw array: a memtable cursor (two words) or a block cursor with its run behind
-///    it. The head of each source (key view, tag) is cached in another, so that comparing touches no source.
-/// 2. A tournament tree of losers keeps the order: a step replays one path, ⌈log₂ k⌉ comparisons.
-/// 3. Turning round repositions every source at the current entry.
+/// 1. The sources are structs in one raw array. Their current keys and tags (`heads`) are cached in a second array, so
+/// that comparisons touch no source.
+/// 2. A loser tree orders the k sources, with ⌈log₂ k⌉ comparisons for each step.
+/// 3. Changing direction repositions every source at the current entry.
 ///
-/// SAFETY: sources and heads are allocated in `init` and freed in `deinit`; views into memtables and blocks live
-/// because `memtables` and `runs` (which pin their block) are held here.
+/// SAFETY: sources and heads are allocated in `init` and freed in `deinit`. `memtables` and `runs` keep the viewed
+/// memory alive.
 final class MergeCursor {
     private struct Source {
         var list: KeyList?
         var node: UInt32 = 0
-        /// Where only newest versions are wanted, that of the node's key.
+        /// With `newestOnly`, the anchor of the current key.
         var anchor: UInt32 = 0
         var block: BlockCursor
         var run: Unmanaged<SSTableRun>?
@@ -80,7 +80,7 @@ final class MergeCursor {
     var key: ByteView { heads[Int(losers[0])].key }
     @inline(__always)
     var tag: UInt64 { heads[Int(losers[0])].tag }
-    /// Whether the entry is of the last run that was given.
+    /// Whether the current entry comes from the last of `runs`.
     var isInLastRun: Bool { Int(losers[0]) == count - 1 }
     @inline(__always)
     var value: ByteView {
@@ -116,7 +116,7 @@ final class MergeCursor {
         rebuild()
     }
 
-    /// The first entry not before (key, tag).
+    /// The first entry at or after (key, tag).
     func seek(_ key: ByteView, _ tag: UInt64) throws(StorageError) {
         direction = .forward
         for position in 0..<count {
@@ -149,7 +149,7 @@ final class MergeCursor {
         if direction == .backward {
             let tag = saveCurrent()
             try seek(turnKey.view, tag)
-            // The current entry is found again; the step goes past it.
+            // The seek finds the current entry again, and the step below moves past it.
         }
         let position = Int(losers[0])
         if let list = sources[position].list {

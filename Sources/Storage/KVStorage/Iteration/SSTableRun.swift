@@ -1,7 +1,6 @@
-/// Walks one table after another, of a sorted level or a single table of level 0: finds blocks for a `BlockCursor`
-/// that lives in the merge's memory.
+/// Feeds a `BlockCursor` with the blocks of a sorted level, or of one level-0 table.
 ///
-/// Called once a block, not once an entry.
+/// It is called once for each block, not for each entry.
 final class SSTableRun {
     private let level: Level
     private let first: Int
@@ -37,7 +36,7 @@ final class SSTableRun {
         try retreat(&cursor)
     }
 
-    /// The first entry not before (key, tag).
+    /// The first entry at or after (key, tag).
     func seek(_ key: ByteView, _ tag: UInt64, _ cursor: inout BlockCursor) throws(StorageError) {
         cursor.close()
         try open(firstTable(notBefore: key))

@@ -1,8 +1,9 @@
-/// What a reader at one sequence sees of a merge: of each key the newest version that is not too new, unless it is a
-/// deletion or a range deletion covers it; between two bounds.
+/// Filters a merge to the keys that a reader at one sequence sees, within two bounds.
 ///
-/// Walking back collects: versions of a key come oldest first, so the last visible one before the key changes is the
-/// answer, and key and value are kept in buffers here. Walking forward the merge itself stands on the answer.
+/// It yields each key's newest version at or below that sequence, unless the key is deleted.
+///
+/// Moving forward, the merge is positioned at the result. Moving backward, versions arrive oldest first, so the result
+/// is known only after passing it and is copied into buffers.
 final class VisibleCursor {
     private let merge: MergeCursor
     private let sequence: UInt64
@@ -56,7 +57,7 @@ final class VisibleCursor {
         try settleBackward()
     }
 
-    /// The first key not before `key`.
+    /// The first key at or after `key`.
     func seek(_ key: ByteView) throws(StorageError) {
         if let lower, lower.withView({ compareBytes(key, $0) }) < 0 { return try seekToFirst() }
         isValid = false
@@ -65,26 +66,26 @@ final class VisibleCursor {
         try settleForward(skippingSaved: false)
     }
 
-    /// The last key not after `key`.
+    /// The last key at or before `key`.
     func seekForPrevious(_ key: ByteView) throws(StorageError) {
         if let upper, upper.withView({ compareBytes(key, $0) }) >= 0 { return try seekToLast() }
         isValid = false
         isForward = false
-        // (key, 0) is after every version of `key` but one with tag 0, which no entry has: sequences start at 1.
+        // Sequences start at 1, so (key, 0) sorts after every version of `key`.
         try merge.seekBefore(key, 0)
         try settleBackward()
     }
 
     func next() throws(StorageError) {
         guard isValid else { return }
-        // Where a step throws, the cursor stands nowhere.
+        // If the step throws, the cursor stays invalid.
         isValid = false
         if isForward {
             savedKey.removeAll()
             savedKey.append(merge.key)
             try merge.next()
         } else {
-            // The saved key is the current one; the merge stands before all its versions.
+            // `savedKey` is the current key, and the merge is positioned before all its versions.
             isForward = true
             try merge.seek(savedKey.view, 0)
         }
@@ -93,7 +94,7 @@ final class VisibleCursor {
 
     func previous() throws(StorageError) {
         guard isValid else { return }
-        // Where a step throws, the cursor stands nowhere.
+        // If the step throws, the cursor stays invalid.
         isValid = false
         if isForward {
             isForward = false
@@ -104,7 +105,7 @@ final class VisibleCursor {
         try settleBackward()
     }
 
-    /// Goes on to the first entry that is visible, skipping all versions of `savedKey` if asked.
+    /// Moves to the first entry that is visible, skipping all versions of `savedKey` if asked.
     private func settleForward(skippingSaved: Bool) throws(StorageError) {
         var isSkipping = skippingSaved
         while merge.isValid {

@@ -2,22 +2,19 @@ import KVBase
 import KVEnvironment
 package import KVLog
 
-/// The files that say what a tablet consists of: `CURRENT` names the MANIFEST in force, which is a record log of
-/// edits that starts with a whole state.
+/// Stores the list of a tablet's tables.
 ///
-/// 1. `load` reads CURRENT (checksummed) and replays the MANIFEST it names. A torn tail is an edit that was never
-///    acknowledged.
-/// 2. Every open starts a new MANIFEST with the whole state, so that nothing is ever appended behind a tail.
-/// 3. `append` returns after the edit is durable. After a failure the writer is done for: the next call starts a new
-///    MANIFEST with the whole state and switches CURRENT to it.
+/// `CURRENT` names the active MANIFEST, a record log that holds the full state followed by edits.
 ///
-/// One owner at a time: whoever installs.
-// SENDABLE: the tablet's install turn owns it.
+/// 1. `load` verifies CURRENT and replays the MANIFEST. A torn tail is an edit that was never acknowledged.
+/// 2. Every open starts a new MANIFEST, so that nothing is appended after a torn tail.
+/// 3. `append` returns once the edit is durable. After a failure, a new MANIFEST must be started.
+// SENDABLE: used only by the thread that set the tablet's `isInstalling`.
 final class ManifestStore: @unchecked Sendable {
     static let currentName = "CURRENT"
-    /// A MANIFEST this long, and twice as long as it began, is followed by a new one.
+    /// A MANIFEST is replaced once it exceeds both this size and twice its initial size.
     static let bytesMax: UInt64 = 4 << 20
-    /// So many bytes of tables one record of the whole state has, about: with long keys and many tables it takes several.
+    /// The approximate size at which the full state is split into several records.
     private static let recordBytesMax = LogFormat.recordBytesMax / 4
 
     private let fileSystem: any FileSystem
@@ -50,9 +47,7 @@ final class ManifestStore: @unchecked Sendable {
         }
     }
 
-    /// Starts MANIFEST `number` with the whole state and makes it the one in force; returns after that is durable.
-    ///
-    /// The old one is removed.
+    /// Writes the full state to MANIFEST `number`, switches CURRENT to it durably, and removes the old MANIFEST.
     func start(number: UInt64, state: VersionEdit) throws(StorageError) {
         precondition(state.isSnapshot, "a MANIFEST starts with the whole state")
         let old = self.number
@@ -67,15 +62,15 @@ final class ManifestStore: @unchecked Sendable {
         }
     }
 
-    /// Ends the MANIFEST.
+    /// Closes the MANIFEST.
     ///
-    /// A failure is nobody's business: every edit was durable before, and the next open starts a new one.
+    /// Failures are ignored, because every edit is already durable and the next open starts a new file.
     func close() {
         do throws(LogError) { try writer?.close() } catch {}
         writer = nil
     }
 
-    /// Writes a MANIFEST and CURRENT into a directory; all of it is durable at return, but the directory's own name.
+    /// Writes a MANIFEST and CURRENT durably; the caller must sync the directory's parent.
     static func write(
         _ fileSystem: any FileSystem,
         _ directory: String,
@@ -101,9 +96,9 @@ final class ManifestStore: @unchecked Sendable {
         } catch { throw StorageError(error, path) }
     }
 
-    /// The whole state as edits that each fit a record: the first says all but some of the tables.
+    /// Splits the full state into edits that each fit a record; all but the first only add tables.
     ///
-    /// Together they take effect as one, since CURRENT names the file only after all are durable.
+    /// They take effect atomically, because CURRENT names the file only after all are durable.
     private static func pieces(of state: VersionEdit) -> [VersionEdit] {
         var first = state
         first.added = []
@@ -121,7 +116,7 @@ final class ManifestStore: @unchecked Sendable {
         return pieces
     }
 
-    /// What a directory's CURRENT and MANIFEST say.
+    /// The decoded CURRENT and MANIFEST.
     struct Contents {
         var number: UInt64
         var state: ManifestState
@@ -232,7 +227,7 @@ enum CurrentFile {
         return Array("\(name) \(hexadecimal(UInt64(CRC32C.checksum(Array(name.utf8)))))\n".utf8)
     }
 
-    /// The MANIFEST's number; nil where the bytes are not exactly what `encode` makes.
+    /// The MANIFEST's number; nil if the bytes are not exactly what `encode` makes.
     static func decode(_ bytes: [UInt8]) -> UInt64? {
         let prefix = Array("MANIFEST-".utf8)
         guard bytes.count < 64, bytes.starts(with: prefix) else { return nil }
@@ -252,9 +247,7 @@ struct ManifestState {
     var identity: UInt64 = 0
     var isFilePadded = false
 
-    /// Takes an edit in.
-    ///
-    /// Returns what is wrong with it.
+    /// Applies an edit; returns an error message if it is inconsistent.
     mutating func apply(_ edit: VersionEdit) -> String? {
         for number in edit.removed where tables.removeValue(forKey: number) == nil {
             return "an edit removes table \(number), which does not exist"

@@ -24,7 +24,7 @@ final class Version: Sendable {
 
     static let empty = Version((0..<levelCount).map { _ in Level([]) })
 
-    /// This version after `removed` tables went and `added` came.
+    /// Returns a new version without the `removed` tables and with the `added` ones.
     func applying(removed: Set<UInt64>, added: [(level: Int, file: SSTableFile)]) -> Version {
         var next: [Level] = []
         for (number, level) in levels.enumerated() {
@@ -56,7 +56,7 @@ final class Version: Sendable {
         }
     }
 
-    /// Where the invariants do not hold, the reason.
+    /// Describes a violated invariant, if any.
     func invariantViolation() -> String? {
         for (number, level) in levels.enumerated().dropFirst() {
             for (a, b) in zip(level.files, level.files.dropFirst()) where !a.metadata.endsBefore(b.metadata.smallest) {
@@ -91,7 +91,7 @@ extension SSTableMetadata {
     }
 }
 
-/// One level of a version, with its bounds laid flat, so that finding a table retains nothing.
+/// One level of a version, with its tables' bounds in one flat buffer, so that a search needs no reference counting.
 ///
 /// SAFETY: `memory` is filled in the initializer and freed in `deinit`.
 // SENDABLE: immutable after the initializer.
@@ -154,7 +154,7 @@ final class Level: @unchecked Sendable {
         compareBytes(smallest(position), key) <= 0 && !endsBefore(position, key)
     }
 
-    /// In a sorted level: the first table that does not end before `key`; `files.count` where all do.
+    /// In a sorted level, the first table that does not end before `key`, or `files.count` if there is none.
     @inline(__always)
     func firstNotBefore(_ key: ByteView) -> Int {
         var low = 0
@@ -166,7 +166,7 @@ final class Level: @unchecked Sendable {
         return low
     }
 
-    /// The positions of the tables that overlap the bounds, both inclusive.
+    /// The tables that overlap the bounds, both inclusive.
     func overlapping(smallest: [UInt8], largest: [UInt8]) -> [SSTableFile] {
         files.filter { $0.metadata.overlaps(smallest: smallest, largest: largest) }
     }

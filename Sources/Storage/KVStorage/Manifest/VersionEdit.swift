@@ -8,19 +8,17 @@ struct VersionEdit: Equatable, Sendable {
         var table: SSTableMetadata
     }
 
-    /// The whole state follows: what came before is forgotten.
-    ///
-    /// The first record of every MANIFEST.
+    /// Whether the edit replaces the whole state, as the first record of every MANIFEST does.
     var isSnapshot = false
-    /// Whether the size of the MANIFEST tells that it was cut short (`LogFormat.isPadded`); said with the whole state.
+    /// Whether the MANIFEST is padded to detect truncation (`LogFormat.isPadded`); set only with `isSnapshot`.
     var isFilePadded = false
     var added: [Added] = []
     var removed: [UInt64] = []
-    /// How far the data in the tables goes; always together with the tables that make it true.
+    /// The mark of the flushed data; always in the same edit as the tables that hold that data.
     var mark: TabletMark?
     var lastSequence: UInt64?
     var nextFileNumber: UInt64?
-    /// Own logs below this number hold nothing that is not in tables.
+    /// The oldest segment of the tablet's own log that is still needed.
     var logNumber: UInt64?
     var identity: UInt64?
 }
@@ -112,7 +110,7 @@ extension VersionEdit {
         try checkNumbers()
     }
 
-    /// Refuses numbers that no tablet can have come to: the next ones would not fit.
+    /// Rejects implausibly large numbers, which could overflow when incremented.
     private func checkNumbers() throws(DecodingError) {
         func check(_ number: UInt64?, _ name: String, _ bound: UInt64 = 1 << 62) throws(DecodingError) {
             guard let number, number >= bound else { return }

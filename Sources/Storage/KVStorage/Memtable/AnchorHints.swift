@@ -2,8 +2,8 @@ import Synchronization
 
 /// Guesses a key's anchor from its hash, which spares a search of the tree; every guess must be checked.
 ///
-/// A search waits for memory at each level of the tree, and a guess waits once. One writer notes anchors, and any thread
-/// may guess. A later key with the same slot replaces an earlier one.
+/// A search waits for memory at each level of the tree, and a guess waits once. One writer notes anchors, and any
+/// thread may guess. A later key with the same slot replaces an earlier one.
 struct AnchorHints: ~Copyable {
     typealias Slot = UnsafeMutablePointer<Atomic<UInt32>>
 

@@ -1,15 +1,14 @@
 import CMemory
 import Synchronization
 
-/// Keeps the memory of a few memtables that are gone for those that come next: memory that was touched before costs no page
-/// faults and need not be cleared.
+/// Reuses the arenas of freed memtables, which avoids page faults and zeroing.
 ///
-/// Bounded by number, and large ones are not kept: memory that waits here is memory that somebody else lacks, and a large arena is
-/// mapped in large pages, of which few are to be cleared. `trim` lets go of what nobody took for a while.
+/// Only a few idle arenas are kept, and `trim` frees those that stay unused. Large arenas are not kept, because their
+/// huge pages cause few faults anyway.
 ///
-/// A reused arena is resident as a whole, however little its memtable holds. So only a few are in use at a time.
+/// A reused arena is fully resident however little it holds, so only a few may be in use at a time.
 final class ArenaPool: Sendable {
-    // SENDABLE: the memory belongs to whoever has taken it out of here.
+    // SENDABLE: an arena has one owner at a time.
     private struct Arena: @unchecked Sendable {
         let memory: UnsafeMutableRawPointer
         let capacity: Int
@@ -31,11 +30,11 @@ final class ArenaPool: Sendable {
         func free() { if capacity >= bytesMin { kv_unmap(memory, capacity) } else { memory.deallocate() } }
     }
 
-    /// How many are kept.
+    /// The most idle arenas that the pool keeps.
     private static let countMax = 2
-    /// Larger ones are not kept: one would be more than all others together.
+    /// Larger arenas are not kept, because they would tie up too much memory.
     private static let arenaBytesMax = 32 << 20
-    /// Smaller ones are not worth keeping.
+    /// Smaller arenas are not worth keeping.
     private static let bytesMin = 1 << 20
 
     private let arenas = Mutex<[Arena]>([])
@@ -48,7 +47,7 @@ final class ArenaPool: Sendable {
 
     func removeAll() { for arena in arenas.withLock({ exchange(&$0, with: []) }) { arena.free() } }
 
-    /// `capacity` bytes of whatever content.
+    /// Returns `capacity` uninitialized bytes.
     func take(_ capacity: Int, alignment: Int) -> (memory: UnsafeMutableRawPointer, isReused: Bool) {
         let kept = arenas.withLock { arenas -> Arena? in
             guard capacity <= reusableBytes.load(ordering: .relaxed),
@@ -72,9 +71,7 @@ final class ArenaPool: Sendable {
         dropped?.free()
     }
 
-    /// Frees what was there at the last call already.
-    ///
-    /// - Returns: How many bytes of address space that was.
+    /// Frees the arenas that have been idle since the previous call, and returns their total capacity.
     func trim() -> Int {
         let old = arenas.withLock { arenas -> [Arena] in
             let old = arenas.filter(\.isOld)

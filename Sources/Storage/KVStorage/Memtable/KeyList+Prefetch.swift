@@ -1,22 +1,20 @@
 import CMemory
 
-// Looking keys up before they are written.
+// Prefetches the search paths of keys before they are written.
 //
-// A search in a large tree waits for memory at its lower nodes, and the next node is known only once the last has come. Searches
-// for several keys do not depend on each other: done in turns, their waits overlap.
+// A search in a large tree takes a chain of dependent cache misses. Interleaving the searches for several keys overlaps
+// their misses.
 
 extension KeyList {
-    /// How many searches are under way at once.
+    /// The number of interleaved searches.
     static let walksMax = 8
 
-    /// Walks to where each key belongs in its list, all in turns, so that insertions there find in the cache what they look at.
-    ///
-    /// Changes nothing.
+    /// Interleaves read-only searches for several keys, to warm the CPU cache for their insertion.
     ///
     /// - Parameters:
-    ///   - next: Gives the keys one after the other, nil at the end.
-    ///   - guess: Gives an anchor that may be that of the key with this number; 0 for none.
-    ///   - found: Told of each key that is there: the how manieth it was, from 0, and its anchor.
+    ///   - next: Returns the next key, or nil at the end.
+    ///   - guess: Returns a possible anchor for the key with this index, or 0.
+    ///   - found: Called with the index and anchor of each key that exists.
     static func walkAhead(
         _ next: () -> (KeyList, ByteView)?,
         guess: (Int) -> UInt32 = { _ in 0 },
@@ -52,18 +50,18 @@ extension KeyList {
         }
     }
 
-    /// A search between two of its steps: what it looks at next is on its way into the cache.
+    /// A suspended search whose next node is being prefetched.
     private struct Walk {
         private enum Stage {
             /// `child` is an anchor that may be the key's.
             case guess
-            /// It is a node of the tree.
+            /// The next step reads a tree node.
             case tree
-            /// It is the last anchor at or before the key.
+            /// The next step reads the last anchor at or before the key.
             case anchor
-            /// It is the anchor of the key, whose row says which version is the newest.
+            /// The next step reads the anchor's row, which points to the newest version.
             case newest
-            /// It is that version: the next one is linked in its row.
+            /// The next step reads the newest version, whose row will link to the new one.
             case version
             case over
         }
@@ -88,11 +86,11 @@ extension KeyList {
         @inline(__always)
         private mutating func startAtRoot() {
             child = list.root.pointee.load(ordering: .acquiring)
-            // Beside the first or last key there is little to fetch.
+            // A key without the common prefix sorts first or last, so there is little to prefetch.
             stage = list.compareCommon(key) == 0 ? .tree : .over
         }
 
-        /// Looks at what was fetched and fetches the next; false where the search is over.
+        /// Reads the prefetched node and prefetches the next; returns false when the search ends.
         @inline(__always)
         mutating func step() -> Bool {
             switch stage {

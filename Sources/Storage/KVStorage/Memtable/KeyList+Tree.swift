@@ -1,32 +1,31 @@
 import CMemory
 import Synchronization
 
-// The tree over the anchors: where a key belongs is found by comparing numbers that lie together, not keys that lie apart.
+// A B+ tree over the anchors, which compares adjacent numbers instead of scattered keys.
 //
-// A B+ tree of up to 14 entries a node. An entry is eight bytes of a key as a number, and a child: in a leaf the offset of the anchor, in
-// a branch that of the node below whose first key it is. So a search waits for memory once a node, and the upper nodes are in the
-// processor's cache; a skip list waits at nearly every key it looks at. `Memtable+Tree.swift` has the writer's half.
+// A node has up to 14 entries. Each has eight key bytes as a number, and a child: an anchor in a leaf, or a lower node
+// in a branch. A search misses the cache about once for each lower node, while a skip list misses at nearly every key.
+// Insertion is in `Memtable+Tree.swift`.
 //
 // ```
 // node n, 64-byte aligned: three lines of the cache
-//   n             u64  order: bits 0 … 3 count; then 14 slots of four bits, those in use in the order of their keys (atomic)
-//   n +   8       u64 × 14  by slot: eight bytes of the key behind the first `skip` ones, as a big-endian number (atomic)
+//   n             u64  order: bits 0 … 3 count; then 14 slots of four bits, the used ones in key order (atomic)
+//   n +   8       u64 × 14  by slot: the eight key bytes after `skip`, as a big-endian number (atomic)
 //   n + 120       u32 × 14  by slot: the anchor, or the node below (atomic)
 //   n + 176       u32  skip: how many bytes all keys share that can belong here
 //   n + 180       u32  the first key's anchor; the head in the first node of each level
-//   n + 184       u32  the anchor of the first key that belongs to the next node; 0 where there is none (writer only)
+//   n + 184       u32  the anchor of the first key that belongs to the next node; 0 if there is none (writer only)
 //   n + 188       u32  level, 0 for a leaf
 // ```
 //
-// Readers take no lock and need none to be right, because the list has the last word: the tree only says where to begin. An entry is
-// complete before `order` shows it. A node that was full keeps its first half when the other half has moved and was made known in the
-// node above; its slots are then used again. A reader who came before all that may meet any mixture of old and new entries, each of which
-// is a valid offset. So it compares the key of the anchor it was led to: where that is not before the key sought, it searches again, and
-// where others lie between, it walks.
+// Readers need no lock, because the list is authoritative and the tree only suggests where to start. An entry is
+// complete before `order` publishes it. After a split, the slots of the moved half are reused, so a slow reader may see
+// a mix of old and new entries, all with valid offsets. The reader therefore checks the anchor that it reaches. If the
+// anchor is too far, it searches again; otherwise it walks the list from there.
 //
-// Any key can belong to the first and last node of a level, so none may skip anything there, and the root is both. Where all keys of
-// the memtable begin alike (`user:0000…`), these skip what all have in common: `commonCount` says how much that is, and a key that
-// begins otherwise is before all or behind all. The writer makes it less before it links such a key.
+// The first and last node of a level, including the root, have unbounded key ranges. They can skip only the prefix that
+// all keys of the memtable share (`user:0000…`), whose length is `commonCount`. A key without that prefix sorts first
+// or last, and the writer lowers `commonCount` before linking it.
 
 extension KeyList {
     /// How many entries a node of the tree has room for.
@@ -34,15 +33,15 @@ extension KeyList {
     static let treeNodeBytes = 192
     /// Where the root's offset is stored.
     static let rootOffset = 32
-    /// Where stands what all keys have in common.
+    /// The offset at which `commonCount` is stored.
     static let commonOffset = 36
     /// The tree's first leaf.
     static let firstLeaf: UInt32 = 128
-    /// Where the first node of the list may start; the first key that came has it.
+    /// The offset of the first node that is inserted.
     static let firstFree = 320
-    /// No slot in use; all in the order of their numbers.
+    /// The `order` word of an empty node: a count of 0, and the slots in ascending order.
     static let emptyOrder: UInt64 = 0x0dcb_a987_6543_2100
-    /// How many anchors a reader passes before it asks the tree again.
+    /// The most anchors that a reader walks before it searches the tree again.
     private static let stepsMax = 64
 
     @inline(__always)
@@ -50,13 +49,13 @@ extension KeyList {
         (base + Self.rootOffset).assumingMemoryBound(to: Atomic<UInt32>.self)
     }
 
-    /// How many bytes of all keys are the same, where the tree relies on it; else 0.
+    /// The length of the prefix that all keys share, or 0 if the tree does not rely on one.
     @inline(__always)
     var commonCount: UnsafeMutablePointer<Atomic<UInt32>> {
         (base + Self.commonOffset).assumingMemoryBound(to: Atomic<UInt32>.self)
     }
 
-    /// Whether a key is before (below 0) or behind all others by what they have in common; 0 where it begins like them.
+    /// Compares a key with the common prefix: negative if it sorts before all keys, positive if after, otherwise 0.
     @inline(__always)
     func compareCommon(_ key: ByteView) -> Int {
         let count = Int(commonCount.pointee.load(ordering: .acquiring))
@@ -95,7 +94,7 @@ extension KeyList {
         Int(truncatingIfNeeded: order &>> UInt64(truncatingIfNeeded: 4 &+ 4 &* position)) & 15
     }
 
-    /// Eight bytes of a key behind the first `skip` ones, zeros where it ends: these numbers never order two keys wrongly.
+    /// The eight key bytes after `skip`, zero-padded, as a number whose order never contradicts the key order.
     @inline(__always)
     static func number(_ key: ByteView, _ skip: Int) -> UInt64 {
         let left = key.count &- skip
@@ -108,15 +107,14 @@ extension KeyList {
         return number &<< UInt64(truncatingIfNeeded: 64 &- 8 &* left)
     }
 
-    /// How many entries of a node are before the key, or at it unless `strictly`, by their `order`.
+    /// Counts a node's entries before the key, including an equal entry unless `strictly` is set.
     ///
-    /// With `isGuess`, a single entry with the key's number counts as the key, so that its anchor need not be read yet.
+    /// With `isGuess`, a single entry with the key's number is assumed equal, which avoids reading its anchor.
     @inline(__always)
     func rank(_ node: UInt32, _ order: UInt64, _ key: ByteView, strictly: Bool, isGuess: Bool = false) -> Int {
         let number = Self.number(key, skip(node))
         let numbers = numbers(node)
-        // All slots, in whatever order: unused ones hold a number that is not smaller. The answers are added up as numbers: a branch on
-        // each would often be guessed wrong.
+        // Count over all slots without branching, to avoid mispredictions. Unused slots never hold a smaller number.
         var position = 0
         for slot in 0..<Self.slotsMax {
             let isBefore = numbers[slot].load(ordering: .relaxed) < number
@@ -139,7 +137,7 @@ extension KeyList {
         return rankAmongEqual(node, order, key, number, from: position, strictly: strictly)
     }
 
-    /// Where numbers do not tell, keys are compared.
+    /// Breaks ties between equal numbers by comparing the full keys.
     @inline(never)
     private func rankAmongEqual(
         _ node: UInt32,
@@ -179,10 +177,10 @@ extension KeyList {
         kv_prefetch(address + 128)
     }
 
-    /// The last anchor before the key, or at it unless `strictly` (the head where there is none), and whether it is at it; where it is
-    /// not, the anchor that was seen behind it (0: none).
+    /// Finds the last anchor before the key, or equal to it unless `strictly` is set; the head if there is none.
     ///
-    /// Loaded again, that link may lead to a newer key, which is before the one sought. Any thread.
+    /// If the key is not found, `next` is the following anchor, or 0. Use `next` instead of reloading the link, which
+    /// may by then point to a smaller, newly inserted key. Thread-safe.
     func search(_ key: ByteView, strictly: Bool) -> (anchor: UInt32, next: UInt32, isFound: Bool) {
         while true {
             var anchor = lead(to: key, strictly: strictly)
@@ -203,7 +201,7 @@ extension KeyList {
         }
     }
 
-    /// Where the tree says that the key belongs; 0 where the tree changed meanwhile.
+    /// Descends the tree to the anchor at which to start walking; 0 if the tree changed meanwhile.
     @inline(__always)
     private func lead(to key: ByteView, strictly: Bool) -> UInt32 {
         let side = compareCommon(key)
@@ -220,7 +218,7 @@ extension KeyList {
         }
     }
 
-    /// The last anchor; the head where there is none.
+    /// The last anchor; the head if there is none.
     func lastAnchor() -> UInt32 {
         var node = root.pointee.load(ordering: .acquiring)
         while true {
@@ -237,7 +235,7 @@ extension KeyList {
                 if next == 0 { return child }
                 child = next
             }
-            // Led by a node that was split meanwhile: from the root again.
+            // A concurrent split misled the search, so restart from the root.
             node = root.pointee.load(ordering: .acquiring)
         }
     }

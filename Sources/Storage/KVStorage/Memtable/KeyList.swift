@@ -1,14 +1,15 @@
 import CMemory
 import Synchronization
 
-/// A memtable's entries in order, in one block of memory, named by its base pointer: addresses are u32 offsets, so a link is four
-/// bytes, a walk retains nothing and checks no exclusivity.
+/// A memtable's sorted entries in one block of memory.
+///
+/// Addresses are u32 offsets, so links take four bytes, and walking needs no reference counting or exclusivity checks.
 ///
 /// One writer inserts (`Memtable`); any number of readers walk at the same time.
 ///
-/// The list proper holds each key once, in the node of the first version that came, its *anchor*. Later versions hang behind
-/// it, newest first, down to the anchor itself. So the list is as long as there are keys, however often they are written, and a
-/// key that is written again costs one search that ends where it meets the key. Searches go through a tree (`KeyList+Tree.swift`).
+/// The list links each key once, through the node of its first version, called its *anchor*. Later versions form a
+/// chain from the newest down to the anchor. Rewriting a key thus costs one search and does not lengthen the list.
+/// Searches use a tree (`KeyList+Tree.swift`).
 ///
 /// ```
 /// node n, four-byte aligned
@@ -18,31 +19,31 @@ import Synchronization
 ///   n + 12        key
 ///
 /// row r, four-byte aligned
-///   r             u32  anchor: the newest version (0: the anchor itself) · version: the next newer one (0: none)   (atomic)
+///   r             u32  anchor: the newest version (0: itself) · version: the next newer one (0: none) (atomic)
 ///   r +  4        u32  how much its sequence is above that of the first entry that came (atomic)
 ///   r +  8        u32  value length; top two bits: kind (atomic)
 ///   r + 12        value
 /// ```
 ///
-/// 1. A node is filled completely, then linked with a releasing store; readers load links with acquiring loads. So whoever sees a
-///    node sees its bytes.
-/// 2. Nothing is ever removed or moved; the memory goes as a whole when its memtable goes. A row changes only by `RowRewriting`.
+/// 1. A node is filled completely, then linked with a releasing store; readers load links with acquiring loads. So
+///    whoever sees a node sees its bytes.
+/// 2. Nothing is ever removed or moved; the memory is freed with its memtable. A row changes only by `RowRewriting`.
 /// 3. Order of entries: key ascending, tag descending: the newest version of a key comes first.
 ///
-/// A reader of an old snapshot walks a key's newer versions one by one: it pays for what was written since, as an iterator does.
+/// A reader at an old snapshot must step over each newer version of a key.
 ///
 /// SAFETY: `base` is `Memtable`'s allocation; every offset was handed out by its writer below the allocation's end,
 /// and the holder of a list holds the memtable.
 struct KeyList {
     /// The head: an anchor without key, before all others.
     static let head: UInt32 = 64
-    /// What a node takes beside the key.
+    /// The size of a node without its key.
     static let nodeHeader = 12
-    /// What a row takes beside the value.
+    /// The size of a row without its value.
     static let rowHeader = 12
-    /// In the key length of a version that stands behind an anchor.
+    /// Set in the key length of a node that is a later version, not an anchor.
     static let versionBit: UInt32 = 1 << 31
-    /// Where the sequence of the first entry that came stands.
+    /// The offset at which the first entry's sequence is stored.
     static let sequenceOffset = 40
     /// Where the kind begins in a row's value length.
     static let kindShift: UInt32 = 30
@@ -70,13 +71,13 @@ struct KeyList {
         (row + 8).assumingMemoryBound(to: Atomic<UInt32>.self)
     }
 
-    /// Where an anchor's newest version stands, or a version's next newer one.
+    /// The link from an anchor to its newest version, or from a version to the next newer one.
     @inline(__always)
     func newerLink(_ node: UInt32) -> UnsafeMutablePointer<Atomic<UInt32>> {
         row(node).assumingMemoryBound(to: Atomic<UInt32>.self)
     }
 
-    /// The anchor after this one; 0 where there is none.
+    /// The anchor after this one; 0 if there is none.
     @inline(__always)
     func anchor(after anchor: UInt32) -> UInt32 { link(anchor).pointee.load(ordering: .acquiring) }
 
@@ -87,9 +88,9 @@ struct KeyList {
         return newest == 0 ? anchor : newest
     }
 
-    /// The next newer version of the same key; 0 where there is none.
+    /// The next newer version of the same key, or 0.
     ///
-    /// That of an anchor is found from the newest one down.
+    /// For an anchor, this walks down from the newest version.
     @inline(__always)
     private func newer(_ node: UInt32) -> UInt32 {
         var newer = newerLink(node).pointee.load(ordering: .acquiring)
@@ -135,27 +136,27 @@ struct KeyList {
 
     // MARK: Walking
 
-    /// The first entry; 0 where the list is empty.
+    /// The first entry; 0 if the list is empty.
     @inline(__always)
     func first() -> UInt32 {
         let anchor = anchor(after: Self.head)
         return anchor == 0 ? 0 : newest(anchor)
     }
 
-    /// The last entry; 0 where the list is empty.
+    /// The last entry; 0 if the list is empty.
     func last() -> UInt32 {
         let anchor = lastAnchor()
         return anchor == Self.head ? 0 : anchor
     }
 
-    /// The entry after `node`; 0 where there is none.
+    /// The entry after `node`; 0 if there is none.
     @inline(__always)
     func entry(after node: UInt32) -> UInt32 {
         let next = anchor(after: node)
         return next == 0 || !isAnchor(node) ? next : newest(next)
     }
 
-    /// The entry before `node`; 0 where there is none.
+    /// The entry before `node`; 0 if there is none.
     @inline(__always)
     func entry(before node: UInt32) -> UInt32 {
         let newer = newer(node)
@@ -166,7 +167,7 @@ struct KeyList {
 
     // MARK: Searching
 
-    /// The first entry that is not before (key, tag); 0 where there is none.
+    /// The first entry that is not before (key, tag); 0 if there is none.
     @inline(__always)
     func firstNotBefore(_ key: ByteView, _ tag: UInt64) -> UInt32 {
         let (anchor, next, isFound) = search(key, strictly: false)
@@ -174,7 +175,7 @@ struct KeyList {
         return next == 0 ? 0 : newest(next)
     }
 
-    /// The newest version of `key` at or below `tag`; 0 where there is none.
+    /// The newest version of `key` at or below `tag`; 0 if there is none.
     ///
     /// `guess` is an anchor that may be the key's, or 0.
     @inline(__always)
@@ -206,12 +207,12 @@ struct KeyList {
         return node
     }
 
-    /// The last entry before (key, tag); 0 where there is none.
+    /// The last entry before (key, tag); 0 if there is none.
     func lastBefore(_ key: ByteView, _ tag: UInt64) -> UInt32 {
         let (anchorBefore, anchor, _) = search(key, strictly: true)
         let before = anchorBefore == Self.head ? 0 : anchorBefore
         guard anchor != 0, compareBytes(self.key(anchor), key) == 0 else { return before }
-        // The oldest version is the anchor itself: where even that one is before the tag, there is nothing to walk.
+        // The anchor is the oldest version, so if it sorts before the tag, it is the answer.
         if self.tag(anchor) > tag { return anchor }
         var found = before
         var node = newest(anchor)

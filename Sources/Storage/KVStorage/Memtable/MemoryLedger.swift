@@ -37,7 +37,6 @@ final class MemoryLedger: Sendable {
         return freedBytes.compareExchange(expected: freed, desired: 0, ordering: .relaxed).exchanged
     }
 
-    /// Gives what the allocator holds free back to the system: a memtable or a thousand blocks leave holes in its heaps
-    /// that it keeps otherwise.
+    /// Returns free heap memory to the system; the allocator would otherwise keep it.
     static func trim() { kv_memory_trim() }
 }

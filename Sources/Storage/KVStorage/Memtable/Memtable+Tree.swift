@@ -1,13 +1,13 @@
 import CMemory
 import Synchronization
 
-// The writer's half of the tree over a memtable's anchors; `KeyList+Tree.swift` has its form and what readers rely on.
+// Inserts into the tree over a memtable's anchors. `KeyList+Tree.swift` describes the layout and the invariants.
 //
-// A full node gives its upper half to a new one, which the node above learns of before the old node forgets it. Where keys come in
-// order, the full node keeps all it has and the new one begins with the new key, so that such nodes are full.
+// A split copies the upper half of a full node, links the copy into the parent, and only then shrinks the old node. If
+// keys arrive in order, the old node stays full and the new node starts with the new key.
 
 extension Memtable {
-    /// More levels than 2³² bytes of entries can need: but for the last of its level, a node has seven entries at least.
+    /// Enough for 2³² bytes of entries, since every node but the last of its level has at least seven entries.
     static let levelsMax = 12
 
     /// A node that a search went through, and how many of its entries are at or before the key.
@@ -16,15 +16,16 @@ extension Memtable {
         var position: Int
     }
 
-    /// The room that the tree over so many entries may take at most.
+    /// An upper bound on the tree's size, which grows by at most `treeBytesPerEntry` for each entry.
     ///
-    /// A node takes 192 bytes and up to 60 before it. There are a sixth as many as entries and one more for each level, and those
-    /// that were replaced, up to a sixteenth. Grows by no more than `treeBytesPerEntry` for an entry.
+    /// A node takes 192 bytes, plus up to 60 for alignment. There is at most one node for every six entries, one more
+    /// for each level, and one replaced node for every sixteen entries.
     ///
-    /// Where room is taken for sixteen nodes at once, the 60 bytes that fifteen of them do without are more than what waits to be used.
+    /// Allocating sixteen nodes together stays within the bound, because the saved alignment outweighs the unused
+    /// nodes.
     static func treeBytesMax(_ entries: Int) -> Int { 512 + 59 * entries + min(43 * entries, 2560) }
     static let treeBytesPerEntry = 59 + 43
-    /// From so many entries on, room is taken for several nodes of the tree at once.
+    /// From this many entries, tree nodes are allocated in batches.
     static let treeIsLargeAt = 4096
     static let treeNodesAtOnce = 16
 
@@ -36,8 +37,9 @@ extension Memtable {
         list.commonCount.initialize(to: Atomic(0))
     }
 
-    /// The last anchor at or before a key, the one after it where the same leaf has it (else 0), and whether the first is at the key;
-    /// `path` has the way there.
+    /// Finds the last anchor at or before `key`, and records the visited nodes in `path`.
+    ///
+    /// `next` is the following anchor if it is in the same leaf, otherwise 0.
     @inline(__always)
     func descend(to key: ByteView) -> (anchor: UInt32, next: UInt32, isFound: Bool) {
         var node = list.root.pointee.load(ordering: .relaxed)
@@ -52,7 +54,7 @@ extension Memtable {
             path[level] = Step(node: node, position: position)
             let child = list.child(node, order, position &- 1)
             if level == 0 {
-                // The anchor itself is looked at only where its number tells nothing; what is written next waits for it less.
+                // The search reads the anchor only on a tie, so prefetch it for the insert that follows.
                 kv_prefetch(list.base + Int(child))
                 let next = position < Int(truncatingIfNeeded: order & 15) ? list.child(node, order, position) : 0
                 let number = list.numbers(node)[KeyList.slot(order, position &- 1)].load(ordering: .relaxed)
@@ -71,7 +73,7 @@ extension Memtable {
     @inline(__always)
     func plant(_ anchor: UInt32) { add(anchor, orderedBy: anchor, level: 0) }
 
-    /// Adds an anchor behind all others: true where the last leaf had room, else nothing was done.
+    /// Appends an anchor to the last leaf; returns false and does nothing if that leaf is full.
     @inline(__always)
     func plantLast(_ anchor: UInt32) -> Bool {
         let order = list.order(lastLeaf).pointee.load(ordering: .relaxed)
@@ -81,7 +83,7 @@ extension Memtable {
         return true
     }
 
-    /// Adds an entry to the path's node of a level, behind those at or before the key that was searched for.
+    /// Inserts an entry at the node and position recorded in `path[level]`.
     private func add(_ child: UInt32, orderedBy anchor: UInt32, level: Int) {
         let (node, position) = (path[level].node, path[level].position)
         let order = list.order(node).pointee.load(ordering: .relaxed)
@@ -106,7 +108,7 @@ extension Memtable {
         } else {
             add(other, orderedBy: first, level: level + 1)
         }
-        // From here on the other half is found without this node.
+        // The upper half is now reachable through the parent, so this node can drop it.
         if isAppended { return }
         list.order(node).pointee.store(order & ~15 | UInt64(kept), ordering: .releasing)
         if position <= kept {
@@ -116,7 +118,7 @@ extension Memtable {
         }
     }
 
-    /// Fills a free slot, then shows it.
+    /// Fills a free slot, and then publishes it in `order`.
     @inline(__always)
     private func put(_ child: UInt32, orderedBy anchor: UInt32, into node: UInt32, at position: Int) {
         let order = list.order(node).pointee.load(ordering: .relaxed)
@@ -134,7 +136,7 @@ extension Memtable {
         list.order(node).pointee.store(next &+ 1, ordering: .releasing)
     }
 
-    /// Copies entries to the end of a node that nobody sees yet.
+    /// Appends entries to a node that is not yet visible to readers.
     private func copy(_ positions: Range<Int>, of node: UInt32, _ order: UInt64, to other: UInt32) {
         let level = Int(list.level(node))
         let isSameSkip = list.skip(node) == list.skip(other)
@@ -157,20 +159,20 @@ extension Memtable {
     private func isBlunt(_ node: UInt32, _ order: UInt64) -> Bool {
         let count = Int(truncatingIfNeeded: order & 15)
         guard count > KeyList.slotsMax / 2 - 1 else { return false }
-        // The head's number says nothing.
+        // Skip the head, which has no key.
         let first = list.firstAnchor(node) == KeyList.head ? 1 : 0
         return list.numbers(node)[KeyList.slot(order, first)].load(ordering: .relaxed)
             == list.numbers(node)[KeyList.slot(order, count &- 1)].load(ordering: .relaxed)
     }
 
-    /// Replaces a node by one with numbers from further back in the keys, where all keys that belong there share more than it skips.
+    /// Replaces a node with one that skips a longer prefix, if all keys in its range share one.
     ///
-    /// Who is still on the old node finds everything there that he may see. `key` is the one that comes next.
+    /// The old node stays valid for concurrent readers. `key` is the key about to be inserted.
     @inline(never)
     private func sharpen(_ node: UInt32, _ order: UInt64, _ level: Int, _ key: ByteView) -> UInt32? {
         let (first, next) = (list.firstAnchor(node), nextAnchor(node))
         let isAtEdge = first == KeyList.head || next == 0
-        // A node at an edge may have become two when it is replaced again.
+        // The first or last node of a level may split before it is replaced again, so budget for two more.
         let nodes = isAtEdge ? 3 : 1
         guard (replacedNodes + nodes) * 16 <= entryCount else { return nil }
         let shared = isAtEdge ? commonCount(with: key) : sharedPrefix(list.key(first), list.key(next))
@@ -187,7 +189,7 @@ extension Memtable {
         return other
     }
 
-    /// Makes a node with the entries of another one, and numbers from behind `skip` bytes.
+    /// Copies a node, recomputing its numbers from the key bytes after `skip`.
     private func replace(_ node: UInt32, _ order: UInt64, _ level: Int, skip: Int) -> UInt32 {
         let other = makeNode(level: level, skip: skip, first: list.firstAnchor(node), next: nextAnchor(node))
         copy(0..<Int(order & 15), of: node, order, to: other)
@@ -200,9 +202,9 @@ extension Memtable {
         list.children(node)[slot].store(child, ordering: .releasing)
     }
 
-    // MARK: The edges of the tree
+    // MARK: The first and last node of each level
 
-    /// How much all keys have in common, `key` included; from now on the tree may rely on it.
+    /// The length of the prefix that all keys and `key` share; the tree may rely on it from now on.
     private func commonCount(with key: ByteView) -> Int {
         if !mayRelyOnCommon { return 0 }
         let known = list.commonCount.pointee.load(ordering: .relaxed)
@@ -214,9 +216,9 @@ extension Memtable {
         return common
     }
 
-    /// Makes the tree right for a key that does not begin like all others: the nodes at its edges skip only what this one shares, too.
+    /// Shortens the common prefix for a key that lacks it, by copying the first and last node of each level.
     ///
-    /// That copies them. Where there are too few entries for it they skip nothing any more, which `sharpen` has paid for.
+    /// If the budget for replaced nodes is used up, the copies skip nothing; `sharpen` has reserved room for that.
     @inline(never)
     func admitStranger(_ key: ByteView) {
         let common = Int(list.commonCount.pointee.load(ordering: .relaxed))
@@ -229,7 +231,8 @@ extension Memtable {
         list.commonCount.pointee.store(UInt32(truncatingIfNeeded: shared), ordering: .releasing)
     }
 
-    /// A node at an edge, or one in its place that skips no more than `skip` bytes, as do those at the edges below it.
+    /// Returns an outermost node, copied if necessary, so that it and its outermost descendants skip at most `skip`
+    /// bytes.
     private func widened(_ node: UInt32, to skip: Int) -> UInt32 {
         let order = list.order(node).pointee.load(ordering: .relaxed)
         let level = Int(list.level(node))
@@ -240,7 +243,7 @@ extension Memtable {
         if list.firstAnchor(node) == KeyList.head {
             setChild(widened(list.child(wide, now, 0), to: skip), at: 0, of: wide)
         }
-        // With a single entry it is both.
+        // An only child is both the first and the last.
         if nextAnchor(node) == 0 { setChild(widened(list.child(wide, now, last), to: skip), at: last, of: wide) }
         return wide
     }

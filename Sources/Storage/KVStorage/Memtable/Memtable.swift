@@ -1,18 +1,16 @@
 import CMemory
 import Synchronization
 
-/// The newest writes of a tablet, sorted, in memory: a list under a tree in an arena, beside it the range deletions.
+/// A tablet's newest writes in memory: a sorted list indexed by a tree, plus the range deletions.
 ///
-/// 1. One writer (the tablet's home scheduler) inserts, until the memtable is sealed. Any thread reads at any time;
-///    what a reader may see is bounded by sequence, not by this type.
-/// 2. The arena is address space reserved at once and committed as it is touched; it never grows: `fits` says whether
-///    a batch has room, and the tablet seals before it would not. Nodes with their keys go up from its start, rows with
-///    the values come down from its end: a search touches nodes only, so that more of them are in the processor's cache.
-/// 3. It keeps the mark of the last batch, which the flush makes durable together with the data, and the applied
-///    index of the first, from which the Raft log must be kept while this memtable is not on disk.
-///
-// SENDABLE: `list` and `hints` are safe for one writer and many readers; the writer's own fields are touched only on the
-// tablet's home scheduler until the seal, which publishes them through the tablet's mutex; `ranges` and `expiries` have their own.
+/// 1. One writer, the tablet's home scheduler, inserts until the memtable is sealed. Any thread may read concurrently,
+/// and must filter by sequence.
+/// 2. The arena has a fixed size, and its pages are committed on first use. The tablet seals the memtable if a batch
+/// would not fit. Keys grow up from the start and values down from the end, so that searches touch fewer cache lines.
+/// 3. The flush stores the last batch's mark with the data. Until then, the Raft log must be kept from the first
+/// batch's applied index.
+// SENDABLE: `list` and `hints` allow one writer and many readers. The writer's fields are used only on the home
+// scheduler until sealing publishes them through the tablet's mutex. `ranges` and `expiries` have their own mutexes.
 final class Memtable: @unchecked Sendable {
     let id: UInt64
     let list: KeyList
@@ -35,35 +33,33 @@ final class Memtable: @unchecked Sendable {
     private(set) var lastSequence: UInt64
     /// The sequence of the first entry.
     private var firstSequence: UInt64 = 0
-    /// Where the tablet has a log of its own: all records of this memtable lie before this segment.
-    ///
-    /// Set at the seal.
+    /// If the tablet has its own log, the first segment after this memtable's records; set when it is sealed.
     var logNumberAfter: UInt64 = 0
     /// When the first batch came, by the monotonic clock.
     private(set) var bornNanoseconds: UInt64 = 0
     /// The anchor of the last key.
     private(set) var lastAnchor = KeyList.head
-    /// The leaf that has it.
+    /// The leaf that holds `lastAnchor`.
     var lastLeaf = KeyList.firstLeaf
-    /// The way of the last search, by level.
+    /// The nodes that the last search visited, by level.
     let path: UnsafeMutablePointer<Step>
-    /// Whether each key came behind all others, and once.
+    /// Whether keys have arrived in strictly ascending order.
     private(set) var isInOrder = true
-    /// What the tree takes of the memory.
+    /// The arena bytes that the tree uses.
     private var treeBytes = 0
-    /// Where room for its next nodes begins, and where it ends.
+    /// The bounds of the space reserved for the next tree nodes.
     private var treeFront = 0
     private var treeEnd = 0
-    /// How many nodes of the tree others stand for.
+    /// The number of tree nodes that were replaced by copies.
     var replacedNodes = 0
-    /// Whether all keys so far may have their beginning in common.
+    /// Whether the tree may still rely on a prefix common to all keys.
     var mayRelyOnCommon = true
 
-    /// The anchors of the coming batch's keys, in its order; 0 for one that was not there.
+    /// The prefetched anchors of the next batch's keys, in batch order; 0 for an absent key.
     private var expected: [UInt32] = []
     private var rewriting: RowRewriting
 
-    /// How many range deletions it has: each makes looking for the others, and adding one, take longer.
+    /// The number of range deletions; each one slows down searching and adding them.
     private(set) var rangeCount = 0
     private let hasRanges = Atomic<Bool>(false)
     private let ranges = Mutex<RangeTombstoneSet>(RangeTombstoneSet([]))
@@ -73,7 +69,7 @@ final class Memtable: @unchecked Sendable {
 
     private let ledger: MemoryLedger
     private let isArenaReused: Bool
-    /// What was added to the shared budget.
+    /// The bytes charged to the shared budget so far.
     private var charged = 0
     private var usesLargePages = false
 
@@ -121,7 +117,7 @@ final class Memtable: @unchecked Sendable {
     /// Writer only.
     var indexBytes: Int { hints.byteCount &+ expiringCount &* MemtableExpiries.bytesPerEntry }
 
-    /// Charges the shared budget with what it grew by since the last call.
+    /// Charges the growth since the last call to the shared budget.
     ///
     /// Writer only.
     func chargeGrowth() {
@@ -132,13 +128,12 @@ final class Memtable: @unchecked Sendable {
         charged = bytes
     }
 
-    /// The size of a large page of memory.
+    /// The size of a huge page.
     private static let largePage = 2 << 20
 
-    /// Makes the arena's pages large ones, where it is in use: a search touches many of them.
+    /// Switches a busy arena to huge pages, because a search touches many pages.
     ///
-    /// An idle tablet takes little, and one that is written to now and then no more than what is in it: two of its ends are touched,
-    /// and each would take a large page.
+    /// Doing so from the start would cost even a nearly idle tablet two huge pages, one at each end.
     private func useLargePages() {
         usesLargePages = true
         guard capacity > 2 * Self.largePage else { return }
@@ -154,7 +149,7 @@ final class Memtable: @unchecked Sendable {
     /// Whether overwriting saved so much that a larger memtable would save much more.
     var isOftenOverwritten: Bool { rewriting.overwrittenBytes > used / 4 }
 
-    /// Whether it outgrew the processor's own cache, so that a search waits for memory.
+    /// Whether the memtable has outgrown the CPU cache.
     var isWorthPrefetching: Bool { used > 256 << 10 }
 
     /// Whether `entries` entries with `bytes` of keys and values have room for certain.
@@ -172,12 +167,12 @@ final class Memtable: @unchecked Sendable {
         rewriting.begin(pinnedSequence: pinnedSequence, spareBytes: room - bytes)
     }
 
-    /// The room that entries may take: their bytes, node and row, alignment of both, a room word, what the tree grows by.
+    /// The most arena space that entries can need, including headers, alignment, room words and tree growth.
     static func worstCase(entries: Int, bytes: Int) -> Int {
         bytes + entries * (KeyList.nodeHeader + KeyList.rowHeader + 12 + treeBytesPerEntry)
     }
 
-    /// Notes that a batch with this mark is in.
+    /// Records that a batch with this mark has been inserted.
     ///
     /// Writer only.
     func advance(to mark: TabletMark, lastSequence: UInt64, nowNanoseconds: UInt64) {
@@ -191,13 +186,13 @@ final class Memtable: @unchecked Sendable {
 
     /// The newest version of `key` at or below `tag`; 0 if there is none.
     ///
-    /// Any thread.
+    /// Thread-safe.
     @inline(__always)
     func find(_ key: ByteView, hash: UInt64, _ tag: UInt64) -> UInt32 {
         list.find(key, tag, guess: hints.guess(hash: hash))
     }
 
-    /// Takes what was looked up for the next batch.
+    /// Stores the prefetched anchors for the next batch.
     ///
     /// Writer only.
     func expect(_ anchors: ArraySlice<UInt32>) {
@@ -205,23 +200,17 @@ final class Memtable: @unchecked Sendable {
         if !anchors.isEmpty { expected.append(contentsOf: anchors) }
     }
 
-    /// Inserts an entry.
+    /// Inserts an entry; `position` is its index among the prefetched anchors, if any.
     ///
     /// Writer only.
-    ///
-    /// - Parameters:
-    ///   - key: The key.
-    ///   - tag: Sequence and kind.
-    ///   - value: The value.
-    ///   - position: Its place among what was looked up ahead, if anything was.
-    /// - Precondition: it fits, and no entry of this key has this tag or a newer one.
+    /// - Precondition: the entry fits, and `tag` is newer than all other versions of the key.
     func insert(_ key: ByteView, _ tag: UInt64, _ value: ByteView, expected position: Int = .max) {
         if entryCount == 0 { begin(with: EntryTag.sequence(tag)) }
         entryCount &+= 1
         if WriteKind.put != EntryTag.kind(tag) { tombstoneCount &+= 1 }
         if position < expected.count {
             let anchor = expected[position]
-            // What was announced need not be what is written.
+            // The batch may differ from the announced one, so verify the key.
             if anchor != 0, compareBytes(list.key(anchor), key) == 0 { return addVersion(anchor, key, tag, value) }
         }
         if mayRelyOnCommon, list.compareCommon(key) != 0 { admitStranger(key) }
@@ -236,7 +225,7 @@ final class Memtable: @unchecked Sendable {
                 _ = descend(to: key)
                 plant(node)
             }
-            // A load in key order is rarely read back at once, and should not pay for hints.
+            // A bulk load in key order is rarely read back immediately, so skip the hints.
             if !isInOrder { noteAnchor(node, of: key) }
             return
         }
@@ -244,7 +233,7 @@ final class Memtable: @unchecked Sendable {
         if isFound { return addVersion(before, key, tag, value) }
         isInOrder = false
         let node = storeNode(key, tag, value, flag: 0)
-        // Read from the leaf, the next one is there at once; the link of the key before has to be waited for.
+        // Prefer the successor from the leaf, because reading the predecessor's link may miss the cache.
         link(node, after: before, before: next != 0 ? next : list.anchor(after: before))
         plant(node)
         noteAnchor(node, of: key)
@@ -262,11 +251,11 @@ final class Memtable: @unchecked Sendable {
 
     @inline(__always)
     private func noteAnchor(_ anchor: UInt32, of key: ByteView) {
-        // Before that, the hints would be more than half as large as the entries.
+        // In an emptier memtable, the hints would be more than half as large as the entries.
         if isWorthPrefetching, used > capacity / 16 { hints.note(anchor, hash: hashKey(key)) }
     }
 
-    /// Notes the sequence from which those of all entries count.
+    /// Stores the base sequence; entries store only their offset from it.
     private func begin(with sequence: UInt64) {
         firstSequence = sequence
         list.base.storeBytes(of: sequence, toByteOffset: KeyList.sequenceOffset, as: UInt64.self)
@@ -279,7 +268,7 @@ final class Memtable: @unchecked Sendable {
         list.link(before).pointee.store(node, ordering: .releasing)
     }
 
-    /// Hangs a newer version behind the anchor of its key.
+    /// Adds a newer version to the chain of an existing key.
     @inline(__always)
     private func addVersion(_ anchor: UInt32, _ key: ByteView, _ tag: UInt64, _ value: ByteView) {
         isInOrder = false
@@ -306,7 +295,7 @@ final class Memtable: @unchecked Sendable {
         return true
     }
 
-    /// Takes room for a node and fills it but for its link to the next.
+    /// Allocates and fills a node, except for its link.
     @inline(__always)
     private func storeNode(
         _ key: ByteView,
@@ -357,15 +346,15 @@ final class Memtable: @unchecked Sendable {
 
     /// The range deletions so far.
     ///
-    /// Any thread.
+    /// Thread-safe.
     var rangeTombstones: RangeTombstoneSet? {
         guard hasRanges.load(ordering: .acquiring) else { return nil }
         return ranges.withLock { $0 }
     }
 
-    /// Takes room for a node of the tree.
+    /// Allocates a tree node.
     ///
-    /// In a large tree for several at once: what lies before the first, for it to begin at a line of the cache, is lost once only.
+    /// A large tree allocates nodes in batches, to waste less on cache-line alignment.
     func takeTreeNode() -> UInt32 {
         if treeFront == treeEnd {
             let count = entryCount < Self.treeIsLargeAt ? 1 : Self.treeNodesAtOnce

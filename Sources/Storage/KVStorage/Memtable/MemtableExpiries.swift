@@ -20,7 +20,7 @@ struct MemtableExpiries: Sendable {
         filling.removeAll(keepingCapacity: true)
     }
 
-    /// The nodes of all entries that match, and of some more.
+    /// The nodes of all matching entries, possibly with false positives.
     func nodes(for query: ExpiryQuery) -> [UInt32] {
         var nodes: [UInt32] = []
         for (items, sequenceMax) in runs {

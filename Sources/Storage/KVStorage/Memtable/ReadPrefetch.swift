@@ -5,7 +5,8 @@ import CMemory
 /// A read follows up to five pointers, and waits for memory at each. This takes each step for all reads before the next
 /// one, so that their waits overlap. It follows only hints, and changes nothing.
 ///
-/// Collect with `Tablet.announceRead`, then `run`, then read. Reuse one: it keeps its memory. Not for use by several threads.
+/// Collect with `Tablet.announceRead`, then `run`, then read. Reuse one: it keeps its memory. Not for use by several
+/// threads.
 package struct ReadPrefetch {
     /// How many reads to collect for one run; more would push each other out of the fastest cache.
     package static let readsMax = 32
@@ -22,7 +23,6 @@ package struct ReadPrefetch {
     /// Keeps the lists and slots alive.
     private var memtables: [Memtable] = []
 
-    /// Without anything to fetch.
     package init() {}
 
     mutating func add(_ key: ByteView, in memtable: Memtable) {

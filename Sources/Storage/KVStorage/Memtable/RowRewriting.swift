@@ -1,8 +1,8 @@
 /// Decides which rows of a memtable are overwritten in place, instead of getting a new version.
 ///
-/// A row that changes all the time would otherwise fill memtables with versions that nobody can read, and each flush would
-/// write the row again. Only the rows that `TabletOptions.rewrittenPrefix` names take part. Each of them has spare bytes
-/// behind its value, and a word before its header that says how long the value may become.
+/// A row that changes all the time would otherwise fill memtables with versions that nobody can read, and each flush
+/// would write the row again. Only the rows that `TabletOptions.rewrittenPrefix` names take part. Each of them has
+/// spare bytes behind its value, and a word before its header that says how long the value may become.
 struct RowRewriting {
     /// The size of the word before a row.
     static let roomWordBytes = 4

@@ -1,26 +1,22 @@
 package import KVBase
 
-/// A borrowed view of the encoded operations of a batch.
+/// A borrowed view of a batch's encoded operations.
 ///
-/// SAFETY: `bytes` holds whole operations, as `WriteBatch` or `init(validating:)` saw to; the holder of the memory
-/// waits until the view is no longer used.
+/// SAFETY: `WriteBatch` or `init(validating:)` guarantees that `bytes` holds complete operations. The memory's owner
+/// keeps it alive while the view is used.
 package struct StagedBatch {
     let bytes: ByteView
-    /// How many operations there are.
     package let count: Int
     /// How many bytes keys and values take.
     package let payloadBytes: Int
 
-    /// A batch in memory.
     package init(_ bytes: UnsafeRawBufferPointer, count: Int, payloadBytes: Int) {
         self.bytes = ByteView(bytes)
         self.count = count
         self.payloadBytes = payloadBytes
     }
 
-    /// Operations found in a log.
-    ///
-    /// - Throws: where they are not whole operations.
+    /// Validates operations that were read from a log.
     package init(validating bytes: UnsafeRawBufferPointer) throws(DecodingError) {
         var reader = ByteReader(bytes)
         var count = 0
@@ -47,14 +43,13 @@ package struct StagedBatch {
     package var buffer: UnsafeRawBufferPointer { bytes.buffer }
     /// How many bytes the operations take.
     package var byteCount: Int { bytes.count }
-    /// Whether there are none.
     package var isEmpty: Bool { count == 0 }
-    /// The room that they may take in a memtable.
+    /// The most space that the operations can need in a memtable.
     package var memtableBytes: Int { Memtable.worstCase(entries: count, bytes: payloadBytes) }
 }
 
 extension WriteBatch {
-    /// Shows the staged operations.
+    /// Calls `body` with a view of the staged operations.
     borrowing func withStaged<R, E: Error>(_ body: (StagedBatch) throws(E) -> R) throws(E) -> R {
         let (count, payloadBytes) = (count, payloadBytes)
         return try bytes.withUnsafeBufferPointer { (buffer) throws(E) -> R in

@@ -1,18 +1,17 @@
-/// Looks up what the coming writes to several tablets will need, all of it in turns: a batch that is spread thinly over many tablets
-/// has as much to overlap as one that goes to a single tablet.
+/// Prefetches the search paths of upcoming writes across tablets, so that even small batches overlap their cache
+/// misses.
 ///
-/// Collect with `Tablet.announce`, then `run`, then write. Reuse one: it keeps its memory. Not for use by several threads.
+/// Collect with `Tablet.announce`, then `run`, then write. Reuse the instance, which keeps its memory. Not thread-safe.
 package struct WritePrefetch {
     private static let bytesKept = 1 << 20
 
     private var keys: [UInt8] = []
     private var walks: [(list: KeyList, offset: Int, count: Int, guess: UInt32)] = []
-    /// By walk: the key's anchor; 0 where it is not there.
+    /// The anchor that each search found; 0 if the key is absent.
     private var anchors: [UInt32] = []
-    /// Whose the walks are, and how many each has.
+    /// The memtables to search, each with its number of keys.
     private var memtables: [(memtable: Memtable, count: Int)] = []
 
-    /// Without anything to look up.
     package init() {}
 
     mutating func add(_ batch: StagedBatch, to memtable: Memtable) {
@@ -38,7 +37,7 @@ package struct WritePrefetch {
     /// Looks everything up that was announced since the last run, and forgets it.
     package mutating func run() {
         defer {
-            // What one large batch took is not kept for the small ones.
+            // Release the buffers after an unusually large batch.
             let keeps = keys.count <= Self.bytesKept && walks.count <= Self.bytesKept / 32
             keys.removeAll(keepingCapacity: keeps)
             walks.removeAll(keepingCapacity: keeps)

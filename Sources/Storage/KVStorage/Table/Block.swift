@@ -1,18 +1,16 @@
 import KVBase
 
-/// The raw bytes of a block in memory: shared by the cache and whoever reads it now; freed with the last reference,
-/// which is what pins it.
+/// An uncompressed block in memory, shared by reference counting between the cache and readers.
 ///
-/// The bytes lie in the object itself: one allocation, and whoever counts a reference has their first line in the cache.
+/// The bytes are stored inline, so a block needs one allocation, and retaining it loads its first cache line.
 ///
-/// SAFETY: the bytes are written once, by `make`, before anybody else has the block; views live while the holder holds
-/// the block.
+/// SAFETY: `make` writes the bytes before the block is shared. Views are valid while the block is held.
 // SENDABLE: immutable after `make`.
 struct Block: @unchecked Sendable {
-    /// The object: how many bytes, then the bytes.
+    /// The header is the byte count.
     final class Storage: ManagedBuffer<Int, UInt8> {}
 
-    /// What an object, its allocation and its entry in the cache take beside the bytes.
+    /// The bytes used by the object header, the allocator and the cache entry.
     static let overhead = 96
 
     let storage: Storage
@@ -20,7 +18,7 @@ struct Block: @unchecked Sendable {
     @inline(__always)
     init(_ storage: Storage) { self.storage = storage }
 
-    /// A block of `count` bytes that `fill` writes, all of them.
+    /// Creates a block; `fill` must initialize all `count` bytes.
     static func make<E: Error>(
         count: Int,
         _ fill: (UnsafeMutableRawPointer) throws(E) -> Void
@@ -36,7 +34,7 @@ struct Block: @unchecked Sendable {
     @inline(__always)
     var count: Int { storage.header }
 
-    /// What it counts for in the cache: its allocation and its entry.
+    /// The size that counts against the cache's capacity.
     var charge: Int { count + Self.overhead }
 
     @inline(__always)
@@ -52,7 +50,7 @@ struct BlockLayout {
     let limit: Int
     let restartCount: Int
 
-    /// The layout of `bytes`, or nil where they are not a block of entries.
+    /// The layout of `bytes`, or nil if they are not a block of entries.
     @inline(__always)
     init?(_ bytes: ByteView) {
         guard bytes.count >= 2 * SSTableFormat.restartSize else { return nil }
@@ -83,7 +81,7 @@ struct BlockEntry {
     /// Where the next entry starts.
     var end = 0
 
-    /// Parses the entry at `position`; false where it does not lie whole before `limit`.
+    /// Parses the entry at `start`; returns false if it extends past `limit`.
     @inline(__always)
     mutating func parse(_ base: UnsafeRawPointer, _ start: Int, _ limit: Int) -> Bool {
         var position = start

@@ -1,8 +1,8 @@
-/// Builds the raw bytes of a block of sorted entries: keys share the prefix of the one before, and every
-/// `restartInterval` entries one is written whole, so that a reader can search the restarts by halves.
+/// Builds a block of sorted, prefix-compressed entries.
 ///
-/// Readers rely on the shared prefix being the longest there is (except at a restart, where it is 0): see
-/// `BlockSearch`.
+/// Every `restartInterval` entries, a key is stored in full, so that readers can binary-search these restart points.
+///
+/// `BlockSearch` relies on all other entries sharing the longest possible prefix with their predecessor.
 final class BlockBuilder {
     private let restartInterval: Int
     private let buffer: GrowBuffer
@@ -49,7 +49,7 @@ final class BlockBuilder {
 
     var last: ByteView { lastKey.view }
 
-    /// Ends the block and returns its bytes, which are good until `reset`.
+    /// Finishes the block and returns its bytes, which are valid until `reset`.
     func finish() -> ByteView {
         if restarts.isEmpty { restarts.append(0) }
         for restart in restarts { buffer.append(littleEndian: restart) }

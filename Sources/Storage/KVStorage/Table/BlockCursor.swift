@@ -9,7 +9,7 @@ struct BlockCursor {
     private var layout: BlockLayout?
     private var entry = BlockEntry()
     private var position = 0
-    /// The restart at or before `position`; kept only for walking back.
+    /// Holds the current entry's full key.
     private var keyBuffer: UnsafeMutableRawPointer
     private var keyCapacity: Int
     private var keyLength = 0
@@ -37,7 +37,7 @@ struct BlockCursor {
         return ByteView(layout.base + entry.valueOffset, entry.valueLength)
     }
 
-    /// Takes another block; not valid before a seek.
+    /// Switches to another block; the cursor is invalid until the next seek.
     mutating func open(_ bytes: ByteView) {
         layout = BlockLayout(bytes)
         isValid = false
@@ -60,7 +60,7 @@ struct BlockCursor {
         while isValid, entry.end < layout.limit { next() }
     }
 
-    /// The first entry not before (key, tag).
+    /// The first entry at or after (key, tag).
     mutating func seek(_ key: ByteView, _ tag: UInt64) {
         guard let layout else { return }
         guard let restart = BlockSearch.lastRestartBefore(layout, key, tag, &entry) else { return fail() }

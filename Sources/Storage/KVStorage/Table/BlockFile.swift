@@ -96,7 +96,7 @@ struct BlockFile {
 extension File {
     /// Fills `buffer` from `offset`.
     ///
-    /// - Throws: `corruption` where the file ends before.
+    /// - Throws: `corruption` if the file ends before.
     func readWhole(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) throws(StorageError) {
         var done = 0
         while done < buffer.count {

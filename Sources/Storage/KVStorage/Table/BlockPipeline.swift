@@ -1,18 +1,17 @@
 import KVEnvironment
 
-/// Compresses the blocks of a table beside the thread that makes them, where another one is idle.
+/// Compresses a table's blocks on an idle helper thread, in parallel with building them.
 ///
-/// 1. Blocks are gathered in pieces. A piece is compressed by whoever comes first: a helper, or the thread that writes the table once
-///    as much waits as may.
-/// 2. They leave in the order in which they came, and what becomes of a block does not depend on who compressed it: the table is the
-///    same to the byte.
+/// 1. Blocks are grouped into pieces. A helper compresses them, or the writing thread does once the queue is full.
+/// 2. Blocks keep their order, and the output is identical whichever thread compresses them.
 ///
-/// One thread adds and takes; it never waits for a helper that has not begun, so that a pool without a free thread costs nothing.
-// SENDABLE: `gate` guards the queue and the phases; a piece's bytes are whose phase says so. There is one helper at a time.
+/// One thread adds and takes blocks. It never waits for a helper that has not started, so a busy pool costs nothing.
+// SENDABLE: `gate` guards the queue and the phases. A piece's phase determines which thread owns its bytes. At most one
+// helper runs at a time.
 final class BlockPipeline: @unchecked Sendable {
-    /// A block that is on its way.
+    /// One block within a piece.
     struct Entry {
-        /// Where its raw bytes end in the piece, those that are stored if it shrank, and the key for the index.
+        /// The end offsets of the block's raw bytes, compressed bytes and index key within the piece.
         var rawEnd: Int
         var compressedEnd: Int
         var separatorEnd: Int
@@ -33,9 +32,9 @@ final class BlockPipeline: @unchecked Sendable {
         fileprivate var phase = Phase.waiting
     }
 
-    /// A piece is handed on at so many raw bytes.
+    /// A piece is queued once it has this many raw bytes.
     private static let pieceBytes = 128 * 1024
-    /// How many raw bytes may wait, but for the last block.
+    /// The limit on queued raw bytes, which the last block may exceed.
     private static let waitingBytesMax = 4 * pieceBytes
 
     private let codec: BlockCodec
@@ -47,7 +46,7 @@ final class BlockPipeline: @unchecked Sendable {
     private var queue: [Piece] = []
     private var isHelped = false
 
-    // Of the thread that writes the table.
+    // Used only by the thread that writes the table.
     private var current = Piece()
     private var spare: Piece?
     private var waitingBytes = 0
@@ -58,7 +57,7 @@ final class BlockPipeline: @unchecked Sendable {
         self.helpers = helpers
     }
 
-    /// Takes in a block and the key that the index will have for it.
+    /// Adds a block and its index key.
     func add(_ raw: ByteView, separator: ByteView) {
         current.raw.append(raw)
         current.separators.append(separator)
@@ -68,9 +67,9 @@ final class BlockPipeline: @unchecked Sendable {
         if current.raw.count >= Self.pieceBytes { handOn(callsHelper: true) }
     }
 
-    /// The next blocks, compressed, where so much waits that some must go; with `isLast`, as long as there are any.
+    /// Returns the next compressed piece if the queue is full or, with `isLast`, not empty.
     func next(isLast: Bool = false) -> Piece? {
-        // Whoever would help with the rest comes too late.
+        // A helper would start too late to speed up the last piece.
         if isLast, !current.entries.isEmpty { handOn(callsHelper: false) }
         guard isLast || waitingBytes >= Self.waitingBytesMax else { return nil }
         gate.lock()
@@ -115,9 +114,7 @@ final class BlockPipeline: @unchecked Sendable {
         spare = nil
     }
 
-    /// Compresses what waits until nothing does.
-    ///
-    /// On a helper.
+    /// Compresses queued pieces until none is left; runs on a helper.
     private func help() {
         gate.lock()
         while let piece = takeWaiting() {
@@ -131,7 +128,7 @@ final class BlockPipeline: @unchecked Sendable {
         gate.unlock()
     }
 
-    /// The oldest piece that nobody is at; gate held.
+    /// Claims the oldest unclaimed piece; the caller holds `gate`.
     private func takeWaiting() -> Piece? {
         let piece = queue.first { $0.phase == .waiting }
         piece?.phase = .taken
@@ -151,9 +148,7 @@ final class BlockPipeline: @unchecked Sendable {
 }
 
 extension BlockPipeline.Piece {
-    /// The blocks in order: raw, compressed where that saves enough, and the index's key.
-    ///
-    /// Of a piece that `next` gave.
+    /// Visits the blocks of a piece returned by `next`, in order; `compressed` is nil if compression saved too little.
     func visit(
         _ body: (_ raw: ByteView, _ compressed: ByteView?, _ separator: ByteView) throws(StorageError) -> Void
     ) throws(StorageError) {

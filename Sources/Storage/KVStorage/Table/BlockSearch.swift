@@ -1,4 +1,4 @@
-/// Finds one key in a block without building any key.
+/// Finds a key in a block without reconstructing the prefix-compressed keys.
 enum BlockSearch {
     enum Outcome {
         case absent
@@ -6,14 +6,16 @@ enum BlockSearch {
         case corrupt
     }
 
-    /// The newest entry of `key` whose sequence is at most that of `seekTag`.
+    /// Finds the newest entry of `key` whose sequence is at most that of `seekTag`.
     ///
-    /// 1. Halve the restarts (whole keys there) to the last one before (key, tag).
-    /// 2. Walk on, keeping `matched`: how many bytes the last key, which was smaller, has in common with `key`. For
-    ///    an entry that shares `s` bytes with the last key: `s > matched`: it differs from `key` where the last one
-    ///    did, so it is smaller too; `s < matched`: it outgrew the last key inside the common part, so it is greater:
-    ///    absent; `s = matched`: compare the rest. That holds because the builder always shares the most there is; at
-    ///    a restart the comparison starts anew.
+    /// A binary search finds the last restart before (key, tag). A scan then tracks `matched`, the number of bytes that
+    /// the previous, smaller key shares with `key`. For an entry that shares `s` bytes with the previous key:
+    ///
+    /// - If `s > matched`, the entry is also smaller than `key`.
+    /// - If `s < matched`, the entry is greater, so `key` is absent.
+    /// - If `s == matched`, the remaining bytes are compared.
+    ///
+    /// This relies on the builder sharing the longest possible prefix. At a restart, the comparison starts over.
     static func newest(_ bytes: ByteView, _ key: ByteView, _ seekTag: UInt64) -> Outcome {
         guard let layout = BlockLayout(bytes) else { return .corrupt }
         var entry = BlockEntry()
@@ -58,7 +60,7 @@ enum BlockSearch {
         return .absent
     }
 
-    /// The last restart whose entry is before (key, tag), 0 where none is; nil where the block is corrupt.
+    /// The last restart whose entry is before (key, tag), 0 if none is; nil if the block is corrupt.
     @inline(__always)
     static func lastRestartBefore(
         _ layout: BlockLayout,

@@ -1,7 +1,7 @@
-/// A bloom filter whose probes for one key all lie in one cache line (Putze, Sanders, Singler, "Cache-, Hash- and
-/// Space-Efficient Bloom Filters", 2007): one miss a table instead of six.
+/// A blocked Bloom filter, whose probes for a key share one cache line and so cost one cache miss.
 ///
-/// Sum: 10 bits a key, rounded up to lines of 512 bits, 6 probes: just under 1 % false positives.
+/// With 10 bits a key, lines of 512 bits and 6 probes, it has just under 1 % false positives. See Putze, Sanders,
+/// Singler, "Cache-, Hash- and Space-Efficient Bloom Filters", 2007.
 enum BloomFilter {
     static let bitsPerKey = 10
     static let probes = 6
@@ -51,7 +51,7 @@ enum BloomFilter {
     }
 }
 
-/// The hashes of a table's keys while it is written: in pieces, since an array takes three times its bytes when it outgrows them.
+/// Collects a table's key hashes in chunks, because a single array would need three times its size while growing.
 struct KeyHashes {
     private static let pieceCount = 8192
 

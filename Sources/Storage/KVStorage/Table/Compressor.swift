@@ -2,11 +2,11 @@ import CLibZstd
 
 /// How a table's blocks are stored.
 package enum BlockCodec: Equatable, Sendable {
-    /// As they are.
+    /// Uncompressed.
     case none
     /// zstd at this level (−7 … 19); a block that would shrink by less than 12 % is stored as it is.
     case zstd(level: Int)
-    /// zstd at level 1 where `LevelTrial` finds that worth the slower reads, and at level −1 elsewhere.
+    /// zstd at level 1 if `LevelTrial` finds that worth the slower reads, otherwise at level −1.
     case zstdByTrial
 
     /// The zstd level, or the higher one if there are two.
@@ -31,9 +31,7 @@ final class Compressor {
 
     deinit { ZSTD_freeCCtx(context) }
 
-    /// `raw` compressed, or nil where that saves too little.
-    ///
-    /// Good until the next call.
+    /// Compresses `raw`, or returns nil if that saves too little; the result is valid until the next call.
     func compress(_ raw: ByteView, _ codec: BlockCodec) -> ByteView? {
         guard let level = codec.level, let context else { return nil }
         if self.level != level {
@@ -58,7 +56,7 @@ final class ReadScratch: @unchecked Sendable {
 
     deinit { ZSTD_freeDCtx(context) }
 
-    /// Decompresses into exactly `count` bytes; false where the bytes do not make that.
+    /// Decompresses into exactly `count` bytes; returns false if the data is invalid or has another size.
     func decompress(_ bytes: ByteView, into memory: UnsafeMutableRawPointer, count: Int) -> Bool {
         guard let context else { return false }
         let size = ZSTD_decompressDCtx(context, memory, count, bytes.base, bytes.count)

@@ -6,7 +6,7 @@ import KVBase
 struct ExpiryIndex: Equatable, Sendable {
     struct Page: Equatable, Sendable {
         let steps: Range<UInt64>
-        /// The place of its pairs.
+        /// The byte range of the page's (step, block) pairs.
         let bytes: Range<Int>
         /// Computed while the whole block is known to be intact, because the page is later read alone.
         let checksum: UInt32
@@ -21,7 +21,7 @@ struct ExpiryIndex: Equatable, Sendable {
         min(moment / SSTableFormat.Expiry.stepMilliseconds, SSTableFormat.Expiry.stepMax)
     }
 
-    /// The places of the pages count from `offset`.
+    /// The byte ranges of the pages are shifted by `offset`.
     init(decoding bytes: UnsafeRawBufferPointer, at offset: Int = 0) throws(DecodingError) {
         var reader = ByteReader(bytes)
         while !reader.isAtEnd {
@@ -35,7 +35,8 @@ struct ExpiryIndex: Equatable, Sendable {
         }
     }
 
-    /// Returns the numbers of the blocks with an expiry in `steps`, ascending, and the next step after those that has one.
+    /// Returns the numbers of the blocks with an expiry in `steps`, ascending, and the next step after those that has
+    /// one.
     ///
     /// The result is nil if a page is damaged.
     func search(
@@ -71,7 +72,7 @@ struct ExpiryIndex: Equatable, Sendable {
 struct ExpiryIndexBuilder {
     private static let blockBits: UInt64 = 24
 
-    /// Each is a step above a block's number.
+    /// Each is `step << blockBits | block`.
     private var pairs: [UInt64] = []
 
     mutating func add(_ moment: UInt64, block: Int) {

@@ -1,23 +1,25 @@
-/// A table's index laid flat, made when the table is opened: for each data block eight bytes of its index key as a number, and
-/// where the block lies. A search halves these numbers, which lie close together, and looks at keys only where numbers tie.
+/// A compact copy of a table's index, built when the table is opened.
 ///
-/// 1. All index keys lie between the first and the last, so they share what these two share; the numbers begin after it.
-/// 2. A key that is shorter is filled with zeros. So a smaller number means a smaller key, and equal numbers mean nothing.
+/// For each data block it holds the location, and eight bytes of the index key as a number. Lookups binary-search the
+/// numbers, and compare keys only on ties.
 ///
-/// Sum: 16 bytes a block; half a megabyte for a gigabyte of blocks of 32 KiB, or 4 MiB for one of 4 KiB.
+/// 1. The numbers start after the prefix that the first and last index keys, and thus all of them, share.
+/// 2. Short keys are padded with zeros. A smaller number implies a smaller key, but equal numbers imply nothing.
 ///
-/// SAFETY: `numbers` and `locations` are `count` long, filled in the initializer and freed in `deinit`, which also runs where the
-/// initializer fails once both are set.
+/// It costs 16 bytes a block: 0.5 MiB for each GiB of 32 KiB blocks, or 4 MiB with 4 KiB blocks.
+///
+/// SAFETY: `numbers` and `locations` have `count` elements, filled in the initializer and freed in `deinit`. `deinit`
+/// also runs if the initializer fails after setting both.
 // SENDABLE: immutable after the initializer.
 final class IndexFences: @unchecked Sendable {
     let count: Int
     private let shared: [UInt8]
     private let numbers: UnsafeMutablePointer<UInt64>
     private let locations: UnsafeMutablePointer<UInt64>
-    /// In `locations`: what does not fit is read from the index itself.
+    /// Marks a handle that is too large for `locations`, and must be read from the index block.
     private static let unfit = UInt64.max
 
-    /// The fences of an index block, or nil where its entries do not parse.
+    /// The fences of an index block, or nil if its entries do not parse.
     init?(_ layout: BlockLayout) {
         let count = layout.limit > 0 ? layout.restartCount : 0
         var first = BlockEntry()
@@ -50,7 +52,7 @@ final class IndexFences: @unchecked Sendable {
         locations.deallocate()
     }
 
-    /// Where the data block `position` lies; nil where only the index says.
+    /// The handle of data block `position`; nil if it must be read from the index block.
     @inline(__always)
     func handle(at position: Int) -> BlockHandle? {
         let location = locations[position]
@@ -58,14 +60,15 @@ final class IndexFences: @unchecked Sendable {
         return BlockHandle(offset: location >> 24, length: UInt32(truncatingIfNeeded: location & 0xff_ffff))
     }
 
-    /// The positions among which the first index key not before `key` is, the upper bound included: those before the range
-    /// are before the key, those from its upper bound on are not.
+    /// Narrows the search for the first index key at or after `key`.
+    ///
+    /// The answer is within the returned range, or equal to its upper bound.
     @inline(__always)
     func candidates(_ key: ByteView) -> Range<Int> {
         let order = shared.withView { shared in
             compareBytes(ByteView(key.base, min(key.count, shared.count)), shared)
         }
-        // Before what all share: before all; a key that is a part of it too.
+        // A key that sorts before the common prefix, or is a proper prefix of it, precedes all index keys.
         if order < 0 { return 0..<0 }
         if order > 0 { return count..<count }
         let number = Self.number(key, from: shared.count)
@@ -76,7 +79,7 @@ final class IndexFences: @unchecked Sendable {
             if numbers[middle] < number { low = middle &+ 1 } else { high = middle }
         }
         guard low < count, numbers[low] == number else { return low..<low }
-        // Ties are rare, or many: where keys share long parts.
+        // Ties are usually rare, but are numerous if keys share long prefixes.
         var end = count
         high = low &+ 1
         while high < end {
@@ -86,7 +89,7 @@ final class IndexFences: @unchecked Sendable {
         return low..<high
     }
 
-    /// Eight bytes of a key as a number that orders as they do; zeros after its end.
+    /// Eight key bytes as an order-preserving number, padded with zeros.
     @inline(__always)
     private static func number(_ key: ByteView, from start: Int) -> UInt64 {
         if start &+ 8 <= key.count {

@@ -1,18 +1,17 @@
 import KVEnvironment
 
-/// A file written front to back, in pieces of 256 KiB.
+/// Writes a file sequentially, in pieces of 256 KiB.
 ///
-/// What is written goes on to the disk meanwhile, so that the sync at the end, for which a whole memtable waits in a flush, has
-/// little left to do.
+/// It starts writeback early, to shorten the final sync, during which a flush still holds its memtable.
 final class OutputFile {
     static let pieceBytes = 256 * 1024
-    /// How many written bytes begin their way to the disk together.
+    /// Writeback is started in pieces of this size.
     private static let writebackBytes: UInt64 = 1 << 20
 
     let file: any File
     private let pending = GrowBuffer(capacity: OutputFile.pieceBytes + 64 * 1024)
     private var written: UInt64 = 0
-    /// Through where what was written was sent on its way.
+    /// The offset up to which writeback has been started.
     private var hastened: UInt64 = 0
 
     init(_ file: any File) { self.file = file }
@@ -42,7 +41,7 @@ final class OutputFile {
         written += UInt64(pending.count)
         pending.removeAll()
         guard written - hastened >= Self.writebackBytes else { return }
-        // Whole pages: what comes next would wait for the last one.
+        // Leave out the partial last page, or the next write would block on it.
         let end = written & ~4095
         file.startWriteback(hastened..<end)
         hastened = end

@@ -9,13 +9,13 @@ struct RangeTombstone: Equatable, Sendable {
 ///
 /// Immutable.
 ///
-/// Sum: n deletions make at most 2n − 1 fragments; each fragment keeps the sequences of all that cover it, newest
+/// n deletions make at most 2n − 1 fragments; each fragment keeps the sequences of all that cover it, newest
 /// first.
 final class RangeTombstoneSet: Sendable {
     struct Fragment: Sendable {
         let start: [UInt8]
         let end: [UInt8]
-        /// Falling.
+        /// Descending.
         let sequences: [UInt64]
     }
 
@@ -31,7 +31,7 @@ final class RangeTombstoneSet: Sendable {
 
     func adding(_ tombstone: RangeTombstone) -> RangeTombstoneSet { RangeTombstoneSet(tombstones + [tombstone]) }
 
-    /// The newest deletion at or before `sequence` that covers `key`; 0 where there is none.
+    /// The newest deletion at or before `sequence` that covers `key`; 0 if there is none.
     func newestCovering(_ key: ByteView, at sequence: UInt64) -> UInt64 {
         guard let index = fragmentIndex(covering: key) else { return 0 }
         return fragments[index].sequences.first { $0 <= sequence } ?? 0
@@ -79,12 +79,7 @@ final class RangeTombstoneSet: Sendable {
         return fragments
     }
 
-    /// Tells whether these deletions are newer than a table and cover all its keys.
-    ///
-    /// - Parameters:
-    ///   - table: An older table.
-    ///   - snapshots: What readers are pinned at.
-    /// - Returns: true where nobody reads anything of the table any more.
+    /// Whether these deletions hide every entry of `table` from all readers, including those at `snapshots`.
     func deletesAll(of table: SSTableMetadata, _ snapshots: [UInt64]) -> Bool {
         guard let oldest = fragments.indices.first(where: { compareKeys(fragments[$0].end, table.smallest) > 0 })
         else { return false }

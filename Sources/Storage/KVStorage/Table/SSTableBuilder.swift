@@ -1,14 +1,14 @@
 import KVBase
 import KVEnvironment
 
-/// What is known of a table once it is written; a manifest edit stores it.
+/// The description of a finished table, as stored in the manifest.
 struct SSTableMetadata: Equatable, Sendable {
     var number: UInt64
     var uid: UInt64
     var size: UInt64
     var smallest: [UInt8]
     var largest: [UInt8]
-    /// Whether `largest` is itself outside (the end of a range deletion).
+    /// True if `largest` is the exclusive end of a range deletion.
     var largestIsExclusive: Bool
     var sequenceMin: UInt64
     var sequenceMax: UInt64
@@ -66,7 +66,7 @@ final class SSTableBuilder {
     private var sequenceMin = UInt64.max
     private var sequenceMax: UInt64 = 0
 
-    /// Starts a table; with `helpers`, idle threads of theirs compress blocks meanwhile.
+    /// Starts a table; idle threads of `helpers` compress blocks in parallel.
     init(
         _ file: any File,
         _ settings: Settings,
@@ -87,7 +87,7 @@ final class SSTableBuilder {
         try writeHeader()
     }
 
-    /// The size the file would have now, roughly; what helpers are at does not count.
+    /// The approximate file size so far, without the blocks that are queued for compression.
     var estimatedSize: UInt64 { output.offset + UInt64(data.rawSize) }
 
     var isEmpty: Bool { entryCount == 0 && ranges.isEmpty }
@@ -320,7 +320,7 @@ extension BlockHandle {
         return bytes
     }
 
-    /// The handle in an index entry's value; nil where the bytes are not one.
+    /// The handle in an index entry's value; nil if the bytes are not one.
     init?(_ bytes: ByteView) {
         var position = 0
         let offset = readVarint(bytes.base, &position, bytes.count)
@@ -333,8 +333,9 @@ extension BlockHandle {
     }
 }
 
-/// The checksums of a table: each covers the file's uid, and a block's its offset too, so that a block that was
-/// written to the wrong place, or is a leftover of another file, fails.
+/// Computes a table's checksums.
+///
+/// They cover the file's uid and each block's offset, which detects misdirected writes and stale blocks of other files.
 enum SSTableChecksum {
     static func ofBlock(uid: UInt64, offset: UInt64, header: ByteView, payload: ByteView) -> UInt32 {
         let seed = CRC32C.checksum(of: offset, seed: CRC32C.checksum(of: uid))
@@ -355,7 +356,7 @@ enum SSTableChecksum {
 
 /// Short keys for the index.
 enum KeySeparator {
-    /// Appends a short key `s` with `last <= s < next`; `last` itself where there is no next.
+    /// Appends a short key `s` with `last <= s < next`, or `last` itself if `next` is nil.
     static func append(between last: ByteView, _ next: ByteView?, to buffer: GrowBuffer) {
         guard let next else { return buffer.append(last) }
         let common = sharedPrefix(last, next)

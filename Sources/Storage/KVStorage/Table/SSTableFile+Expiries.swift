@@ -14,7 +14,8 @@ struct TableExpiries: Sendable {
 }
 
 extension SSTableFile {
-    /// From the first step with an expiry to the last; nil until `indexExpiries` has run for a table of an older release.
+    /// From the first step with an expiry to the last; nil until `indexExpiries` has run for a table of an older
+    /// release.
     var expirySteps: Range<UInt64>? { metadata.expirySteps ?? expiries.withLock { $0.steps } }
 
     /// Whether the file or the manifest still lacks its part of the expiry index.
@@ -34,7 +35,7 @@ extension SSTableFile {
         if let index = reader.properties.expiryIndex { return expiries.withLock { $0.steps = index.steps } }
         var builder = ExpiryIndexBuilder()
         for block in 0..<reader.blockCount {
-            // The leader's search and the tablet's own job may both be at it.
+            // The leader's expiry scan and the tablet's own job may index the table concurrently.
             guard expirySteps == nil else { return }
             try reader.forEachEntry(inBlock: block, fillCache: false) { key, tag, value in
                 let moment = expiry.moment(key, tag, value)

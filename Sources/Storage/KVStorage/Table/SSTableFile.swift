@@ -1,10 +1,10 @@
 import KVEnvironment
 import Synchronization
 
-/// A table of a version: its metadata, and its reader once it is open.
+/// A table's metadata and, while it is open, its reader.
 ///
-/// Versions, jobs and cursors hold it; when the last lets go of a table that the manifest no longer names, its number
-/// goes to `obsolete` and a background job removes the file.
+/// Versions, jobs and cursors hold references to it. When an obsolete table loses its last reference, a background job
+/// removes the file.
 final class SSTableFile: Sendable {
     let metadata: SSTableMetadata
     let path: String
@@ -27,7 +27,7 @@ final class SSTableFile: Sendable {
     /// Lets the file be removed once nobody reads it.
     func markObsolete() { obsolete.store(true, ordering: .releasing) }
 
-    /// The reader, opened if need be; nil where it is not open and `memoryOnly`.
+    /// The reader, opened if need be; nil if it is not open and `memoryOnly`.
     @inline(__always)
     func open(memoryOnly: Bool = false) throws(StorageError) -> SSTableReader? {
         if let present = slot.use() { return present }
@@ -68,7 +68,7 @@ final class SSTableFile: Sendable {
     }
 }
 
-/// What the tables of one tablet share.
+/// The resources that the tables of one tablet share.
 final class SSTableEnvironment: Sendable {
     let fileSystem: any FileSystem
     let directory: String

@@ -1,4 +1,4 @@
-/// The numbers of a table file; pictured in docs/formats/sstable.md.
+/// The constants of the table format, described in docs/formats/sstable.md.
 enum SSTableFormat {
     static let headerMagic: UInt64 = 0x3154_5353_5645_564b
     static let footerMagic: UInt64 = 0x3146_5353_5645_564b
@@ -22,9 +22,7 @@ enum SSTableFormat {
         static let zstd: UInt8 = 1
     }
 
-    /// The properties, tag-length-value in the meta block.
-    ///
-    /// Odd: may be skipped by a reader that does not know them.
+    /// The tags of the properties in the meta block; a reader may skip unknown odd tags.
     enum Property {
         static let entryCount: UInt64 = 1
         static let tombstoneCount: UInt64 = 3
@@ -40,7 +38,7 @@ enum SSTableFormat {
         static let keyCount: UInt64 = 23
         static let codecLevel: UInt64 = 25
         static let expiryIndex: UInt64 = 27
-        // Even: a reader must know them to answer right.
+        // A reader must understand even tags to return correct results.
         static let smallest: UInt64 = 2
         static let largest: UInt64 = 4
         static let rangesOffset: UInt64 = 6
@@ -61,7 +59,7 @@ enum SSTableFormat {
     static func name(_ number: UInt64) -> String { paddedNumber(number) + ".sst" }
 }
 
-/// A file number as it stands in names: eight decimal digits or more.
+/// Formats a file number with at least eight decimal digits.
 func paddedNumber(_ number: UInt64) -> String {
     let digits = String(number)
     return String(repeating: "0", count: max(0, 8 - digits.count)) + digits
@@ -72,7 +70,7 @@ struct BlockHandle: Equatable, Sendable {
     var offset: UInt64
     var length: UInt32
 
-    /// Whether it ends at `end` at the latest.
+    /// Whether the block ends at or before `end`.
     func isInside(_ end: UInt64) -> Bool { offset <= end && UInt64(length) <= end - offset }
 }
 

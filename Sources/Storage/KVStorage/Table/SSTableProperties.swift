@@ -1,6 +1,6 @@
 import KVBase
 
-/// What a table says of itself in its meta block.
+/// The content of a table's meta block.
 struct SSTableProperties: Equatable, Sendable {
     var entryCount: UInt64 = 0
     var keyCount: UInt64 = 0

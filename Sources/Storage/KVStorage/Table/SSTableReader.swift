@@ -4,7 +4,7 @@ import KVEnvironment
 
 /// An open table: its index and filter in memory, its data blocks through the shared cache.
 ///
-/// Any thread.
+/// Thread-safe.
 ///
 /// Every block is checked against its checksum, seeded with the table's uid and the block's offset, before a byte of
 /// it is used.
@@ -24,7 +24,7 @@ final class SSTableReader: Sendable {
     private let filterLines: UInt32
     private let filterProbes: Int
 
-    /// What a look-up of one key finds.
+    /// The result of looking up one key.
     enum Lookup {
         case absent
         case needsDisk
@@ -84,7 +84,7 @@ final class SSTableReader: Sendable {
 
     deinit { file.close() }
 
-    /// What stays in memory while it is open, in bytes, about.
+    /// The approximate memory that the open table uses.
     var memoryBytes: Int {
         let pages = (properties.expiryIndex?.pages.count ?? 0) * MemoryLayout<ExpiryIndex.Page>.stride
         return index.count + filter.count + fences.count * 2 * MemoryLayout<UInt64>.size + pages
@@ -112,7 +112,7 @@ final class SSTableReader: Sendable {
         switch BlockSearch.newest(block.view, key, seekTag) {
         case .absent:
             cache.countFalsePositive()
-            // Nobody else may ever ask for it: what filters let through by mistake is not to fill the cache.
+            // Blocks read for a Bloom filter's false positives should not fill the cache.
             if cached == nil { cache.offer(blockKey, block, wasUseful: false) }
             return .absent
         case .found(let tag, let value):
@@ -190,7 +190,7 @@ final class SSTableReader: Sendable {
     /// How many data blocks there are.
     var blockCount: Int { fences.count }
 
-    /// The first data block whose index key is not before `key`; nil where all are.
+    /// The first data block whose index key is not before `key`; nil if all are.
     @inline(__always)
     func indexPosition(notBefore key: ByteView) throws(StorageError) -> Int? {
         let candidates = fences.candidates(key)
@@ -199,7 +199,7 @@ final class SSTableReader: Sendable {
         return low < fences.count ? low : nil
     }
 
-    /// Halves the index keys themselves.
+    /// Binary-searches the full index keys.
     private func firstNotBefore(_ key: ByteView, _ candidates: Range<Int>) throws(StorageError) -> Int {
         guard let layout = BlockLayout(index.view) else { throw indexCorrupt() }
         var entry = BlockEntry()

@@ -1,15 +1,15 @@
 package import KVEnvironment
 import Synchronization
 
-/// Room on the disk that only flushes, compactions, manifests and the start of a node use, whatever else fills the disk.
+/// Disk space reserved for flushes, compactions, manifests and node startup.
 ///
-/// 1. Files without content hold it, so that no other program can take it. Each file also reserves an inode.
-/// 2. `lend` removes as many of them as a piece of work needs, and no more.
-/// 3. Tables and segments of the log that are removed meanwhile become part of it, so that no other program is quicker.
-/// 4. `look` makes what is still missing once there is room, and judges whether the disk is too full for ordinary writes.
-/// 5. The log makes its segments in what is left beyond `bytesToLeave`, and so never in what was lent.
+/// 1. Placeholder files hold the space, so that no other program can take it. Each also reserves an inode.
+/// 2. `lend` removes only as many placeholders as a job needs.
+/// 3. Obsolete tables and log segments then join the reserve, before another program can take their space.
+/// 4. `look` refills the reserve, and decides whether the disk is too full for ordinary writes.
+/// 5. New log segments leave `bytesToLeave` free, so they never use lent space.
 ///
-/// Any thread that may block.
+/// Thread-safe; calls may block.
 package final class DiskReserve: Sendable {
     private let fileSystem: any FileSystem
     private let directory: String
@@ -17,14 +17,14 @@ package final class DiskReserve: Sendable {
 
     private struct State {
         var rules: ReserveRules
-        /// The files, by name.
+        /// The size of each placeholder file, by name.
         var pieces: [String: UInt64] = [:]
         var lastNumber: UInt64 = 0
-        /// Somebody makes files.
+        /// Whether a call to `look` is running.
         var isLooking = false
-        /// Somebody needed room since that one began.
+        /// Whether space was lent since the current `look` began.
         var wasLent = false
-        /// When somebody was last asked to look.
+        /// When `isDue` last returned true.
         var askedAt: UInt64 = 0
 
         mutating func nextName(_ bytes: UInt64) -> String {
@@ -37,7 +37,7 @@ package final class DiskReserve: Sendable {
             rules.add(bytes)
         }
 
-        /// Takes out the smallest file with so many bytes, or else the largest; nil where there is none.
+        /// Takes out the smallest file with at least `bytes`, or else the largest; nil if there is none.
         mutating func take(_ bytes: UInt64, isLent: Bool) -> (name: String, bytes: UInt64)? {
             guard bytes == 0 || rules.heldBytes > 0 else { return nil }
             let fitting = pieces.filter { $0.value >= bytes }.min { $0.value < $1.value }
@@ -47,7 +47,7 @@ package final class DiskReserve: Sendable {
             return (name, size)
         }
 
-        /// Takes out a file without which there is still enough; nil where there is none.
+        /// Takes out a file that the reserve can spare, if any.
         mutating func takeExcess() -> (name: String, bytes: UInt64)? {
             guard rules.heldBytes > rules.wantedBytes else { return nil }
             let excess = rules.heldBytes - rules.wantedBytes
@@ -56,11 +56,11 @@ package final class DiskReserve: Sendable {
         }
     }
 
-    /// What ends the name of a file that has not got its room yet.
+    /// Marks a placeholder whose space is not yet allocated.
     private static let temporarySuffix = ".tmp"
 
-    /// A reserve in `directory`, with what an earlier process left there; `look` makes the rest.
-    /// - Throws: where the disk cannot be asked what it has.
+    /// Opens the reserve in `directory`, adopting existing placeholders; `look` creates the rest.
+    /// - Throws: if the disk's space cannot be queried.
     package init(_ fileSystem: any FileSystem, directory: String) throws(FileError) {
         self.fileSystem = fileSystem
         self.directory = directory
@@ -70,7 +70,7 @@ package final class DiskReserve: Sendable {
         for name in try fileSystem.exists(directory) ? fileSystem.list(directory) : [] {
             let parts = name.split(separator: "-")
             guard parts.count == 2, let number = UInt64(parts[0]), let bytes = UInt64(parts[1]) else {
-                // What was in the making holds little. Left behind, it is removed by the next start.
+                // An unfinished placeholder reserves little. If removing it fails, the next start retries.
                 try? fileSystem.remove(directory + "/" + name)
                 continue
             }
@@ -81,13 +81,13 @@ package final class DiskReserve: Sendable {
         self.state = Mutex(state)
     }
 
-    /// What is held, and how full the disk was at the last look.
+    /// The reserve's size and the disk's state at the last `look`.
     package var rules: ReserveRules { state.withLock { $0.rules } }
 
     /// Whether the disk is too full for ordinary writes.
     package var isShort: Bool { state.withLock { $0.rules.isShort } }
 
-    /// Whether it is time to look again; true for one caller in a second, and for all while the disk is full.
+    /// Whether to call `look`: true once a second, or always while the disk is full.
     func isDue(_ nowNanoseconds: UInt64) -> Bool {
         state.withLock { state in
             guard state.rules.isShort || state.askedAt == 0 || nowNanoseconds >= state.askedAt + 900_000_000 else {
@@ -98,18 +98,16 @@ package final class DiskReserve: Sendable {
         }
     }
 
-    /// Sees to it that a piece of work that makes room finds `bytes` and a few files, by giving up what the disk lacks.
+    /// Releases enough of the reserve for a job that writes up to `bytes` and creates a few files.
     ///
-    /// - Parameters:
-    ///   - bytes: What it writes, at most.
-    ///   - wasRefused: Whether the disk refused it already: then it counts as having nothing, whatever it says.
-    /// - Returns: whether anything was given up.
+    /// If the job `wasRefused` by the disk, the reported free space is treated as zero.
+    /// - Returns: whether anything was released.
     @discardableResult
     package func lend(_ bytes: UInt64, wasRefused: Bool = false) -> Bool {
-        // Where it cannot be told, the work will.
+        // If the free space is unknown, let the job try anyway.
         guard let space = try? fileSystem.space(parentDirectory(of: directory)) else { return false }
         let hasLentFiles = lendInodes(space)
-        // A refusal for want of files says nothing of bytes.
+        // A refusal caused by a lack of inodes does not imply a lack of bytes.
         guard space.freeBytes < bytes || wasRefused && !hasLentFiles else { return hasLentFiles }
         state.withLock { $0.wasLent = true }
         return give(bytes - (wasRefused ? 0 : space.freeBytes)) || hasLentFiles
@@ -124,16 +122,16 @@ package final class DiskReserve: Sendable {
         }
         var free = freeFiles
         while free < ReserveRules.inodesPerJob, let (name, _) = state.withLock({ $0.take(0, isLent: true) }) {
-            // What cannot be removed is looked at by the next start.
+            // If the removal fails, the next start finds the file again.
             try? fileSystem.remove(directory + "/" + name)
             free += 1
         }
         return free > freeFiles
     }
 
-    /// Takes a file that is to be removed, so that nobody else gets its room while the reserve lacks some.
+    /// Adopts an obsolete file while the reserve is incomplete, so that nothing else can take its space.
     ///
-    /// - Returns: whether it did; otherwise the file stays where it is.
+    /// - Returns: whether the file was adopted; otherwise it is left in place.
     package func keep(_ path: String) -> Bool {
         guard isShort, let size = try? fileSystem.size(path) else { return false }
         let name = state.withLock { state -> String? in
@@ -149,14 +147,14 @@ package final class DiskReserve: Sendable {
         return true
     }
 
-    /// Gives so many bytes of the reserve back to the disk, or all that it has; returns whether there were any.
+    /// Releases `bytes` of the reserve, or as much as it has; returns whether it released anything.
     ///
-    /// Files go whole: one that was kept may have another name elsewhere, as in a snapshot, and must not be changed.
+    /// Files are removed, never truncated, because an adopted file may be hard-linked from a snapshot.
     private func give(_ bytes: UInt64) -> Bool {
         var missing = bytes
         var hasGiven = false
         while missing > 0, let (name, size) = state.withLock({ $0.take(missing, isLent: true) }) {
-            // What cannot be removed is looked at by the next start.
+            // If the removal fails, the next start finds the file again.
             try? fileSystem.remove(directory + "/" + name)
             missing -= min(missing, size)
             hasGiven = true
@@ -164,17 +162,17 @@ package final class DiskReserve: Sendable {
         return hasGiven
     }
 
-    /// Removes what is more than the reserve needs, since large files were kept, and adds it to `space`.
+    /// Releases any surplus from adopting large files, and adds it to `space`.
     private func giveExcess(to space: inout DiskSpace) {
         while let (name, size) = state.withLock({ $0.takeExcess() }) {
-            // What cannot be removed is looked at by the next start.
+            // If the removal fails, the next start finds the file again.
             try? fileSystem.remove(directory + "/" + name)
             space.freeBytes += size
             space.freeFiles = space.freeFiles.map { max($0, $0 &+ 1) }
         }
     }
 
-    /// Makes what is missing of the reserve as far as there is room, and judges how full the disk is.
+    /// Refills the reserve as far as possible, and decides whether the disk is full.
     package func look(memtableBytes: Int = 0) {
         let isMine = state.withLock { state in
             state.rules.need(memtableBytes: UInt64(max(0, memtableBytes)))
@@ -185,11 +183,11 @@ package final class DiskReserve: Sendable {
         }
         guard isMine else { return }
         defer { state.withLock { $0.isLooking = false } }
-        // Where the disk does not answer, all stays as it was judged.
+        // If the query fails, keep the previous state.
         guard var space = try? fileSystem.space(parentDirectory(of: directory)) else { return }
         var hasMade = false
         while let (name, bytes) = nextPiece(space) {
-            // A failure is no news: the disk is full.
+            // Failure is expected on a full disk.
             guard (try? make(name, bytes)) != nil else { break }
             hasMade = true
             space.freeBytes -= min(space.freeBytes, bytes)
@@ -197,7 +195,7 @@ package final class DiskReserve: Sendable {
             state.withLock { $0.add(name, bytes) }
         }
         giveExcess(to: &space)
-        // So that they are there after a crash; without it they are made again.
+        // Best effort: placeholders that are lost in a crash are created again.
         if hasMade {
             try? fileSystem.synchronizeDirectory(directory)
             try? fileSystem.synchronizeDirectory(parentDirectory(of: directory))
@@ -221,7 +219,7 @@ package final class DiskReserve: Sendable {
             if bytes > 0 { try file.reserve(bytes) }
             try fileSystem.rename(temporary, to: directory + "/" + name)
         } catch {
-            // Left behind, it is removed by the next start.
+            // A leftover file is removed at the next start.
             try? fileSystem.remove(temporary)
             throw error
         }

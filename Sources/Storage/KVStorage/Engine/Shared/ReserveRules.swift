@@ -1,25 +1,23 @@
 package import KVEnvironment
 
-/// Decides, by what a disk has left, how much of it is held in reserve and whether the disk is too full for ordinary writes.
+/// Pure rules for the size of the disk reserve, and for when the disk is too full for ordinary writes.
 ///
-/// Pure. The sizes follow from the disk's: a sixteenth of it is held at most, and 64 MiB are enough unless memtables need more.
+/// The reserve is 64 MiB unless memtables need more, and at most a sixteenth of the disk.
 package struct ReserveRules: Equatable, Sendable {
     /// How many bytes one file of the reserve takes.
     package let pieceBytes: UInt64
-    /// How many bytes the reserve has at least when it is whole: room for two tables of a compaction.
+    /// The minimum size of a complete reserve: enough for two tables of a compaction.
     package let leastBytes: UInt64
     private let mostBytes: UInt64
-    /// How many bytes the reserve is to have.
+    /// The reserve's target size.
     package private(set) var wantedBytes: UInt64
-    /// How many it has.
+    /// The reserve's current size.
     package private(set) var heldBytes: UInt64 = 0
-    /// How many files it has.
-    ///
-    /// Each one also reserves an inode.
+    /// The number of placeholder files, each of which also reserves an inode.
     package private(set) var heldFiles: UInt64 = 0
-    /// What the disk had left beside the reserve at the last look; nil before the first.
+    /// The free space outside the reserve at the last check; nil before the first.
     package private(set) var freeBytes: UInt64?
-    /// Whether ordinary writes are refused, since what is left is for making room.
+    /// Whether ordinary writes are refused, to leave the remaining space to jobs that free more.
     package private(set) var isShort = false
     /// Whether the shortage is one of inodes, on a disk that still has free bytes.
     package private(set) var isOutOfInodes = false
@@ -45,23 +43,24 @@ package struct ReserveRules: Equatable, Sendable {
         wantedBytes = leastBytes / pieceBytes * pieceBytes
     }
 
-    /// How many bytes memtables may take: with more the reserve could not take them all in.
+    /// The most memtable data that could still be flushed into the reserve.
     package var memtableBytesMax: UInt64 { mostBytes / 3 * 4 }
 
-    /// What is to stay free beside the reserve: for small segments of the log, and for others who write a little.
+    /// The space to keep free outside the reserve, for small log segments and other small writes.
     package var marginBytes: UInt64 { leastBytes / 4 }
 
-    /// How many bytes the log leaves free when it makes a segment: what the reserve lacks, and the margin twice, so that a disk that was full
-    /// takes writes again only once there is room to spare.
+    /// The space that a new log segment must leave free: the reserve's deficit plus twice the margin.
+    ///
+    /// The second margin makes a full disk resume writes only once there is space to spare.
     package var bytesToLeave: UInt64 { wantedBytes - min(heldBytes, wantedBytes) + 2 * marginBytes }
 
     /// How much a compaction may write without touching the reserve.
     package var bytesForCompaction: UInt64 { freeBytes.map { $0 - min($0, marginBytes) } ?? .max }
 
-    /// How much a compaction may write that frees more than it takes.
+    /// The output limit of a compaction that frees space, which may use the reserve.
     package var bytesForReclaiming: UInt64 { freeBytes.map { $0 + heldBytes } ?? .max }
 
-    /// All memtables have to find room in the reserve, if another program takes what is left.
+    /// Sizes the reserve so that all memtables can be flushed even if another program fills the disk.
     package mutating func need(memtableBytes: UInt64) {
         let pieces = (memtableBytes + leastBytes / 2) / pieceBytes + 1
         wantedBytes = max(wantedBytes, min(mostBytes / pieceBytes, pieces) * pieceBytes)
@@ -88,7 +87,8 @@ package struct ReserveRules: Equatable, Sendable {
             return nil
         }
         guard isScarce else { return pieceBytes }
-        // One file takes all that is missing. If there are enough files, it also replaces a small one, which is then removed as excess.
+        // One file takes all that is missing. If there are enough files, it also replaces a small one, which is then
+        // removed as excess.
         return min(wantedBytes - heldBytes + (heldFiles >= filesMin ? pieceBytes : 0), space.freeBytes - marginBytes)
     }
 
@@ -105,7 +105,7 @@ package struct ReserveRules: Equatable, Sendable {
         if isLent { isShort = true }
     }
 
-    /// Judges by what the disk has left beside the reserve.
+    /// Decides whether the disk is full, given the free space outside the reserve.
     package mutating func judge(_ space: DiskSpace) {
         freeBytes = space.freeBytes
         let inodesNeeded = (isShort ? Self.inodesToResume : Self.inodesPerJob) + filesMin - min(heldFiles, filesMin)

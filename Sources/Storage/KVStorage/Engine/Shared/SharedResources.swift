@@ -1,29 +1,25 @@
 import KVEnvironment
 import Synchronization
 
-/// What all tablets of a node share: block cache, open tables, and how much memory their memtables may take together.
+/// The resources that all tablets of a node share: block cache, table cache and memtable budget.
 package final class SharedResources: Sendable {
-    /// The blocks in memory.
     package let blockCache: BlockCache
-    /// The open tables.
     package let tableCache: SSTableCache
     /// How many bytes all memtables may take before the larger ones are sealed early.
     package let memtableBytesMax: Int
-    /// Room on the disk for what makes room there; nil: none is kept.
+    /// The optional disk reserve for flushes and compactions.
     package let reserve: DiskReserve?
-    /// Whether the log's disk is full, too, or first.
+    /// Whether the log's disk is full, which can happen independently of the data disk.
     private let isLogFull = Atomic<Bool>(false)
     private let isDiscarding = Atomic<Bool>(false)
     let scratches = ReadScratchPool()
     let memory: MemoryLedger
     private let tabletCount = Atomic<Int>(0)
 
-    /// So much the indexes and filters of open tables may take, however small the cache of blocks is.
+    /// The minimum default budget for the indexes and filters of open tables.
     private static let tableBytesMin = 64 << 20
 
-    /// Resources with these bounds.
-    ///
-    /// Without `indexBytesMax`, the indexes and filters of open tables may take half as much as the blocks, or 64 MiB.
+    /// By default, `indexBytesMax` is half of the block cache, and at least 64 MiB.
     package init(
         blockCacheBytes: Int = 256 << 20,
         tablesOpenMax: Int = 512,
@@ -44,7 +40,7 @@ package final class SharedResources: Sendable {
     /// The bytes in all memtables, sealed ones included.
     package var memtableBytes: Int { memory.memtableBytes }
 
-    /// How much room on the disk memtables need to become tables, at most and beyond the reserve.
+    /// The most disk space, beyond the reserve, that flushing all memtables needs.
     package var roomForMemtables: UInt64 {
         let held = reserve?.rules.heldBytes ?? 0
         let needed = UInt64(max(0, memtableBytes))
@@ -54,7 +50,7 @@ package final class SharedResources: Sendable {
     /// Whether the disk counts as full because it has too few free inodes.
     package var isOutOfInodes: Bool { reserve?.rules.isOutOfInodes ?? false }
 
-    /// Whether deletions are to free their space soon, since writes wait for it.
+    /// Whether writes are blocked by a full disk, so that deleted data should be reclaimed soon.
     var isRoomWanted: Bool { isLogFull.load(ordering: .relaxed) || reserve?.isShort ?? false }
 
     /// Says whether the log has no room for its next file.
@@ -82,10 +78,10 @@ package final class SharedResources: Sendable {
     /// Takes the blocks of removed tables out of the cache.
     func forgetBlocks(of uids: Set<UInt64>) { memory.noteFreed(blockCache.removeAll(of: uids)) }
 
-    /// Whether a tablet whose active memtable holds `bytes` should seal it for the budget's sake: three quarters are
-    /// used and it holds at least an average share.
+    /// Whether the shared budget requires sealing an active memtable of `bytes`.
     ///
-    /// If all is used, a quarter of a share is enough. Readers may keep flushed memtables, so that no active one has a whole share.
+    /// Once three quarters of the budget are used, memtables of at least average size are sealed. If all of it is used,
+    /// a quarter of that size is enough, because readers may hold flushed memtables that inflate the average.
     func shouldSeal(_ bytes: Int) -> Bool {
         let used = memtableBytes
         guard used > memtableBytesMax / 4 * 3 else { return false }
@@ -93,7 +89,7 @@ package final class SharedResources: Sendable {
         return bytes >= (used >= memtableBytesMax ? share / 4 : share)
     }
 
-    /// 0 up to half the budget, 1 where it is all used.
+    /// Rises from 0 at half of the memtable budget to 1 at the full budget.
     var pressure: Double {
         let half = Double(memtableBytesMax) / 2
         return min(1, max(0, (Double(memtableBytes) - half) / half))

@@ -1,6 +1,6 @@
 import Synchronization
 
-/// Which block of which file: files are told apart by their uid, so tablets share one cache.
+/// Identifies a block by its file's uid and its offset, so that all tablets can share one cache.
 struct BlockKey: Equatable {
     let uid: UInt64
     let offset: UInt64
@@ -28,11 +28,9 @@ enum CachedValue {
     }
 }
 
-/// The blocks in memory, of all tablets of a node: bounded by charge, in shards with a lock each; what was not used for
-/// long goes first.
+/// The thread-safe block cache of all tablets of a node: bounded in bytes, sharded, and approximately LRU.
 ///
-/// A block that somebody reads stays alive through the reader's reference after it left the cache, so nothing here
-/// waits for readers. Any thread.
+/// Readers hold their own references to blocks, so eviction never waits for them.
 package final class BlockCache: Sendable {
     private let shards: [Shard]
     private let negatives = Atomic<UInt64>(0)
@@ -72,12 +70,12 @@ package final class BlockCache: Sendable {
 
     func set(_ key: BlockKey, to value: CachedValue?) {
         let hash = key.hash
-        // The evicted blocks are let go after the lock.
+        // Release the evicted blocks outside the lock.
         let evicted = shards[Int(hash >> 56) & (shards.count - 1)].state.withLock { $0.set(key, hash, to: value) }
         withExtendedLifetime(evicted) {}
     }
 
-    /// A number from which a caller can count uids of its own; multiples of the golden ratio lie as far apart as any can.
+    /// Returns the base of a fresh range of uids; multiples of the golden ratio keep the ranges far apart.
     func makeSpace() -> UInt64 { spaceCount.add(1, ordering: .relaxed).newValue &* 0x9e37_79b9_7f4a_7c15 }
 
     /// Keeps a block if it was offered before, not long ago, or if it `wasUseful` and there is room.
@@ -114,7 +112,7 @@ package final class BlockCache: Sendable {
     /// Blocks that came from the system's cache, without a worker.
     package var inlineReads: UInt64 { inlineReadCount.load(ordering: .relaxed) }
 
-    /// Lets go of the blocks of these files; returns how many bytes they took.
+    /// Evicts the blocks of these files, and returns their total size.
     func removeAll(of uids: Set<UInt64>) -> Int {
         shards.reduce(0) { sum, shard in
             let evicted = shard.state.withLock { $0.removeAll(of: uids) }
@@ -125,16 +123,15 @@ package final class BlockCache: Sendable {
     /// The charge of all blocks.
     package var bytes: Int { shards.reduce(0) { $0 + $1.state.withLock { $0.charge } } }
 
-    /// Look-ups that found their block, and that did not.
     package var lookups: (hits: UInt64, misses: UInt64) {
         shards.reduce((0, 0)) { sum, shard in
             shard.state.withLock { (sum.hits + $0.hits, sum.misses + $0.misses) }
         }
     }
 
-    /// Counts a table that its filter spared a lookup.
+    /// Counts a table lookup that the Bloom filter avoided.
     ///
-    /// Not a locked addition: it is on the path of every read, and of two threads that count at once one may be lost.
+    /// This is on every read's path, so the increment is not atomic and concurrent counts may be lost.
     @inline(__always)
     func countFilterNegative() {
         negatives.store(negatives.load(ordering: .relaxed) &+ 1, ordering: .relaxed)
@@ -143,8 +140,8 @@ package final class BlockCache: Sendable {
     /// Counts a table that was searched in vain although its filter let the key through.
     func countFalsePositive() { falsePositives.add(1, ordering: .relaxed) }
 
-    /// Tables that filters spared lookups, about.
+    /// The approximate number of table lookups that Bloom filters avoided.
     package var filterNegatives: UInt64 { negatives.load(ordering: .relaxed) }
-    /// Tables that lookups searched in vain.
+    /// The number of table lookups that passed the filter but found nothing.
     package var filterFalsePositives: UInt64 { falsePositives.load(ordering: .relaxed) }
 }

@@ -1,13 +1,11 @@
-/// One shard of the block cache: a hash table with open addressing, and a clock hand that goes round it.
+/// One shard of the block cache: an open-addressing hash table with CLOCK eviction.
 ///
-/// 1. A look-up touches one entry, mostly in one cache line, and marks it as used: nothing is relinked, so a hit writes to
-///    no memory but that line (a list by last use writes to three entries far apart).
-/// 2. Where room is needed the hand goes on: what was used since it last passed loses a mark, what has none goes.
-/// 3. Removal moves the entries behind back (Knuth, volume 3, algorithm 6.4 R): there are no tombstones, and a look-up
-///    ends at the first empty bucket.
+/// 1. A hit only marks its entry, and so writes to one cache line. An LRU list would write to three distant entries.
+/// 2. To make room, the hand removes one mark from each entry that it passes, and evicts entries without marks.
+/// 3. Removal shifts later entries back (Knuth, volume 3, algorithm 6.4 R), so there are no tombstones.
 ///
-/// Invariants: `charge` is the sum over the blocks, and at most `bytesMax` after each insert; at most three quarters of
-/// the buckets are taken.
+/// Invariants: `charge` is the sum over all blocks, and at most `bytesMax` after each insert. At most three quarters of
+/// the buckets are used.
 ///
 /// SAFETY: `entries` holds `mask + 1` initialized entries; every index is masked.
 // SENDABLE: used under the shard's mutex only.
@@ -17,11 +15,11 @@ final class BlockCacheShard: @unchecked Sendable {
         var value: CachedValue?
         /// 0 for an empty bucket; kept here so that neither searching nor evicting touches the value.
         var charge: Int32 = 0
-        /// How often the hand spares it.
+        /// The number of passes of the clock hand that the entry will survive.
         var marks: UInt8 = 0
     }
 
-    /// A block that is asked for again and again survives that many rounds without being asked for.
+    /// A frequently used block survives this many passes of the clock hand without a hit.
     private static let marksMax: UInt8 = 2
 
     private var bytesMax: Int
@@ -32,12 +30,12 @@ final class BlockCacheShard: @unchecked Sendable {
     private(set) var charge = 0
     private(set) var hits: UInt64 = 0
     private(set) var misses: UInt64 = 0
-    /// Fingerprints of the blocks that were last turned away, each at a place that its hash chooses.
+    /// The fingerprints of recently rejected blocks, indexed by hash.
     private var offered: [UInt32]
 
     init(bytesMax: Int) {
         self.bytesMax = bytesMax
-        // About a quarter as many as the shard has room for.
+        // About one fingerprint for every four blocks that the shard can hold.
         offered = [UInt32](repeating: 0, count: min(max(256, bytesMax >> 15), 1 << 20))
         mask = 63
         entries = .allocate(capacity: 64)
@@ -61,7 +59,7 @@ final class BlockCacheShard: @unchecked Sendable {
         return entries[index].value
     }
 
-    /// Keeps `value`, or only removes the old one if it is nil; returns the values that had to go for lack of room.
+    /// Stores `value`, or removes the entry if it is nil; returns the evicted values.
     func set(_ key: BlockKey, _ hash: UInt64, to value: CachedValue?) -> [CachedValue] {
         var evicted: [CachedValue] = []
         let (present, needed) = (bucket(of: key, hash), value?.charge ?? .max)
@@ -100,7 +98,7 @@ final class BlockCacheShard: @unchecked Sendable {
         return evicted
     }
 
-    /// Lets go of the blocks of these files.
+    /// Evicts the blocks of these files.
     func removeAll(of uids: Set<UInt64>) -> [CachedValue] {
         var evicted: [CachedValue] = []
         var index = 0
@@ -128,9 +126,9 @@ final class BlockCacheShard: @unchecked Sendable {
         return index
     }
 
-    /// Lets the hand go on to the next block that has no mark, which goes.
+    /// Advances the clock hand to the next unmarked block, and evicts it.
     ///
-    /// - Precondition: there is one block at least.
+    /// - Precondition: the shard is not empty.
     private func evictNext(_ evicted: inout [CachedValue]) {
         precondition(count > 0, "\(charge) bytes in a cache without blocks")
         while true {
@@ -155,7 +153,7 @@ final class BlockCacheShard: @unchecked Sendable {
         var next = (hole &+ 1) & mask
         while entries[next].charge != 0 {
             let home = Int(truncatingIfNeeded: entries[next].key.hash) & mask
-            // It may move back to the hole unless its home lies behind the hole.
+            // An entry may move into the hole unless its home bucket comes after the hole.
             if (next &- home) & mask >= (next &- hole) & mask {
                 entries[hole] = exchange(&entries[next], with: Entry())
                 hole = next

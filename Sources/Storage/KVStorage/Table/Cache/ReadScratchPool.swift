@@ -1,8 +1,6 @@
 import Synchronization
 
-/// Decompression contexts, reused: making one costs more than a block.
-///
-/// At most `kept` idle ones.
+/// A pool of decompression contexts, because creating one costs more than decompressing a block.
 final class ReadScratchPool: Sendable {
     private static let kept = 8
     private let idle = Mutex<[ReadScratch]>([])

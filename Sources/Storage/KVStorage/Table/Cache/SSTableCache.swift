@@ -1,10 +1,9 @@
 import Synchronization
 
-/// The open tables of all tablets of a node, bounded in number and in the bytes of their indexes and filters.
+/// Limits a node's open tables, by count and by the size of their indexes and filters.
 ///
-/// Each `SSTableFile` has a slot with its reader; this keeps the slots in a ring and, when too many are open, takes the reader
-/// from those that were not used since the hand last passed (the clock algorithm: a use costs one relaxed store, no lock).
-/// Any thread.
+/// Each `SSTableFile` keeps its reader in a slot. The cache closes readers by the CLOCK algorithm, so recording a use
+/// costs one relaxed store. Thread-safe.
 package final class SSTableCache: Sendable {
     /// How many tables may be open.
     package let openMax: Int
@@ -30,7 +29,7 @@ package final class SSTableCache: Sendable {
         let bytes: Int
     }
 
-    /// A cache of at most `openMax` open tables, and no more than have `bytesMax` bytes of indexes and filters; one may always be open.
+    /// One table may always be open, even if it exceeds `bytesMax`.
     package init(openMax: Int, bytesMax: Int) {
         precondition(openMax > 0, "a table cache of \(openMax) tables")
         self.openMax = openMax
@@ -43,7 +42,7 @@ package final class SSTableCache: Sendable {
     /// How many bytes the indexes and filters of open tables take.
     package var bytes: Int { ring.withLock { $0.bytes } }
 
-    /// Notes that a table was opened, with so many bytes of index and filter, and closes others where that makes too many.
+    /// Registers an opened table with `bytes` of index and filter, and closes others if a limit is exceeded.
     func opened(_ slot: ReaderSlot, bytes: Int) {
         ring.withLock { ring in
             ring.residents.append(Resident(slot: slot, bytes: bytes))
@@ -70,10 +69,9 @@ package final class SSTableCache: Sendable {
     }
 }
 
-/// Where a table keeps its reader while it is open.
+/// Holds an open table's reader, and is shared by the table and the cache.
 ///
-/// The table and the cache both hold it. A weak reference from the cache to the table would do, but every later count of
-/// references to the table would take several times as long.
+/// It avoids a weak reference to the table, which would make the table's reference counting several times slower.
 final class ReaderSlot: Sendable {
     private let reader = Mutex<SSTableReader?>(nil)
     private let used = Atomic<Bool>(false)
@@ -84,7 +82,7 @@ final class ReaderSlot: Sendable {
     /// Whether its table is gone.
     var isAbandoned: Bool { abandoned.load(ordering: .relaxed) }
 
-    /// The reader where the table is open; notes that it was used.
+    /// Returns the reader if the table is open, and marks it as used.
     @inline(__always)
     func use() -> SSTableReader? {
         guard let present = reader.withLock({ $0 }) else { return nil }
@@ -105,7 +103,7 @@ final class ReaderSlot: Sendable {
     func wasUsedSinceLastAsked() -> Bool { used.exchange(false, ordering: .relaxed) }
 
     func close() {
-        // Whoever reads at this moment holds the reader; the file closes after.
+        // Reads in progress hold their own references, so the file closes when they finish.
         let closed = reader.withLock { slot -> SSTableReader? in
             defer { slot = nil }
             return slot
@@ -113,7 +111,7 @@ final class ReaderSlot: Sendable {
         withExtendedLifetime(closed) {}
     }
 
-    /// Closes it for good.
+    /// Closes the slot permanently.
     func abandon() {
         abandoned.store(true, ordering: .relaxed)
         close()

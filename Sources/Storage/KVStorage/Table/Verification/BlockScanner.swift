@@ -1,20 +1,19 @@
 import KVBase
 import KVEnvironment
 
-/// Finds the blocks of a table from the front to the back, without its index.
+/// Finds a table's blocks without its index, by scanning for plausible headers with matching checksums.
 ///
-/// At each place: a block's header that makes sense, whose checksum, seeded with uid and place, fits its payload. Behind one
-/// that does, the next; elsewhere every offset is tried.
+/// After a valid block, the scan continues at its end. Otherwise, it tries every offset.
 struct BlockScanner {
     private let file: any File
     private let uid: UInt64
-    /// Where the blocks end at the latest.
+    /// The offset at which the scan stops.
     private let end: UInt64
     private var offset = UInt64(SSTableFormat.headerSize)
     private var window: [UInt8] = []
     private var windowStart: UInt64 = 0
 
-    /// How many more bytes may be summed up in vain: a value may look like headers of long blocks all over.
+    /// The remaining byte budget for failed checksums, since a value may contain many apparent block headers.
     private var patience: UInt64
 
     private static let windowBytes = 1 << 20
@@ -26,7 +25,7 @@ struct BlockScanner {
         patience = 16 * size + 256 << 20
     }
 
-    /// The next block; nil where none follows, or the disk cannot be read, or too much was tried.
+    /// The next block; nil at the end, after an I/O error, or when `patience` runs out.
     mutating func next() -> (InspectedBlock.Kind, BlockHandle)? {
         while patience > 0, offset + UInt64(SSTableFormat.blockHeaderSize) <= end {
             if let header = bytes(at: offset, SSTableFormat.blockHeaderSize), let found = block(header) {
@@ -71,7 +70,7 @@ struct BlockScanner {
             var done = 0
             while done < fresh.count {
                 let start = done
-                // What cannot be read is no block.
+                // Treat unreadable bytes as containing no block.
                 let more = try? fresh.withUnsafeMutableBytes { buffer in
                     try file.read(
                         into: UnsafeMutableRawBufferPointer(rebasing: buffer[start...]),
@@ -91,7 +90,7 @@ struct BlockScanner {
     }
 }
 
-/// A table's filter, held for asking.
+/// A loaded Bloom filter.
 struct BloomView {
     private let raw: Block
     private let lines: UInt32
@@ -108,7 +107,7 @@ struct BloomView {
 
     func mayContain(_ hash: UInt64) -> Bool { BloomFilter.mayContain(raw.base, lines, probes, hash) }
 
-    /// The share of keys that are not in the table and pass: asked of so many hashes drawn from a fixed seed.
+    /// Measures the false-positive rate with `samples` pseudo-random hashes from a fixed seed.
     func falsePositiveRate(samples: Int = 20_000) -> Double {
         var state: UInt64 = 0x1234_5678_9abc_def1
         var passed = 0

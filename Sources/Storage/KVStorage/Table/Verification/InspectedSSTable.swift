@@ -1,12 +1,9 @@
 /// A table as a manifest names it.
 package struct InspectedSSTable: Equatable, Sendable {
-    /// Its level.
     package let level: Int
-    /// Its path.
     package let path: String
     let metadata: SSTableMetadata
 
-    /// Its number.
     package var number: UInt64 { metadata.number }
     /// Its random id.
     package var uid: UInt64 { metadata.uid }
@@ -16,19 +13,14 @@ package struct InspectedSSTable: Equatable, Sendable {
     package var smallest: [UInt8] { metadata.smallest }
     /// Its last stored key, or the end of a range deletion.
     package var largest: [UInt8] { metadata.largest }
-    /// Whether `largest` is itself outside.
+    /// True if `largest` is the exclusive end of a range deletion.
     package var largestIsExclusive: Bool { metadata.largestIsExclusive }
-    /// The least sequence of its entries.
     package var sequenceMin: UInt64 { metadata.sequenceMin }
-    /// The greatest.
     package var sequenceMax: UInt64 { metadata.sequenceMax }
-    /// How many entries it has.
     package var entryCount: UInt64 { metadata.entryCount }
-    /// How many of them delete.
+    /// The number of point deletions.
     package var deletionCount: UInt64 { metadata.tombstoneCount }
-    /// How many range deletions it has.
     package var rangeCount: UInt64 { metadata.rangeCount }
-    /// The file's name.
     package var name: String { SSTableFormat.name(metadata.number) }
 
     init(_ metadata: SSTableMetadata, level: Int, in directory: String) {

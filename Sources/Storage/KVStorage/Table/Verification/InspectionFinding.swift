@@ -1,44 +1,41 @@
-/// A bit that, turned over, makes stored bytes what their checksum says.
+/// A single flipped bit that explains a checksum mismatch.
 package struct FlippedBit: Equatable, Sendable {
     /// The byte in the file.
     package var byte: UInt64
     /// The bit of that byte, 0 the lowest.
     package var bit: Int
 
-    /// A bit of a byte.
     package init(byte: UInt64, bit: Int) {
         self.byte = byte
         self.bit = bit
     }
 }
 
-/// One thing that is wrong with a stored file, with what a person has to know about it.
+/// A problem in a stored file, with details for the operator.
 package struct InspectionFinding: Error, Equatable, Sendable, CustomStringConvertible {
-    /// The file.
     package var file: String
     /// Where the bad bytes start.
     package var offset: UInt64
-    /// How many there are.
+    /// The number of bad bytes.
     package var length: UInt64
-    /// What was expected and what was found.
+    /// Describes the expected and the actual content.
     package var what: String
     /// Which part of the file it is, such as "data block 3".
     package var part: String?
-    /// The keys it concerns, stored form: the first of them.
+    /// The first affected key, in stored form.
     package var firstKey: [UInt8]?
-    /// The last of them.
+    /// The last affected key.
     package var lastKey: [UInt8]?
-    /// The level of the table.
     package var level: Int?
-    /// Whether the manifest names the file; nil where no manifest was looked at.
+    /// Whether the manifest names the file; nil if no manifest was looked at.
     package var isLive: Bool?
-    /// The single bit that explains it.
+    /// Set if a single flipped bit explains the damage.
     package var flip: FlippedBit?
-    /// What is lost.
+    /// Describes the lost data.
     package var lost: String?
-    /// What to do next.
+    /// The recommended next step.
     package var next: String?
-    /// Whether the disk could not be read, which says nothing about the bytes.
+    /// Whether this is an I/O error, in which case the stored bytes may be intact.
     package var isInputOutput = false
 
     /// A finding about `length` bytes at `offset` of `file`.
@@ -65,6 +62,5 @@ package struct InspectionFinding: Error, Equatable, Sendable, CustomStringConver
         }
     }
 
-    /// One line for a person.
     package var description: String { "\(file): bytes \(offset)..<\(offset &+ length): \(what)" }
 }

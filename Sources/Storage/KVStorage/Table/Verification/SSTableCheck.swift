@@ -1,14 +1,14 @@
 package import KVEnvironment
 
-/// Holds a table's bytes against their checksums, without a look at what they say.
+/// Verifies a table's checksums without decoding its entries.
 package enum SSTableCheck {
     /// Whether a file of a tablet is a table, by its name.
     package static func isTable(_ name: String) -> Bool { name.hasSuffix(".sst") }
 
-    /// The number that a table got when it was written, by chance out of 2⁶⁴: two files that have one are the same table.
+    /// Reads a table's random 64-bit id; two files with the same id are the same table.
     ///
-    /// For a worker thread.
-    /// - Throws: `corruption` where its header is not what was written, `file` where it cannot be read.
+    /// Call it on a worker.
+    /// - Throws: `corruption` if the header is damaged, `file` if it cannot be read.
     package static func uid(_ fileSystem: any FileSystem, _ path: String) throws(StorageError) -> UInt64 {
         let file: any File
         do throws(FileError) { file = try fileSystem.open(path, .read) } catch { throw .file(error) }
@@ -19,10 +19,10 @@ package enum SSTableCheck {
         return uid
     }
 
-    /// Reads the whole table once: header, every block, footer.
+    /// Verifies the header, every block and the footer.
     ///
-    /// For a worker thread.
-    /// - Throws: `corruption` where a byte is not what was written, `file` where it cannot be read.
+    /// Call it on a worker.
+    /// - Throws: `corruption` if a checksum fails, `file` if the table cannot be read.
     package static func run(_ fileSystem: any FileSystem, _ path: String) throws(StorageError) {
         let file: any File
         let size: UInt64

@@ -1,21 +1,17 @@
-/// What the data blocks of a table added up to.
+/// Totals over the readable data blocks of a table.
 package struct SSTableCounts: Equatable, Sendable {
-    /// Data blocks that read.
     package var blocks = 0
-    /// Entries in them.
     package var entries: UInt64 = 0
-    /// Deletions among these.
+    /// Deletions are also counted in `entries`.
     package var deletions: UInt64 = 0
 
-    /// Of nothing.
     package init() {}
 }
 
 extension SSTableInspector {
-    /// Reads every data block: checksums, the order of the entries, the index and the filter that lead to each, the bounds that
-    /// properties and manifest give, and the counts.
+    /// Verifies every data block, and adds any problems to `findings`.
     ///
-    /// What is wrong comes into `findings`.
+    /// It checks checksums and entry order, and that the index, filter, bounds and counts agree with the entries.
     package func verify() -> SSTableCounts {
         var counts = SSTableCounts()
         var last: InspectedEntry?
@@ -92,15 +88,15 @@ extension SSTableInspector {
         return blocks[index].separator
     }
 
-    /// The share of absent keys that the filter lets pass, measured; nil where it does not read.
+    /// The share of absent keys that the filter lets pass, measured; nil if it is unreadable.
     package func filterFalsePositiveRate() -> Double? { filter?.falsePositiveRate() }
 
-    /// Whether the filter may hold the stored key; nil where it does not read.
+    /// Whether the filter may hold the stored key; nil if it is unreadable.
     package func filterMayContain(_ key: [UInt8]) -> Bool? {
         filter.map { f in key.withView { f.mayContain(hashKey($0)) } }
     }
 
-    /// What the table says of itself, by name; empty where the properties do not read.
+    /// The table's properties by name; empty if they are unreadable.
     package var propertyRows: [(name: String, value: PropertyValue)] {
         guard let properties else { return [] }
         let reason = SSTableReason(rawValue: properties.reason).map { "\($0)" } ?? "reason \(properties.reason)"
@@ -119,17 +115,16 @@ extension SSTableInspector {
         return rows + [("expiryIndexBytes", .number(UInt64(index.pages.reduce(0) { $0 + $1.bytes.count })))]
     }
 
-    /// The bytes of keys and values before compression; nil where the properties do not read.
+    /// The bytes of keys and values before compression; nil if the properties are unreadable.
     package var rawBytes: UInt64? { properties.map { $0.rawKeyBytes &+ $0.rawValueBytes } }
-    /// Entries and deletions by the properties; nil where they do not read.
+    /// The counts stored in the properties; nil if those are unreadable.
     package var statedCounts: (entries: UInt64, deletions: UInt64)? {
         properties.map { ($0.entryCount, $0.tombstoneCount) }
     }
-    /// The stored keys between which all of the table's lie; nil where the properties do not read.
+    /// The table's key range; nil if the properties are unreadable.
     package var bounds: (smallest: [UInt8], largest: [UInt8])? { properties.map { ($0.smallest, $0.largest) } }
 }
 
-/// A property's value.
 package enum PropertyValue: Equatable, Sendable {
     case number(UInt64)
     case text(String)

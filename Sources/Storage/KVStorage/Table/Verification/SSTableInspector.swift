@@ -5,14 +5,12 @@ package import KVEnvironment
 package struct InspectedEntry: Equatable, Sendable {
     /// The stored key.
     package var key: [UInt8]
-    /// The sequence.
     package var sequence: UInt64
     /// Whether it deletes the key.
     package var isDeletion: Bool
     /// The stored value; empty for a deletion.
     package var value: [UInt8]
 
-    /// An entry with these parts.
     package init(key: [UInt8], sequence: UInt64, isDeletion: Bool, value: [UInt8]) {
         self.key = key
         self.sequence = sequence
@@ -27,10 +25,8 @@ package struct InspectedRange: Equatable, Sendable {
     package var start: [UInt8]
     /// The end, not deleted.
     package var end: [UInt8]
-    /// The sequence.
     package var sequence: UInt64
 
-    /// A deletion with these parts.
     package init(start: [UInt8], end: [UInt8], sequence: UInt64) {
         self.start = start
         self.end = end
@@ -38,9 +34,7 @@ package struct InspectedRange: Equatable, Sendable {
     }
 }
 
-/// A block of a table.
 package struct InspectedBlock: Equatable, Sendable {
-    /// What a block holds.
     package enum Kind: UInt8, Sendable {
         case data = 1
         case index = 2
@@ -48,7 +42,6 @@ package struct InspectedBlock: Equatable, Sendable {
         case meta = 4
         case ranges = 5
     }
-    /// What it holds.
     package var kind: Kind
     /// Its number among the blocks of its kind, from 0.
     package var number: Int
@@ -56,39 +49,37 @@ package struct InspectedBlock: Equatable, Sendable {
     package var offset: UInt64
     /// How many bytes it takes, its header included.
     package var length: UInt32
-    /// Data: the index key, which is not before the block's last key; nil where the index does not read.
+    /// For a data block, its index key, which is at or after its last key; nil if the index is unreadable.
     package var separator: [UInt8]?
 
     var handle: BlockHandle { BlockHandle(offset: offset, length: length) }
 
-    /// Its name for people.
     package var name: String { kind == .data ? "data block \(number)" : "\(kind) block" }
 }
 
-/// Reads one table for tools, believing nothing: what does not read becomes a finding, and what does is shown.
+/// Reads a possibly damaged table for the offline tools, and records each unreadable part as a finding.
 ///
-/// 1. Header, footer, index, filter, ranges and properties are read when it is made. 2. Where the index cannot be read, the
-///    blocks are looked for from the front: each describes itself. 3. `verify` reads every byte that is left.
+/// 1. The initializer reads the header, footer, index, filter, ranges and properties.
+/// 2. If the index is unreadable, it scans the file for blocks.
+/// 3. `verify` reads all remaining bytes.
 ///
-/// Changes nothing. Not thread-safe.
+/// Read-only, and not thread-safe.
 package final class SSTableInspector {
-    /// The file.
     package let path: String
     /// Its size in bytes.
     package let size: UInt64
-    /// What is wrong so far.
+    /// The problems found so far.
     package private(set) var findings: [InspectionFinding] = []
     /// The blocks in the order of the file.
     package private(set) var blocks: [InspectedBlock] = []
-    /// The table's random id; nil where neither header nor footer nor manifest tells.
+    /// The table's random id, from the header, footer or manifest; nil if none is available.
     package private(set) var uid: UInt64?
-    /// When it was made, in milliseconds since 1970; nil where the header does not read.
+    /// When it was made, in milliseconds since 1970; nil if the header is unreadable.
     package private(set) var createdMilliseconds: UInt64?
-    /// The range deletions.
     package private(set) var ranges: [InspectedRange] = []
     /// Whether the blocks were found by the index, so that none can be missing.
     package private(set) var isIndexed = false
-    /// Whether the range deletions are known, be it that there are none.
+    /// Whether `ranges` is known to be complete, even if it is empty.
     package private(set) var knowsRanges = false
 
     let file: any File
@@ -98,7 +89,7 @@ package final class SSTableInspector {
     private let scratches = ReadScratchPool()
 
     /// Opens the table at `path`; `expected` is what the manifest says of it.
-    /// - Throws: where the file cannot be opened or its size read.
+    /// - Throws: if the file cannot be opened or its size read.
     package init(
         _ fileSystem: any FileSystem,
         path: String,
@@ -108,7 +99,7 @@ package final class SSTableInspector {
         self.expected = expected
         file = try fileSystem.open(path, .read)
         let found = try file.size()
-        // What was added behind a table's end is none of its bytes.
+        // Ignore any bytes after the table's expected end.
         size = min(found, expected?.size ?? found)
         if let expected, expected.size != found {
             add(0, found, "\(found) bytes, the manifest says \(expected.size)", part: "file")
@@ -201,7 +192,7 @@ package final class SSTableInspector {
         findings.append(finding)
     }
 
-    /// The bit that makes `isGood` hold; for parts of a few bytes, all of whose bits are tried.
+    /// Finds by brute force a bit whose flipping satisfies `isGood`; only for short inputs.
     private func flip(_ offset: UInt64, _ bytes: [UInt8], _ isGood: ([UInt8]) -> Bool) -> FlippedBit? {
         var bytes = bytes
         for bit in 0..<(bytes.count * 8) {
@@ -214,7 +205,7 @@ package final class SSTableInspector {
 
     // MARK: Index, filter, properties
 
-    /// Whether the index reads, so that `blocks` is complete.
+    /// Reads the index; returns true on success, in which case `blocks` is complete.
     private func readIndex(_ footer: SSTableFooter) -> Bool {
         let index = InspectedBlock(kind: .index, number: 0, offset: footer.index.offset, length: footer.index.length)
         let filterBlock = InspectedBlock(
@@ -285,8 +276,7 @@ package final class SSTableInspector {
         }
     }
 
-    /// Finds blocks from the front of the file, for want of an index: each says its type and lengths, and its checksum is seeded
-    /// with its place.
+    /// Finds the blocks by their headers and checksums, for a table without a readable index.
     private func scan() {
         guard let uid else { return }
         var numbers: [InspectedBlock.Kind: Int] = [:]
@@ -306,7 +296,7 @@ package final class SSTableInspector {
         if let properties, properties.ranges == nil { knowsRanges = true }
     }
 
-    /// Blocks stand one behind the other from the header to the footer.
+    /// Checks that the blocks are contiguous from the header to the footer.
     private func checkLayout(_ footer: SSTableFooter?) {
         var next = UInt64(SSTableFormat.headerSize)
         for block in blocks {
@@ -328,7 +318,7 @@ package final class SSTableInspector {
 
     // MARK: Blocks
 
-    /// The raw bytes of a block; nil where they do not read, which is a finding then.
+    /// The raw bytes of a block; if it is unreadable, records a finding and returns nil.
     func content(of block: InspectedBlock) -> Block? {
         guard let uid else { return nil }
         let reader = BlockFile(file: file, uid: uid, size: size, scratches: scratches)
@@ -371,13 +361,13 @@ package final class SSTableInspector {
         return FlippedBit(byte: block.offset + UInt64(byte), bit: flipped % 8)
     }
 
-    /// The stored keys between which the keys of a data block lie, by the index.
+    /// The key range of a data block, according to the index.
     package func keyRange(of block: InspectedBlock) -> (first: [UInt8]?, last: [UInt8]?) {
         let before = blocks.last { $0.kind == .data && $0.number == block.number - 1 }
         return (before?.separator ?? properties?.smallest ?? expected?.metadata.smallest, block.separator)
     }
 
-    /// The entries of a data block, oldest version last; nil where it does not read, which is a finding then.
+    /// The entries of a data block, oldest version last; if it is unreadable, records a finding and returns nil.
     package func entries(of block: InspectedBlock) -> [InspectedEntry]? {
         guard let raw = content(of: block) else { return nil }
         guard let entries = parse(raw.view) else {
@@ -413,7 +403,7 @@ package final class SSTableInspector {
         findings.append(InspectionFinding(file: path, offset: offset, length: length, what: what, part: part))
     }
 
-    /// Notes in each finding about a block what the table lost.
+    /// Sets `lost` in the findings about data blocks.
     func setLost(_ text: String) {
         for index in findings.indices where findings[index].part?.hasPrefix("data block") == true {
             findings[index].lost = text
@@ -432,7 +422,7 @@ package final class SSTableInspector {
         findings.append(finding)
     }
 
-    /// So many bytes at `offset`; nil where they cannot be read, which is a finding then.
+    /// Reads `count` bytes at `offset`; on failure, records a finding and returns nil.
     private func read(_ offset: UInt64, _ count: Int) -> [UInt8]? {
         var bytes = [UInt8](repeating: 0, count: count)
         do throws(StorageError) {
@@ -447,9 +437,7 @@ package final class SSTableInspector {
     }
 }
 
-/// A little-endian number of `count` bytes.
-///
-/// - Precondition: they are there.
+/// Decodes a little-endian number of `count` bytes, which must be within `bytes`.
 private func number(_ bytes: [UInt8], _ offset: Int, _ count: Int) -> UInt64 {
     (0..<count).reduce(0) { $0 | UInt64(bytes[offset + $1]) << UInt64($1 * 8) }
 }
