@@ -27,8 +27,8 @@ extension [UInt8] {
 
     mutating func append(_ addresses: [String: String]) {
         append(varint: UInt64(addresses.count))
-        for (edge, address) in addresses.ordered(by: { $0.key.utf8.lexicographicallyPrecedes($1.key.utf8) }) {
-            append(lengthPrefixed: Array(edge.utf8))
+        for (protocolName, address) in addresses.ordered(by: { $0.key.utf8.lexicographicallyPrecedes($1.key.utf8) }) {
+            append(lengthPrefixed: Array(protocolName.utf8))
             append(lengthPrefixed: Array(address.utf8))
         }
     }
@@ -135,12 +135,12 @@ extension ByteReader {
         var last: [UInt8]?
         for _ in 0..<(try readCount(atMost: ControllerFormat.addressesMax, "addresses")) {
             let start = offset
-            let edge = try readText(atMost: ControllerFormat.textBytesMax)
-            if let last, !last.lexicographicallyPrecedes(edge.utf8) {
+            let protocolName = try readText(atMost: ControllerFormat.textBytesMax)
+            if let last, !last.lexicographicallyPrecedes(protocolName.utf8) {
                 throw .invalid(offset: start, what: "addresses out of order")
             }
-            last = Array(edge.utf8)
-            addresses[edge] = try readText(atMost: ControllerFormat.textBytesMax)
+            last = Array(protocolName.utf8)
+            addresses[protocolName] = try readText(atMost: ControllerFormat.textBytesMax)
         }
         return addresses
     }

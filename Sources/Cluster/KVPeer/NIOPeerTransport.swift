@@ -23,14 +23,14 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
     private var receiver: (any PeerReceiver)?
     private var server: (any Channel)?
     /// Accepted connections whose handshake is not done.
-    private var strangers: [ObjectIdentifier: PeerConnection] = [:]
+    private var unidentified: [ObjectIdentifier: PeerConnection] = [:]
     /// Why the last of them was closed, and when that was logged.
-    private var lastStranger = (reason: "", time: NIODeadline.uptimeNanoseconds(0))
+    private var lastRefusal = (reason: "", time: NIODeadline.uptimeNanoseconds(0))
     private var ticker: RepeatedTask?
     private var lastTick = NIODeadline.now()
 
     /// How many accepted connections may be in their handshake; one more is closed.
-    private static let strangersMax = 256
+    private static let unidentifiedMax = 256
     /// With more peers, pings and their answers would be a third of an idle node's messages, so they become sparse.
     private static let denseLinksMax = 4
 
@@ -98,8 +98,8 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
                 link.isUp = false
                 link.closeAll("the node is stopping", isStopping: true)
             }
-            for stranger in strangers.values { stranger.abandon("the node is stopping", isStopping: true) }
-            strangers = [:]
+            for connection in unidentified.values { connection.abandon("the node is stopping", isStopping: true) }
+            unidentified = [:]
             if let server {
                 ends.append(server.closeFuture)
                 server.close(promise: nil)
@@ -245,13 +245,15 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
     }
 
     private func accept(_ channel: any Channel) throws {
-        guard receiver != nil, strangers.count < Self.strangersMax else { throw ChannelError.operationUnsupported }
+        guard receiver != nil, unidentified.count < Self.unidentifiedMax else {
+            throw ChannelError.operationUnsupported
+        }
         try settings.secureAccepted?(channel)
         let connection = PeerConnection(.accepting, purpose: .stream, owner: self, settings: settings)
         try channel.pipeline.syncOperations.addHandler(connection)
-        strangers[ObjectIdentifier(connection)] = connection
+        unidentified[ObjectIdentifier(connection)] = connection
         channel.closeFuture.whenComplete { [weak self] _ in
-            self?.strangers[ObjectIdentifier(connection)] = nil
+            self?.unidentified[ObjectIdentifier(connection)] = nil
         }
     }
 
@@ -395,7 +397,7 @@ extension NIOPeerTransport: PeerConnectionOwner {
     }
 
     func connectionIsReady(_ connection: PeerConnection) {
-        strangers[ObjectIdentifier(connection)] = nil
+        unidentified[ObjectIdentifier(connection)] = nil
         guard let node = connection.hello?.node, let link = links[node] else {
             return connection.abandon("this node is no longer a peer")
         }
@@ -438,15 +440,15 @@ extension NIOPeerTransport: PeerConnectionOwner {
     }
 
     func connectionClosed(_ connection: PeerConnection, _ closure: PeerClosure) {
-        strangers[ObjectIdentifier(connection)] = nil
+        unidentified[ObjectIdentifier(connection)] = nil
         guard receiver != nil else { return }
         let node: NodeID? = if case .dialing(let node) = connection.role { node } else { connection.hello?.node }
         guard let node, let link = links[node] else {
             // Load balancers connect and close to see whether the port is open.
             guard connection.hasHeard || !closure.closedByPeer else { return }
             // Who is not let in comes again within a second.
-            guard lastStranger.reason != closure.reason || .now() > lastStranger.time + .minutes(1) else { return }
-            lastStranger = (closure.reason, .now())
+            guard lastRefusal.reason != closure.reason || .now() > lastRefusal.time + .minutes(1) else { return }
+            lastRefusal = (closure.reason, .now())
             logger.warning("a connection from an unidentified caller was closed: \(closure.reason)")
             return
         }

@@ -114,7 +114,7 @@ package enum LogDamage: Equatable, Sendable, CustomStringConvertible {
     /// The log has fewer records than when it was closed.
     case lostEnd(expected: UInt64, found: UInt64)
     /// `walreplay truncate` removed part of the log and saved it in `backup`.
-    case cutByHand(backup: String)
+    case truncatedByHand(backup: String)
 
     package var description: String {
         switch self {
@@ -131,7 +131,7 @@ package enum LogDamage: Equatable, Sendable, CustomStringConvertible {
             "entry \(index) of group \(group) has term \(found), expected \(expected)"
         case .lostEnd(let expected, let found):
             "the log ends at record \(found), but had \(expected) when it was closed: acknowledged entries are lost"
-        case .cutByHand(let backup):
+        case .truncatedByHand(let backup):
             "the log was truncated manually and may lack acknowledged writes; restore it from \(backup)"
         }
     }

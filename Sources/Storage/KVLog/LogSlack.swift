@@ -5,7 +5,7 @@ package import KVEnvironment
 /// Only trailing zeros are removed, which readers treat like the end of the file. The log must not be open.
 package enum LogSlack {
     /// Truncates the trailing zeros of the newest segment in `directory`, if there is one.
-    package static func cut(_ fileSystem: any FileSystem, directory: String) throws(FileError) {
+    package static func trim(_ fileSystem: any FileSystem, directory: String) throws(FileError) {
         guard fileSystem.exists(directory),
             let number = try fileSystem.list(directory).compactMap(LogFormat.segmentNumber).max()
         else { return }

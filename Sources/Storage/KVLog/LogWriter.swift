@@ -186,7 +186,7 @@ package final class LogWriter {
         let number = last.map { $0.number + 1 } ?? firstNumber
         let made = try makeSegment(fileSystem, plan, number: number, header: header, bypassesCache: bypassesCache)
         if let error = made.failure { throw .file(error) }
-        try cutSlack(fileSystem, contents.segments)
+        try trimSlack(fileSystem, contents.segments)
         let writer = LogWriter(
             fileSystem: fileSystem,
             identity: identity,
@@ -539,7 +539,7 @@ package final class LogWriter {
     /// Truncates zero-fill and torn tails from older segments, once the new header records their ends.
     ///
     /// Checksums then cover all their bytes.
-    private static func cutSlack(_ fileSystem: any FileSystem, _ segments: [LogSegment]) throws(LogError) {
+    private static func trimSlack(_ fileSystem: any FileSystem, _ segments: [LogSegment]) throws(LogError) {
         do throws(FileError) {
             for segment in segments where try fileSystem.size(segment.path) > segment.length {
                 let file = try fileSystem.open(segment.path, .readWrite)

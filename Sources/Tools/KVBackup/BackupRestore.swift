@@ -64,8 +64,8 @@ package struct BackupRestore {
         let shards = all.filter { layout.holds(node, shard: $0.tablet.shard) }
         // All shards as if they had been in one group, at the highest index of all.
         let target = TruncationPoint(
-            index: all.map(\.cut.index).max() ?? 1,
-            term: all.map(\.cut.term).max() ?? 1
+            index: all.map(\.lastEntry.index).max() ?? 1,
+            term: all.map(\.lastEntry.term).max() ?? 1
         )
         let hasMoved = manifest.groups.count > 1 || all.contains { $0.tablet.epoch != Self.firstEpoch.rawValue }
         let lock = try lock(directory)
@@ -108,7 +108,7 @@ package struct BackupRestore {
             )
         }
         let layout = RestoreLayout(manifest, members: plan.members.keys.ordered())
-        let all = try Self.shards(of: manifest, RestorePoint(backup, manifest).cuts(end), layout)
+        let all = try Self.shards(of: manifest, RestorePoint(backup, manifest).lastEntries(end), layout)
         return (manifest, layout, all)
     }
 
@@ -130,7 +130,7 @@ package struct BackupRestore {
     private struct Shard {
         let tablet: BackupManifest.Tablet
         let group: BackupManifest.Group
-        let cut: TruncationPoint
+        let lastEntry: TruncationPoint
         /// Its group in the new cluster.
         let owner: GroupID
         /// Its directory in the new group.
@@ -139,7 +139,7 @@ package struct BackupRestore {
 
     private static func shards(
         of manifest: BackupManifest,
-        _ cuts: [UInt32: TruncationPoint],
+        _ lastEntries: [UInt32: TruncationPoint],
         _ layout: RestoreLayout
     ) throws(BackupError) -> [Shard] {
         guard !manifest.groups.isEmpty else { throw BackupError(.damage, "the backup has no groups") }
@@ -152,7 +152,8 @@ package struct BackupRestore {
             Shard(
                 tablet: shard.tablet,
                 group: shard.group,
-                cut: cuts[shard.group.group] ?? TruncationPoint(index: shard.group.index, term: shard.group.term),
+                lastEntry: lastEntries[shard.group.group]
+                    ?? TruncationPoint(index: shard.group.index, term: shard.group.term),
                 owner: layout.owners[Int(shard.tablet.shard)],
                 name: GroupManifestState.TabletName(
                     shard: ShardID(shard.tablet.shard),
@@ -165,7 +166,9 @@ package struct BackupRestore {
 
     /// How many entries were applied behind the backup, in all groups.
     private static func entries(_ shards: [Shard]) -> UInt64 {
-        let byGroup = Dictionary(shards.map { ($0.group.group, $0.cut.index - $0.group.index) }) { first, _ in first }
+        let byGroup = Dictionary(shards.map { ($0.group.group, $0.lastEntry.index - $0.group.index) }) { first, _ in
+            first
+        }
         return byGroup.values.reduce(0, +)
     }
 
@@ -319,7 +322,7 @@ package struct BackupRestore {
     private func replay(_ shard: Shard, in directory: String, _ plan: RestorePlan) throws {
         let path = Self.path(shard, in: directory)
         let offline = try OfflineTablet(environment, directory: path, mark: TabletMark(), creates: false)
-        if shard.cut.index > shard.group.index { try replay(shard, into: offline) }
+        if shard.lastEntry.index > shard.group.index { try replay(shard, into: offline) }
         var mark = offline.tablet.mark
         mark.revision = Revisions.next(after: mark.revision, from: plan.versionsFrom)
         // The new cluster accepts no position of the old one, and starts with the change stream off.
@@ -334,15 +337,15 @@ package struct BackupRestore {
             offline.pool.runAll()
         }
         try RetainedLog(backup, shard.group.group).forEachEntry(after: shard.group.index) { entry throws(BackupError) in
-            guard entry.index <= shard.cut.index else { return false }
-            guard entry.kind == .commands else { return entry.index < shard.cut.index }
+            guard entry.index <= shard.lastEntry.index else { return false }
+            guard entry.kind == .commands else { return entry.index < shard.lastEntry.index }
             do throws(ApplyError) { try replay.apply(entry) } catch {
                 throw BackupError(
                     .damage,
                     "entry \(entry.index) cannot be applied to shard \(shard.tablet.shard): \(error)"
                 )
             }
-            return entry.index < shard.cut.index
+            return entry.index < shard.lastEntry.index
         }
     }
 
@@ -367,12 +370,12 @@ package struct BackupRestore {
 
     private func writeGroups(
         _ shards: [Shard],
-        _ cut: TruncationPoint,
+        _ lastEntry: TruncationPoint,
         _ layout: RestoreLayout,
         _ directory: String
     ) throws {
         for (group, owned) in Dictionary(grouping: shards, by: \.owner).ordered(by: { $0.key < $1.key }) {
-            try writeGroup(group, owned.map(\.name), cut, layout, directory)
+            try writeGroup(group, owned.map(\.name), lastEntry, layout, directory)
         }
     }
 
@@ -380,7 +383,7 @@ package struct BackupRestore {
     private func writeGroup(
         _ group: GroupID,
         _ tablets: [GroupManifestState.TabletName],
-        _ cut: TruncationPoint,
+        _ lastEntry: TruncationPoint,
         _ layout: RestoreLayout,
         _ directory: String
     ) throws {
@@ -391,10 +394,10 @@ package struct BackupRestore {
         state.tablets = tablets
         state.nextNumber = (tablets.map(\.number).max() ?? 0) + 1
         for tablet in tablets { state.highestEpoch[tablet.shard] = tablet.epoch }
-        state.truncatedIndex = cut.index
-        state.truncatedTerm = cut.term
-        state.installedIndex = cut.index
-        state.membershipIndex = cut.index
+        state.truncatedIndex = lastEntry.index
+        state.truncatedTerm = lastEntry.term
+        state.installedIndex = lastEntry.index
+        state.membershipIndex = lastEntry.index
         try GroupStore.write(state, into: directory + "/groups/\(group)", fileSystem)
     }
 }

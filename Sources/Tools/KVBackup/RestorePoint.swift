@@ -25,15 +25,15 @@ struct RestorePoint {
 
     /// Where in its group's log each group's shards come to.
     /// - Throws: `usage` for a point that the backup and its log do not reach, `damage` where the log is not what was saved.
-    func cuts(_ end: WALReplay.ReplayEnd?) throws(BackupError) -> [UInt32: TruncationPoint] {
-        var cuts: [UInt32: TruncationPoint] = [:]
-        for group in groups { cuts[group.group] = TruncationPoint(index: group.index, term: group.term) }
-        guard let end, !(try isReached(end)) else { return cuts }
+    func lastEntries(_ end: WALReplay.ReplayEnd?) throws(BackupError) -> [UInt32: TruncationPoint] {
+        var lastEntries: [UInt32: TruncationPoint] = [:]
+        for group in groups { lastEntries[group.group] = TruncationPoint(index: group.index, term: group.term) }
+        guard let end, !(try isReached(end)) else { return lastEntries }
         let record = try backup.logIndex()
         var moves: [Move] = []
-        for group in groups { cuts[group.group] = try cut(group, end, record, &moves) }
+        for group in groups { lastEntries[group.group] = try lastEntry(group, end, record, &moves) }
         if let first = moves.min(by: { $0.timeMs < $1.timeMs }) { throw BackupError(.usage, first.text) }
-        return cuts
+        return lastEntries
     }
 
     /// Whether the backup itself is at this point; refuses one that is before it.
@@ -66,7 +66,7 @@ struct RestorePoint {
         }
     }
 
-    private func cut(
+    private func lastEntry(
         _ group: BackupManifest.Group,
         _ end: WALReplay.ReplayEnd,
         _ record: BackupLogIndex?,
@@ -137,7 +137,7 @@ extension BackupFolder {
         guard try logIndex() != nil else { return nil }
         let point = RestorePoint(self, try manifest())
         do throws(BackupError) {
-            _ = try point.cuts(.committed)
+            _ = try point.lastEntries(.committed)
             return nil
         } catch {
             guard error.kind == .usage else { throw error }

@@ -20,7 +20,7 @@ struct RaftTrio {
     /// Entries that the log keeps behind what is applied.
     private static let kept: LogIndex = 4_096
     /// The log is cut when this many more are applied.
-    private static let cutEvery: LogIndex = 16_384
+    private static let truncateEvery: LogIndex = 16_384
     private static let rounds = 1_000
 
     private let group = GroupID(1)
@@ -96,7 +96,7 @@ struct RaftTrio {
             if let last = effects.entriesToApply.last {
                 apply(effects.entriesToApply, to: &hosts[index])
                 hosts[index].core.applied(through: last.index)
-                cut(&hosts[index])
+                truncateLog(&hosts[index])
             }
         }
     }
@@ -117,9 +117,9 @@ struct RaftTrio {
         }
     }
 
-    private func cut(_ host: inout Host) {
+    private func truncateLog(_ host: inout Host) {
         let applied = host.core.applied
-        guard applied > host.truncatedIndex + Self.cutEvery + Self.kept else { return }
+        guard applied > host.truncatedIndex + Self.truncateEvery + Self.kept else { return }
         host.core.truncateLog(through: applied - Self.kept)
         host.log.removeFirst(Int(applied - Self.kept - host.truncatedIndex))
         host.truncatedIndex = applied - Self.kept

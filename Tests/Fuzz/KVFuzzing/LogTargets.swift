@@ -72,13 +72,13 @@ enum LogTargets {
             thread: world.makeScheduler("lane", in: domain),
             pool: world.makeWorkerPool("pool", in: domain),
             options: options,
-            cuts: [GroupID(1): ManifestTruncation(TruncationPoint(index: 3, term: 1), isInstalled: true)]
+            truncations: [GroupID(1): ManifestTruncation(TruncationPoint(index: 3, term: 1), isInstalled: true)]
         )
         guard let (log, recovered) = opened else { return }
         for (group, found) in recovered.groups {
             require(
-                found.lastIndex >= found.cut.index,
-                "group \(group) ends at \(found.lastIndex), cut at \(found.cut)"
+                found.lastIndex >= found.truncation.index,
+                "group \(group) ends at \(found.lastIndex), cut at \(found.truncation)"
             )
             var count = 0
             try? log.forEachEntry(group, from: log.firstIndex(group)) { entry in

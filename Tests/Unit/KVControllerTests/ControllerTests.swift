@@ -75,13 +75,13 @@ private func command(_ bytes: [UInt8]) throws -> ControllerCommand {
     noNodes.nodes = [:]
     var noController = good
     noController.groups[.controller] = nil
-    var strangerNode = good
-    strangerNode.groups[GroupID(1)] = [ReplicaID(1): NodeID(9)]
+    var unknownNode = good
+    unknownNode.groups[GroupID(1)] = [ReplicaID(1): NodeID(9)]
     var twoOnOne = good
     twoOnOne.groups[GroupID(1)] = [ReplicaID(1): NodeID(1), ReplicaID(2): NodeID(1)]
     var noOwner = good
     noOwner.shardMap = try ShardMap(shardCount: 2, group: GroupID(2))
-    for bad in [noNodes, noController, strangerNode, twoOnOne, noOwner] {
+    for bad in [noNodes, noController, unknownNode, twoOnOne, noOwner] {
         var state = ControllerState()
         #expect(bad.fault != nil)
         guard case .refused = state.apply(.initialize(bad)) else {

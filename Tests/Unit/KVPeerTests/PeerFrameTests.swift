@@ -45,10 +45,10 @@ struct PeerFrameTests {
         var whole = try frame(Samples.messages)
         var second = try frame([Samples.messages[0]], withMagic: false)
         whole.writeBuffer(&second)
-        for cut in 0...whole.readableBytes {
+        for split in 0...whole.readableBytes {
             let pieces = [
-                try #require(whole.getSlice(at: 0, length: cut)),
-                try #require(whole.getSlice(at: cut, length: whole.readableBytes - cut)),
+                try #require(whole.getSlice(at: 0, length: split)),
+                try #require(whole.getSlice(at: split, length: whole.readableBytes - split)),
             ]
             #expect(try decode(pieces) == Samples.messages + [Samples.messages[0]])
         }

@@ -128,7 +128,7 @@ struct HostileMessageTests {
         try cluster.collect()
         let probe = try #require(cluster.messages.first { $0.kind == .append && $0.to == ReplicaID(2) })
         #expect(probe.rejectHint == acknowledged)
-        cluster[2].core.log.truncate(from: old + 1)
+        cluster[2].core.log.truncateSuffix(from: old + 1)
         #expect(throws: RaftError.logLost(last: old, needed: acknowledged)) { try cluster[2].core.step(probe) }
     }
 

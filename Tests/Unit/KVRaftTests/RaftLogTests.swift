@@ -58,7 +58,7 @@ struct RaftLogTests {
         entries[4].kind = .configuration
         for (from, left) in [(16, [12, 15]), (15, [12]), (13, [12]), (12, [])] as [(LogIndex, [LogIndex])] {
             var log = try log(restored(entries))
-            log.truncate(from: from)
+            log.truncateSuffix(from: from)
             #expect(Array(log.configurations) == left, "from \(from)")
             #expect(log.lastIndex == from - 1 && log.durable == from - 1 && log.given == from - 1)
             #expect(log.term(at: from) == nil && log.term(at: from - 1) == (from == 11 ? 2 : 3))
@@ -136,11 +136,11 @@ struct RaftLogTests {
         #expect(log.firstInMemory == 13 && log.truncatedIndex == 10)
         log.evict(through: 99)
         #expect(log.firstInMemory == 15 && log.truncatedIndex == 10)
-        log.cut(through: 12)
+        log.truncatePrefix(through: 12)
         #expect(log.firstIndex == 13 && log.firstInMemory == 15)
-        log.cut(through: 11)
+        log.truncatePrefix(through: 11)
         #expect(log.firstIndex == 13)
-        log.cut(through: 99)
+        log.truncatePrefix(through: 99)
         #expect(log.firstIndex == 14 && log.lastIndex == 15)
     }
 

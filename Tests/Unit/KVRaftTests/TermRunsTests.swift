@@ -30,7 +30,7 @@ struct TermRunsTests {
     @Test func `what is rewritten is forgotten, the cut never`() {
         for (from, last) in [(16, 6), (15, 6), (14, 5), (13, 3), (12, 3), (11, 2), (10, 2)] as [(LogIndex, Term)] {
             var runs = runs
-            runs.truncate(from: from)
+            runs.truncateSuffix(from: from)
             #expect(runs.lastTerm == last, "from \(from)")
             #expect(runs.term(at: 10) == 2)
         }
@@ -39,7 +39,7 @@ struct TermRunsTests {
     @Test func `a cut keeps the term at its index and all after it`() {
         for (index, count) in [(10, 4), (11, 3), (12, 3), (13, 2), (14, 1), (17, 1)] as [(LogIndex, Int)] {
             var runs = runs
-            runs.cut(through: index)
+            runs.truncatePrefix(through: index)
             #expect(runs.runs.count == count && runs.runs[0].first == index, "at \(index)")
             for (place, term) in terms where place >= index { #expect(runs.term(at: place) == term) }
         }

@@ -9,12 +9,12 @@ package import KVService
 
 extension Node {
     package func beginBackup(
-        _ cut: BackupCut,
+        _ consistency: BackupConsistency,
         of wanted: [GroupID]?,
         completion: @escaping @Sendable (Result<BackupDescription, ServiceError>) -> Void
     ) {
         onHome { [self] in
-            if let refusal = backupRefusal(cut, wanted) { return completion(.failure(refusal)) }
+            if let refusal = backupRefusal(consistency, wanted) { return completion(.failure(refusal)) }
             guard storage.backups.hasRoom else {
                 let text = "\(OpenBackups.countMax) snapshots are already open for backups; wait for a backup to finish"
                 return completion(.failure(ServiceError(.overloaded, text)))
@@ -25,15 +25,15 @@ extension Node {
                 completion(result)
             }
             let replicas = replicasToBackUp(wanted)
-            guard cut == .current else { return capture(replicas, cut, finish) }
+            guard consistency == .current else { return capture(replicas, consistency, finish) }
             // A follower may be far behind and not know it.
             barrier(replicas) { [self] error in
-                if let error = error ?? backupRefusal(cut, wanted) { return finish(.failure(error)) }
+                if let error = error ?? backupRefusal(consistency, wanted) { return finish(.failure(error)) }
                 // A replica that was not among those at the barrier may still be behind.
                 guard replicasToBackUp(wanted).elementsEqual(replicas, by: ===) else {
                     return finish(.failure(Self.shardIsMoving))
                 }
-                capture(replicas, cut, finish)
+                capture(replicas, consistency, finish)
             }
         }
     }
@@ -48,7 +48,7 @@ extension Node {
     }
 
     /// Why these groups cannot be captured now; `wanted` is nil for all groups.
-    private func backupRefusal(_ cut: BackupCut, _ wanted: [GroupID]?) -> ServiceError? {
+    private func backupRefusal(_ consistency: BackupConsistency, _ wanted: [GroupID]?) -> ServiceError? {
         if let retirement { return retirement }
         for id in wanted ?? Set(shardMap.owners.map(\.group)).ordered() {
             guard id != .controller, let group = groups[id] else {
@@ -61,7 +61,7 @@ extension Node {
             guard !owned.isEmpty, owned.allSatisfy({ group.tablet(of: $0)?.isFrozen == false }) else {
                 return Self.shardIsMoving
             }
-            if cut == .fenced, !group.hasAppliedItsTerm {
+            if consistency == .fenced, !group.hasAppliedItsTerm {
                 let text =
                     "a fenced snapshot needs a node that leads every group, but node \(settings.node) does not lead group \(id):"
                     + " run 'kvctl member transfer-leader --to \(settings.node)'"
@@ -74,18 +74,20 @@ extension Node {
     /// Captures the replicas in this turn, so that every part has the writes that were answered before, and no later one.
     private func capture(
         _ replicas: [GroupReplica],
-        _ cut: BackupCut,
+        _ consistency: BackupConsistency,
         _ completion: @escaping @Sendable (Result<BackupDescription, ServiceError>) -> Void
     ) {
         let id = hexadecimal(environment.randomness.next())
         let gathering = BackupGathering(count: replicas.count) { [self] results in
-            completion(finishBackup(id, isFenced: cut == .fenced, results))
+            completion(finishBackup(id, isFenced: consistency == .fenced, results))
         }
         for group in replicas {
             let (term, owned) = (group.term, shardMap.shards(of: group.id))
             group.backup(named: "backup-\(id)", on: environment.background) { [self] made in
                 let result = Result { try keep(made.get(), owned, of: group, for: id) }
-                guard cut == .fenced, case .success(let part) = result else { return gathering.add(group.id, result) }
+                guard consistency == .fenced, case .success(let part) = result else {
+                    return gathering.add(group.id, result)
+                }
                 // If this node was cut off, another node may have led the group and taken writes.
                 group.barrier { [self] error in
                     if error == nil, group.isLeader, group.term == term { return gathering.add(group.id, result) }

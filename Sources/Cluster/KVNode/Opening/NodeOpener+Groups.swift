@@ -44,12 +44,13 @@ extension NodeOpener {
         let replica =
             stored > 0
             ? ReplicaID(stored) : membership.replica(on: settings.node) ?? ReplicaID(settings.node.rawValue)
-        let cut = TruncationPoint(index: store.state.truncatedIndex, term: store.state.truncatedTerm)
+        let truncation = TruncationPoint(index: store.state.truncatedIndex, term: store.state.truncatedTerm)
         var hard = found?.hardState ?? HardState()
-        hard.term = max(hard.term, cut.term, store.state.recoveryTerm)
+        hard.term = max(hard.term, truncation.term, store.state.recoveryTerm)
         // The commit may be recorded past entries that a torn tail took: it is learned again from the leader.
-        hard.commit = max(cut.index, min(hard.commit, found?.lastIndex ?? cut.index))
-        for hosted in machine.tablets where hosted.tablet.mark.appliedIndex > max(found?.lastIndex ?? 0, cut.index) {
+        hard.commit = max(truncation.index, min(hard.commit, found?.lastIndex ?? truncation.index))
+        for hosted in machine.tablets
+        where hosted.tablet.mark.appliedIndex > max(found?.lastIndex ?? 0, truncation.index) {
             throw NodeError(
                 "shard \(hosted.shard) of group \(id) holds index \(hosted.tablet.mark.appliedIndex), but the log ends at"
                     + " \(found?.lastIndex ?? 0): acknowledged entries are lost. This node cannot vote safely: move its"
@@ -61,8 +62,8 @@ extension NodeOpener {
         // So was the stored membership. A leader that forgot this could send no snapshot until it commits again, and it may
         // need the snapshot's receiver for that.
         hard.commit = max(hard.commit, held, min(store.state.membershipIndex, found?.lastIndex ?? 0))
-        var tail = RecoveredTail(cut: cut, bytesMax: settings.group.logBytesInMemoryMax)
-        try nodeLog.forEachEntry(id, from: cut.index + 1) { entry in
+        var tail = RecoveredTail(truncation: truncation, bytesMax: settings.group.logBytesInMemoryMax)
+        try nodeLog.forEachEntry(id, from: truncation.index + 1) { entry in
             tail.take(entry)
             return true
         }
@@ -70,13 +71,13 @@ extension NodeOpener {
             replica: replica,
             hardState: hard,
             configuration: membership.configuration,
-            truncatedIndex: cut.index,
-            truncatedTerm: cut.term,
+            truncatedIndex: truncation.index,
+            truncatedTerm: truncation.term,
             evictedTerms: tail.terms,
             evictedThrough: tail.evictedThrough,
             evictedConfigurations: tail.configurations,
             entries: Array(tail.entries),
-            applied: settings.plantedBugs.contains(.appliedIndexApart) ? hard.commit : cut.index,
+            applied: settings.plantedBugs.contains(.appliedIndexApart) ? hard.commit : truncation.index,
             lastTime: tail.lastTime
         )
         let core = try RaftCore(raftSettings(id), restored: restored, seed: environment.randomness.next())

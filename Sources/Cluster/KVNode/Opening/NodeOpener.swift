@@ -217,7 +217,7 @@ struct NodeOpener {
         while reserve.lend(needed), try fileSystem.freeSpace(directory) < needed {}
         // An earlier version, or another program, may have used the reserve up.
         if try fileSystem.freeSpace(directory) < reserve.rules.leastBytes / 4 {
-            try LogSlack.cut(fileSystem, directory: settings.logDirectory ?? directory + "/log")
+            try LogSlack.trim(fileSystem, directory: settings.logDirectory ?? directory + "/log")
         }
         return reserve
     }
@@ -242,7 +242,7 @@ struct NodeOpener {
         bytes.append(littleEndian: identity.logCluster.low)
         bytes.append(littleEndian: identity.node.rawValue)
         bytes.append(littleEndian: identity.incarnation.rawValue)
-        let cuts = stores.mapValues { store in
+        let truncations = stores.mapValues { store in
             ManifestTruncation(
                 TruncationPoint(index: store.state.truncatedIndex, term: store.state.truncatedTerm),
                 isInstalled: store.state.installedIndex == store.state.truncatedIndex
@@ -256,7 +256,7 @@ struct NodeOpener {
             thread: environment.logThread,
             pool: environment.errands,
             options: options,
-            cuts: cuts
+            truncations: truncations
         )
     }
 }

@@ -13,8 +13,8 @@ struct RecoveredTail {
     private var bytes = 0
     private let bytesMax: Int
 
-    init(cut: TruncationPoint, bytesMax: Int) {
-        evictedThrough = cut.index
+    init(truncation: TruncationPoint, bytesMax: Int) {
+        evictedThrough = truncation.index
         self.bytesMax = bytesMax
     }
 

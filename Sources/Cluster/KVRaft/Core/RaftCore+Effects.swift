@@ -101,7 +101,7 @@ extension RaftCore {
     ///
     /// Bounded by what is applied.
     package mutating func truncateLog(through index: LogIndex) {
-        log.cut(through: index)
+        log.truncatePrefix(through: index)
     }
 
     /// Entries through `index` may leave memory; they stay on disk and are asked for where they are needed.

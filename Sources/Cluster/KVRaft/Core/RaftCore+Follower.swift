@@ -29,7 +29,7 @@ extension RaftCore {
         if new < append.entries.endIndex {
             // After `previous`, so it is not committed here.
             let first = append.entries[new].index
-            if first <= log.lastIndex { log.truncate(from: first) }
+            if first <= log.lastIndex { log.truncateSuffix(from: first) }
             for entry in append.entries[new...] { log.append(entry) }
         }
         // Only what this append confirmed may be committed: beyond it the log may hold entries of an older leader.

@@ -117,7 +117,7 @@ package struct RaftLog: Sendable {
 
     /// Forgets the entries from `index` on, which another leader rewrites.
     /// - Precondition: they are not committed.
-    mutating func truncate(from index: LogIndex) {
+    mutating func truncateSuffix(from index: LogIndex) {
         precondition(
             index > commit && index <= lastIndex,
             "truncating from \(index), committed \(commit), last \(lastIndex)"
@@ -127,7 +127,7 @@ package struct RaftLog: Sendable {
         } else {
             entries.removeAll(keepingCapacity: true)
         }
-        terms.truncate(from: index)
+        terms.truncateSuffix(from: index)
         while let last = configurations.last, last >= index { configurations.removeLast() }
         lastIndex = index - 1
         given = min(given, index - 1)
@@ -185,11 +185,11 @@ package struct RaftLog: Sendable {
     // MARK: Shrinking
 
     /// Forgets entries through `index` entirely; bounded by what is applied.
-    mutating func cut(through index: LogIndex) {
+    mutating func truncatePrefix(through index: LogIndex) {
         let index = min(index, applied, durable)
         guard index > truncatedIndex else { return }
         evict(through: index)
-        terms.cut(through: index)
+        terms.truncatePrefix(through: index)
         truncatedIndex = index
     }
 
@@ -209,7 +209,7 @@ package struct RaftLog: Sendable {
         precondition(index >= applied, "installing \(index), applied \(applied)")
         if self.term(at: index) == term, index <= durable {
             if index >= firstInMemory { entries.removeFirst(Int(index - firstInMemory) + 1) }
-            terms.cut(through: index)
+            terms.truncatePrefix(through: index)
         } else {
             entries.removeAll()
             terms = TermRuns(truncatedIndex: index, truncatedTerm: term)

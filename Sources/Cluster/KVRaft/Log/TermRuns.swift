@@ -25,12 +25,12 @@ struct TermRuns: Sendable {
     }
 
     /// Forgets the entries from `index` on.
-    mutating func truncate(from index: LogIndex) {
+    mutating func truncateSuffix(from index: LogIndex) {
         while runs.count > 1, runs[runs.count - 1].first >= index { runs.removeLast() }
     }
 
     /// Makes `index` the cut.
-    mutating func cut(through index: LogIndex) {
+    mutating func truncatePrefix(through index: LogIndex) {
         let position = run(of: index)
         let term = runs[position].term
         runs.removeFirst(position)
@@ -42,12 +42,12 @@ struct TermRuns: Sendable {
     ///
     /// Where all of the log has higher terms: the index before the cut, with term 0.
     func highest(atMost term: Term, through index: LogIndex) -> (index: LogIndex, term: Term) {
-        let cut = runs[0].first
-        guard index >= cut else { return (index, 0) }
+        let truncatedIndex = runs[0].first
+        guard index >= truncatedIndex else { return (index, 0) }
         var position = run(of: index)
         var highest = index
         while runs[position].term > term {
-            guard position > 0 else { return (cut > 0 ? cut - 1 : 0, 0) }
+            guard position > 0 else { return (truncatedIndex > 0 ? truncatedIndex - 1 : 0, 0) }
             highest = runs[position].first - 1
             position -= 1
         }

@@ -5,10 +5,10 @@ package import KVRaft
 // Messages to and from other replicas, and news about their connections.
 
 extension GroupReplica {
-    private static let strangersMax = 64
+    private static let unknownSendersMax = 64
 
     func send(_ message: Message) {
-        guard let node = membership.node(of: message.to) ?? strangers[message.to] else { return }
+        guard let node = membership.node(of: message.to) ?? unknownSenders[message.to] else { return }
         var message = message
         addHealth(to: &message)
         host.outbox.add(.raft(id, message), to: node)
@@ -25,8 +25,10 @@ extension GroupReplica {
         // The sender's joining is not applied here yet, but it needs an answer.
         if membership.node(of: message.from) == nil {
             // Removed replicas also end up here, and must not crowd out a new leader.
-            if strangers.count >= Self.strangersMax, let oldest = strangers.keys.min() { strangers[oldest] = nil }
-            strangers[message.from] = node
+            if unknownSenders.count >= Self.unknownSendersMax, let oldest = unknownSenders.keys.min() {
+                unknownSenders[oldest] = nil
+            }
+            unknownSenders[message.from] = node
         }
         var hasEntries = false
         if case .append(let append) = message.payload {

@@ -32,7 +32,7 @@ package final class GroupReplica: @unchecked Sendable {
     var effects = Effects()
     var membership: GroupMembership
     /// The nodes of replicas that sent a message but are not in the applied configuration yet.
-    var strangers: [ReplicaID: NodeID] = [:]
+    var unknownSenders: [ReplicaID: NodeID] = [:]
     /// Replicas with lower numbers were lost before a recovery, so their messages are dropped.
     var peerReplicaMin: UInt64
     var leadership = Leadership()
@@ -96,7 +96,7 @@ package final class GroupReplica: @unchecked Sendable {
         self.openTablet = openTablet
         self.observer = observer
         retention = LogRetention(
-            cut: TruncationPoint(index: store.state.truncatedIndex, term: store.state.truncatedTerm),
+            truncation: TruncationPoint(index: store.state.truncatedIndex, term: store.state.truncatedTerm),
             memoryBytesMax: settings.logBytesInMemoryMax
         )
         proposals = Proposals(entryBytesMax: settings.entryBytesMax, plantedBugs: settings.plantedBugs)

@@ -10,7 +10,7 @@ package enum NodeLogRecord: Sendable {
     /// Term, vote and commit.
     case state(GroupID, HardState)
     /// What each group's state was when the segment began.
-    case segmentState([(group: GroupID, state: HardState, cut: TruncationPoint)])
+    case segmentState([(group: GroupID, state: HardState, truncation: TruncationPoint)])
     /// The group's log begins after the cut: what came before is void.
     case reset(GroupID, TruncationPoint)
     /// The group's replica was deleted, so all earlier records of the group are void.
@@ -43,7 +43,7 @@ package enum NodeLogRecord: Sendable {
             self = .state(group, state)
         case .segmentState:
             self = .segmentState(
-                try NodeLogFormat.decodeSegmentState(&reader).map { ($0.0, $0.1.hardState, $0.1.cut) }
+                try NodeLogFormat.decodeSegmentState(&reader).map { ($0.0, $0.1.hardState, $0.1.truncation) }
             )
         case .raftReset:
             let group = GroupID(try reader.readLittleEndian())
@@ -79,20 +79,20 @@ package struct OfflineNodeLog: Sendable {
         return bytes
     }
 
-    /// Reads the log in `directory`, to its end or its damage; `cuts` are those of the groups' manifests, where they matter.
+    /// Reads the log in `directory`, to its end or its damage; `truncations` are those of the groups' manifests, where they matter.
     ///
     /// - Throws: `foreign`, `unsupportedVersion`; a record that no owner writes is `damaged`.
     package init(
         _ fileSystem: any FileSystem,
         directory: String,
         identity: [UInt8]? = nil,
-        cuts: [GroupID: TruncationPoint] = [:]
+        truncations: [GroupID: TruncationPoint] = [:]
     ) throws(LogError) {
         var replay = LogReplay()
         let contents = try LogReader.readSegments(fileSystem, directory: directory, identity: identity) {
             (record) throws(LogError) in try replay.take(record, directory)
         }
-        _ = replay.apply(cuts)
+        _ = replay.apply(truncations)
         self.contents = contents
         self.fileSystem = fileSystem
         self.directory = directory
@@ -100,7 +100,7 @@ package struct OfflineNodeLog: Sendable {
         groups = replay.groups.mapValues { index in
             RecoveredLog.Group(
                 hardState: index.hardState,
-                cut: index.cut,
+                truncation: index.truncation,
                 lastIndex: index.lastIndex,
                 lastTerm: index.lastTerm
             )
@@ -108,8 +108,8 @@ package struct OfflineNodeLog: Sendable {
     }
 
     /// What the log of a group lost, by the word of its manifest; nil where it holds what it has to.
-    package func loss(_ group: GroupID, _ cut: ManifestTruncation) -> LogDamage? {
-        LogReplay.loss(group, indexes[group] ?? GroupLogIndex(), cut, contents.segments)
+    package func loss(_ group: GroupID, _ truncation: ManifestTruncation) -> LogDamage? {
+        LogReplay.loss(group, indexes[group] ?? GroupLogIndex(), truncation, contents.segments)
     }
 
     /// Hands over a group's entries in force, from `low` through `high`, in order; `body` returns whether to go on.

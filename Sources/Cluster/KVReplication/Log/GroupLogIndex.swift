@@ -10,7 +10,7 @@ import KVRaft
 ///    an overwritten suffix drops the seek points in it and begins with a seek point of its own, and so does each segment.
 struct GroupLogIndex {
     /// Where the log begins.
-    private(set) var cut = TruncationPoint()
+    private(set) var truncation = TruncationPoint()
     /// The last entry; equal to the cut where there is none.
     private(set) var lastIndex: LogIndex = 0
     private(set) var hardState = HardState()
@@ -30,8 +30,8 @@ struct GroupLogIndex {
 
     static let seekPointBytes: UInt64 = 16 * 1024
 
-    var firstIndex: LogIndex { cut.index + 1 }
-    var lastTerm: Term { terms.last?.term ?? cut.term }
+    var firstIndex: LogIndex { truncation.index + 1 }
+    var lastTerm: Term { terms.last?.term ?? truncation.term }
 
     mutating func set(_ state: HardState) {
         hardState = state
@@ -60,7 +60,7 @@ struct GroupLogIndex {
             begin(after: TruncationPoint(index: first - 1, term: 0))
         } else if first <= lastIndex {
             replaced = first
-            truncate(from: first)
+            truncateSuffix(from: first)
         }
         let isFarEnough =
             if let seekPoint = seekPoints.last {
@@ -78,36 +78,36 @@ struct GroupLogIndex {
         return replaced
     }
 
-    /// Forgets everything: the log begins after `cut`.
-    mutating func begin(after cut: TruncationPoint) {
-        self.cut = cut
-        lastIndex = cut.index
+    /// Forgets everything: the log begins after `point`.
+    mutating func begin(after point: TruncationPoint) {
+        truncation = point
+        lastIndex = point.index
         seekPoints = []
         terms = []
     }
 
-    /// Forgets the entries up to `cut`, which the log has.
-    mutating func advance(to cut: TruncationPoint) {
-        if cut.index == self.cut.index && self.cut.term == 0 { self.cut = cut }
-        guard cut.index > self.cut.index else { return }
-        if cut.index >= lastIndex { return begin(after: cut) }
-        self.cut = cut
-        let kept = seekPoints.lastIndex { $0.first <= cut.index + 1 } ?? 0
+    /// Forgets the entries up to `point`, which the log has.
+    mutating func advance(to point: TruncationPoint) {
+        if point.index == truncation.index && truncation.term == 0 { truncation = point }
+        guard point.index > truncation.index else { return }
+        if point.index >= lastIndex { return begin(after: point) }
+        truncation = point
+        let kept = seekPoints.lastIndex { $0.first <= point.index + 1 } ?? 0
         seekPoints.removeFirst(kept)
-        let keptTerm = terms.lastIndex { $0.first <= cut.index + 1 } ?? 0
+        let keptTerm = terms.lastIndex { $0.first <= point.index + 1 } ?? 0
         terms.removeFirst(keptTerm)
     }
 
     /// The term of an entry, or of the cut; nil where it is not known.
     func term(at index: LogIndex) -> Term? {
-        if index == cut.index { return cut.term }
-        guard index > cut.index, index <= lastIndex else { return nil }
+        if index == truncation.index { return truncation.term }
+        guard index > truncation.index, index <= lastIndex else { return nil }
         return terms.last { $0.first <= index }?.term
     }
 
     /// Where to start reading for `index`, and the last index that this seek point is good for.
     func seekPoint(for index: LogIndex) -> (seekPoint: SeekPoint, through: LogIndex)? {
-        guard index > cut.index, index <= lastIndex else { return nil }
+        guard index > truncation.index, index <= lastIndex else { return nil }
         var low = 0
         var high = seekPoints.count
         while low < high {
@@ -118,8 +118,8 @@ struct GroupLogIndex {
         return (seekPoints[low - 1], low < seekPoints.count ? seekPoints[low].first - 1 : lastIndex)
     }
 
-    private mutating func truncate(from index: LogIndex) {
-        if index <= cut.index { cut = TruncationPoint(index: index - 1, term: 0) }
+    private mutating func truncateSuffix(from index: LogIndex) {
+        if index <= truncation.index { truncation = TruncationPoint(index: index - 1, term: 0) }
         while let seekPoint = seekPoints.last, seekPoint.first >= index { seekPoints.removeLast() }
         while let start = terms.last, start.first >= index { terms.removeLast() }
         lastIndex = index - 1

@@ -16,7 +16,7 @@ final class LogThread: @unchecked Sendable {
         /// The group's log begins anew after the cut.
         case reset(GroupID, TruncationPoint, completion: @Sendable () -> Void)
         /// What the next segment's opening record is to say; nothing is written now.
-        case cut(GroupID, TruncationPoint)
+        case truncatePrefix(GroupID, TruncationPoint)
         case forget(GroupID, completion: @Sendable () -> Void)
         case close(completion: @Sendable (LogError?) -> Void)
     }
@@ -225,12 +225,12 @@ final class LogThread: @unchecked Sendable {
                 states[work.group, default: GroupLogState()].hardState = hardState
             }
             batch.done.append(.append(work, runs))
-        case .reset(let group, let cut, let completion):
-            try append(.raftReset, NodeLogFormat.encodeReset(group, cut), &batch)
-            states[group, default: GroupLogState()].cut = cut
-            batch.done.append(.reset(group, cut, completion: completion))
-        case .cut(let group, let cut):
-            states[group, default: GroupLogState()].cut = cut
+        case .reset(let group, let truncation, let completion):
+            try append(.raftReset, NodeLogFormat.encodeReset(group, truncation), &batch)
+            states[group, default: GroupLogState()].truncation = truncation
+            batch.done.append(.reset(group, truncation, completion: completion))
+        case .truncatePrefix(let group, let truncation):
+            states[group, default: GroupLogState()].truncation = truncation
         case .forget(let group, let completion):
             if !options.plantedBugs.contains(.forgetsLogWithoutRecord) {
                 try append(.raftForgotten, NodeLogFormat.encodeForgotten(group), &batch)

@@ -6,13 +6,13 @@ package import KVRaft
 /// Through where a group's manifest says that its tablets hold everything.
 package struct ManifestTruncation: Equatable, Sendable {
     /// The place.
-    package var cut: TruncationPoint
+    package var point: TruncationPoint
     /// Whether a snapshot that was installed made it so: then the log may end before it, and is void.
     package var isInstalled: Bool
 
     /// A cut.
-    package init(_ cut: TruncationPoint, isInstalled: Bool = false) {
-        self.cut = cut
+    package init(_ point: TruncationPoint, isInstalled: Bool = false) {
+        self.point = point
         self.isInstalled = isInstalled
     }
 }
@@ -24,7 +24,7 @@ package struct RecoveredLog: Sendable {
         /// Term, vote and commit; the commit may be past the last entry where entries were cut or a snapshot came.
         package var hardState: HardState
         /// Where the log begins.
-        package var cut: TruncationPoint
+        package var truncation: TruncationPoint
         /// The last entry's index; the cut's where there is none.
         package var lastIndex: LogIndex
         /// The last entry's term; the cut's where there is none.
@@ -49,7 +49,7 @@ package struct RecoveredLog: Sendable {
 extension NodeLog {
     /// Opens the log in `directory`, made if absent: reads all of it, begins a new segment and returns what was found.
     ///
-    /// `cuts` are those of the groups' manifests. Where a group's log ends before its manifest's cut, or has another term there, and a
+    /// `truncations` are those of the groups' manifests. Where a group's log ends before its manifest's cut, or has another term there, and a
     /// snapshot made that cut, its installation was under way: the log of that group is voided. Where no snapshot did, the cut was in
     /// the log once: entries are lost, and ones behind it that were acknowledged may be.
     /// - Throws: `damaged` where the log cannot be believed (every group on this node stops voting), `foreign`,
@@ -62,7 +62,7 @@ extension NodeLog {
         thread: any Scheduler,
         pool: any WorkerPool,
         options: NodeLogOptions = NodeLogOptions(),
-        cuts: [GroupID: ManifestTruncation] = [:]
+        truncations: [GroupID: ManifestTruncation] = [:]
     ) throws(LogError) -> (log: NodeLog, recovered: RecoveredLog) {
         try prepareDirectory(fileSystem, directory)
         var replay = LogReplay()
@@ -70,12 +70,12 @@ extension NodeLog {
             (record) throws(LogError) in try replay.take(record, directory)
         }
         guard contents.verdict.isUsable else { throw .damaged(contents.verdict) }
-        if let backup = try backupOfCut(fileSystem, directory) {
-            throw .damaged(contents.verdict.lost(.cutByHand(backup: backup)))
+        if let backup = try backupOfTruncatedSegment(fileSystem, directory) {
+            throw .damaged(contents.verdict.lost(.truncatedByHand(backup: backup)))
         }
         replay.segments.adopt(contents)
-        if let loss = replay.loss(cuts, contents.segments) { throw .damaged(contents.verdict.lost(loss)) }
-        let voided = replay.apply(cuts.mapValues(\.cut))
+        if let loss = replay.loss(truncations, contents.segments) { throw .damaged(contents.verdict.lost(loss)) }
+        let voided = replay.apply(truncations.mapValues(\.point))
         for group in replay.groups.keys { replay.groups[group]?.completeTerm() }
 
         let reference = WeakNodeLog()
@@ -101,11 +101,11 @@ extension NodeLog {
         // Each new segment begins with a record of the log's own.
         writer.rollsByItself = false
         writer.waitsForRoom = true
-        let states = replay.groups.mapValues { GroupLogState(hardState: $0.hardState, cut: $0.cut) }
+        let states = replay.groups.mapValues { GroupLogState(hardState: $0.hardState, truncation: $0.truncation) }
         try writer.append(.segmentState, NodeLogFormat.encodeSegmentState(states))
         for group in voided.ordered() {
-            let cut = replay.groups[group]?.cut ?? TruncationPoint()
-            try writer.append(.raftReset, NodeLogFormat.encodeReset(group, cut))
+            let truncation = replay.groups[group]?.truncation ?? TruncationPoint()
+            try writer.append(.raftReset, NodeLogFormat.encodeReset(group, truncation))
             replay.segments.forget(group)
         }
         try writer.sync()
@@ -131,7 +131,7 @@ extension NodeLog {
                 group,
                 RecoveredLog.Group(
                     hardState: index.hardState,
-                    cut: index.cut,
+                    truncation: index.truncation,
                     lastIndex: index.lastIndex,
                     lastTerm: index.lastTerm
                 )
@@ -146,7 +146,10 @@ extension NodeLog {
     }
 
     /// What somebody cut off the log; without it this node might elect a leader that lacks acknowledged writes.
-    private static func backupOfCut(_ fileSystem: any FileSystem, _ directory: String) throws(LogError) -> String? {
+    private static func backupOfTruncatedSegment(
+        _ fileSystem: any FileSystem,
+        _ directory: String
+    ) throws(LogError) -> String? {
         do throws(FileError) { return LogFormat.backup(in: try fileSystem.list(directory)) } catch {
             throw .file(error)
         }
@@ -208,7 +211,7 @@ struct LogReplay {
         case .segmentState:
             for (group, state) in try NodeLogFormat.decodeSegmentState(&reader) {
                 groups[group, default: GroupLogIndex()].set(state.hardState)
-                groups[group, default: GroupLogIndex()].advance(to: state.cut)
+                groups[group, default: GroupLogIndex()].advance(to: state.truncation)
             }
         case .raftReset:
             let group = GroupID(try reader.readLittleEndian())
@@ -227,8 +230,8 @@ struct LogReplay {
     }
 
     /// What the log lost, by the word of the groups' manifests; nil where it holds what it has to.
-    func loss(_ cuts: [GroupID: ManifestTruncation], _ segments: [LogSegment]) -> LogDamage? {
-        for (group, known) in cuts.ordered(by: { $0.key < $1.key }) {
+    func loss(_ truncations: [GroupID: ManifestTruncation], _ segments: [LogSegment]) -> LogDamage? {
+        for (group, known) in truncations.ordered(by: { $0.key < $1.key }) {
             if let loss = Self.loss(group, groups[group] ?? GroupLogIndex(), known, segments) { return loss }
         }
         return nil
@@ -244,30 +247,30 @@ struct LogReplay {
         _ known: ManifestTruncation,
         _ segments: [LogSegment]
     ) -> LogDamage? {
-        guard !known.isInstalled, known.cut.index > 0 else { return nil }
-        let hasEntries = index.lastIndex > index.cut.index
+        guard !known.isInstalled, known.point.index > 0 else { return nil }
+        let hasEntries = index.lastIndex > index.truncation.index
         let isWhole = segments.first.map { $0.number == 1 } ?? true
-        if index.lastIndex < known.cut.index, hasEntries || isWhole {
-            return .missingEntries(group: group.rawValue, last: index.lastIndex, expected: known.cut.index)
+        if index.lastIndex < known.point.index, hasEntries || isWhole {
+            return .missingEntries(group: group.rawValue, last: index.lastIndex, expected: known.point.index)
         }
-        if let term = index.term(at: known.cut.index), term != 0, term != known.cut.term {
-            return .otherTerm(group: group.rawValue, index: known.cut.index, expected: known.cut.term, found: term)
+        if let term = index.term(at: known.point.index), term != 0, term != known.point.term {
+            return .otherTerm(group: group.rawValue, index: known.point.index, expected: known.point.term, found: term)
         }
         return nil
     }
 
     /// Brings the groups to their manifests' cuts; returns those whose entries are void.
-    mutating func apply(_ cuts: [GroupID: TruncationPoint]) -> Set<GroupID> {
+    mutating func apply(_ truncations: [GroupID: TruncationPoint]) -> Set<GroupID> {
         var voided: Set<GroupID> = []
-        for (group, cut) in cuts {
+        for (group, truncation) in truncations {
             var index = groups[group] ?? GroupLogIndex()
-            let known = index.term(at: cut.index) ?? 0
-            let isOther = known != 0 && known != cut.term
-            if index.lastIndex < cut.index || isOther {
-                index.begin(after: cut)
+            let known = index.term(at: truncation.index) ?? 0
+            let isOther = known != 0 && known != truncation.term
+            if index.lastIndex < truncation.index || isOther {
+                index.begin(after: truncation)
                 voided.insert(group)
             } else {
-                index.advance(to: cut)
+                index.advance(to: truncation)
             }
             groups[group] = index
         }

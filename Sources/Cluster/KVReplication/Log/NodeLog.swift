@@ -106,7 +106,7 @@ package struct PinnedLog: Equatable, Sendable {
 ///    completions to the home scheduler as one job.
 /// 2. Where each entry stands is kept in memory, sparsely; `read` fetches old entries on the worker pool.
 /// 3. Each segment opens with every group's term, vote, commit and cut, so that the oldest can go once every group's cut is past
-///    it (`cut`) and more than `retainedBytes` are held. Segments go one at a time, oldest first, each removal synced.
+///    it (`truncation`) and more than `retainedBytes` are held. Segments go one at a time, oldest first, each removal synced.
 /// 4. After a failure nothing completes any more.
 ///
 /// Everything but `open` is called on the home scheduler.
@@ -233,23 +233,23 @@ package final class NodeLog: @unchecked Sendable {
         thread?.submit(work.map { .append($0) })
     }
 
-    /// Voids everything of a group: its log begins after `cut`, where a snapshot was installed.
+    /// Voids everything of a group: its log begins after `truncation`, where a snapshot was installed.
     ///
     /// The completion runs once that is durable. Appends that follow are kept.
-    package func reset(_ group: GroupID, to cut: TruncationPoint, completion: @escaping @Sendable () -> Void) {
+    package func reset(_ group: GroupID, to truncation: TruncationPoint, completion: @escaping @Sendable () -> Void) {
         home.preconditionIsCurrent("the node's log")
         guard failure == nil, !isClosing else { return }
-        thread?.submit(.reset(group, cut, completion: completion))
+        thread?.submit(.reset(group, truncation, completion: completion))
     }
 
-    /// Lets a group's entries up to and including `cut` go; the group's manifest has recorded the cut, durably.
+    /// Lets a group's entries up to and including `truncation` go; the group's manifest has recorded the cut, durably.
     ///
     /// They stay readable until their segment is dropped.
-    package func cut(_ group: GroupID, to cut: TruncationPoint) {
+    package func truncatePrefix(_ group: GroupID, to truncation: TruncationPoint) {
         home.preconditionIsCurrent("the node's log")
-        guard cut.index > releasedThrough(group) else { return }
-        released[group] = cut.index
-        thread?.submit(.cut(group, cut))
+        guard truncation.index > releasedThrough(group) else { return }
+        released[group] = truncation.index
+        thread?.submit(.truncatePrefix(group, truncation))
         dropSegments()
     }
 
@@ -306,7 +306,7 @@ package final class NodeLog: @unchecked Sendable {
 
     /// Through where a group's entries may go.
     private func releasedThrough(_ group: GroupID) -> LogIndex {
-        max(released[group] ?? 0, groups[group]?.cut.index ?? 0)
+        max(released[group] ?? 0, groups[group]?.truncation.index ?? 0)
     }
 
     // MARK: Results
@@ -347,9 +347,9 @@ package final class NodeLog: @unchecked Sendable {
                     segments.note(work.group, last: run.last, in: run.location.number, replacing: replaced)
                 }
                 groups[work.group] = index
-            case .reset(let group, let cut, _):
+            case .reset(let group, let truncation, _):
                 var index = groups[group] ?? GroupLogIndex()
-                index.begin(after: cut)
+                index.begin(after: truncation)
                 groups[group] = index
                 segments.forget(group)
             case .forget(let group, _):

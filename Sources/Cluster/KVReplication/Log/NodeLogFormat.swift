@@ -53,11 +53,11 @@ enum NodeLogFormat {
         return bytes
     }
 
-    static func encodeReset(_ group: GroupID, _ cut: TruncationPoint) -> [UInt8] {
+    static func encodeReset(_ group: GroupID, _ truncation: TruncationPoint) -> [UInt8] {
         var bytes: [UInt8] = []
         bytes.append(littleEndian: group.rawValue)
-        bytes.append(littleEndian: cut.index)
-        bytes.append(littleEndian: cut.term)
+        bytes.append(littleEndian: truncation.index)
+        bytes.append(littleEndian: truncation.term)
         return bytes
     }
 
@@ -72,8 +72,8 @@ enum NodeLogFormat {
         bytes.append(littleEndian: UInt32(groups.count))
         for (group, state) in groups.ordered(by: { $0.key < $1.key }) {
             appendState(group, state.hardState, to: &bytes)
-            bytes.append(littleEndian: state.cut.index)
-            bytes.append(littleEndian: state.cut.term)
+            bytes.append(littleEndian: state.truncation.index)
+            bytes.append(littleEndian: state.truncation.term)
         }
         return bytes
     }
@@ -102,7 +102,7 @@ enum NodeLogFormat {
         var groups: [(GroupID, GroupLogState)] = []
         for _ in 0..<count {
             let (group, hardState) = try decodeState(&reader)
-            groups.append((group, GroupLogState(hardState: hardState, cut: try decodeTruncationPoint(&reader))))
+            groups.append((group, GroupLogState(hardState: hardState, truncation: try decodeTruncationPoint(&reader))))
         }
         return groups
     }
@@ -118,7 +118,7 @@ enum NodeLogFormat {
 /// What a segment's opening record says of a group.
 struct GroupLogState: Equatable, Sendable {
     var hardState = HardState()
-    var cut = TruncationPoint()
+    var truncation = TruncationPoint()
 }
 
 /// Walks the entries of a `raftEntries` record without copying payloads it is not asked for.

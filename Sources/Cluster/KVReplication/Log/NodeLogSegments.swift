@@ -82,16 +82,18 @@ struct NodeLogSegments {
     }
 
     /// The groups that keep the oldest segment, by their cuts; empty where it may go.
-    func pins(_ cuts: (GroupID) -> LogIndex) -> [(group: GroupID, through: LogIndex)] {
+    func pins(_ releasedThrough: (GroupID) -> LogIndex) -> [(group: GroupID, through: LogIndex)] {
         guard let oldest = segments.first else { return [] }
-        return oldest.lastIndexes.filter { $0.value > cuts($0.key) }.map { (group: $0.key, through: $0.value) }
-            .ordered { $0.group < $1.group }
+        return oldest.lastIndexes.filter { $0.value > releasedThrough($0.key) }.map {
+            (group: $0.key, through: $0.value)
+        }
+        .ordered { $0.group < $1.group }
     }
 
     /// Whether the oldest segment may go.
-    func canDropOldest(_ cuts: (GroupID) -> LogIndex) -> Bool {
+    func canDropOldest(_ releasedThrough: (GroupID) -> LogIndex) -> Bool {
         guard segments.count > 1, segments[1].number <= openedThrough else { return false }
-        return pins(cuts).isEmpty
+        return pins(releasedThrough).isEmpty
     }
 
     /// When the last byte of the oldest segment was written, about; nil where it is written now or that is not known.

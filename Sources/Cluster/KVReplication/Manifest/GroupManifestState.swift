@@ -82,7 +82,7 @@ package struct GroupManifestState: Equatable, Sendable {
 
     private enum Tag {
         static let membership: UInt64 = 2
-        static let cut: UInt64 = 4
+        static let truncation: UInt64 = 4
         static let tablet: UInt64 = 6
         static let nextNumber: UInt64 = 8
         static let dropped: UInt64 = 10
@@ -104,7 +104,7 @@ package struct GroupManifestState: Equatable, Sendable {
             bytes.append(lengthPrefixed: content + rest)
         }
         field(Tag.membership, [membershipIndex], membership)
-        field(Tag.cut, [truncatedIndex, truncatedTerm])
+        field(Tag.truncation, [truncatedIndex, truncatedTerm])
         for tablet in tablets {
             field(Tag.tablet, [UInt64(tablet.shard.rawValue), tablet.epoch.rawValue, tablet.number])
         }
@@ -135,7 +135,7 @@ package struct GroupManifestState: Equatable, Sendable {
             case Tag.membership:
                 membershipIndex = try field.readVarint()
                 membership = Array(try field.readBytes(field.remaining))
-            case Tag.cut:
+            case Tag.truncation:
                 truncatedIndex = try field.readVarint()
                 truncatedTerm = try field.readVarint()
             case Tag.tablet:

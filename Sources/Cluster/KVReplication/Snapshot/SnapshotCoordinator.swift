@@ -499,7 +499,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         guard let group = groups[group], host.log.retainedBytes <= group.settings.snapshotLogBytesMax else {
             return nil
         }
-        let cutting = preparing.filter { $0.key.group == group.id }.values.map { $0 + 1 }
-        return (sending + cutting + lingering.filter { $0.key.group == group.id }.values.map(\.first)).min()
+        let beingPrepared = preparing.filter { $0.key.group == group.id }.values.map { $0 + 1 }
+        return (sending + beingPrepared + lingering.filter { $0.key.group == group.id }.values.map(\.first)).min()
     }
 }

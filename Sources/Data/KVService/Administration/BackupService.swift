@@ -9,7 +9,7 @@ package protocol BackupService: AnyObject, Sendable {
     ///
     /// If `groups` is nil, the node must hold every shard.
     func beginBackup(
-        _ cut: BackupCut,
+        _ consistency: BackupConsistency,
         of groups: [GroupID]?,
         completion: @escaping @Sendable (Result<BackupDescription, ServiceError>) -> Void
     )
@@ -33,7 +33,7 @@ package protocol BackupService: AnyObject, Sendable {
 }
 
 /// What a backup has of the writes around it.
-package enum BackupCut: Sendable {
+package enum BackupConsistency: Sendable {
     /// Every write that was answered before it was asked for, perhaps some that came meanwhile. The node hears from each group's leader how
     /// far that is.
     case current

@@ -33,19 +33,19 @@ extension HTTPServerContext {
         switch (endpoint, method) {
         case (.snapshots, .post):
             try target.check(["fence", "stale", "groups"])
-            let cut: BackupCut
+            let consistency: BackupConsistency
             switch (try target.flag("fence"), try target.flag("stale")) {
-            case (false, false): cut = .current
-            case (true, false): cut = .fenced
-            case (false, true): cut = .stale
+            case (false, false): consistency = .current
+            case (true, false): consistency = .fenced
+            case (false, true): consistency = .stale
             case (true, true): throw .badRequest("'fence' and 'stale' cannot be used together")
             }
             let names = target.text("groups")?.split(separator: ",", omittingEmptySubsequences: false)
             let groups = try names?.map { name throws(HTTPFailure) in try groupID(String(name)) }
-            guard groups == nil || cut != .fenced else {
+            guard groups == nil || consistency != .fenced else {
                 throw .badRequest("'fence' and 'groups' cannot be used together")
             }
-            let made = try await value { backup.beginBackup(cut, of: groups, completion: $0) }
+            let made = try await value { backup.beginBackup(consistency, of: groups, completion: $0) }
             return json(.ok, made.json)
         case (.snapshot, .get):
             try target.check(["path", "offset", "count"])

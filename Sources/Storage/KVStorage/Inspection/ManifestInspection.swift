@@ -277,7 +277,7 @@ package enum LogFindings {
             }
         case .shortFile(let expected, let found): finding.length = expected > found ? expected - found : 0
         case .missingSegment, .recordCount, .disconnected, .badRecord, .missingEntries, .otherTerm, .lostEnd,
-            .cutByHand:
+            .truncatedByHand:
             break
         }
         return finding

@@ -86,15 +86,15 @@ extension WALReplay {
                 location + [("group", .number(UInt64(group.rawValue)))] + fields(state),
                 "\(head): group \(group) \(text(state))"
             )
-        case .node(.reset(let group, let cut)):
+        case .node(.reset(let group, let truncation)):
             guard selection.takes(group) else { return }
             output.row(
                 "record",
                 location + [
-                    ("group", .number(UInt64(group.rawValue))), ("index", .number(cut.index)),
-                    ("term", .number(cut.term)),
+                    ("group", .number(UInt64(group.rawValue))), ("index", .number(truncation.index)),
+                    ("term", .number(truncation.term)),
                 ],
-                "\(head): group \(group) begins after index \(cut.index) (term \(cut.term))"
+                "\(head): group \(group) begins after index \(truncation.index) (term \(truncation.term))"
             )
         case .node(.forgotten(let group)):
             guard selection.takes(group) else { return }
@@ -114,14 +114,19 @@ extension WALReplay {
                             taken.map { group in
                                 .object(
                                     [("group", .number(UInt64(group.group.rawValue)))] + fields(group.state)
-                                        + [("cut", .number(group.cut.index)), ("cutTerm", .number(group.cut.term))]
+                                        + [
+                                            ("cut", .number(group.truncation.index)),
+                                            ("cutTerm", .number(group.truncation.term)),
+                                        ]
                                 )
                             }
                         )
                     )
                 ],
                 "\(head): "
-                    + taken.map { "group \($0.group) \(text($0.state)) cut \($0.cut.index)" }.joined(separator: "; ")
+                    + taken.map { "group \($0.group) \(text($0.state)) cut \($0.truncation.index)" }.joined(
+                        separator: "; "
+                    )
             )
         case .batch(let batch): show(batch, head, location, selection)
         case .group(let state):
@@ -246,7 +251,7 @@ extension WALReplay {
     {
         var parted = PartedCommands()
         do throws(LogReadError) {
-            try log.forEachEntry(group, from: state.cut.index + 1, through: state.lastIndex) {
+            try log.forEachEntry(group, from: state.truncation.index + 1, through: state.lastIndex) {
                 entry throws(LogReadError) in
                 export(entry, group, &parted)
                 return true

@@ -10,13 +10,13 @@ extension WALReplay {
     package func truncate(_ name: String, at: UInt64, writes: Bool) throws(ToolFailure) -> ToolExit {
         let path = Paths.trimmed(name)
         try paths.check(path)
-        let plan = try cutPlan(path, at)
+        let plan = try truncationPlan(path, at)
         let lost = plan.recordsBehind + plan.later.reduce(0) { $0 + $1.recordCount }
         let proven = max(plan.file.provenThrough, plan.later.map(\.provenThrough).max() ?? 0)
-        let cut = (plan.file.header?.start ?? 0) + plan.offset
+        let newEnd = (plan.file.header?.start ?? 0) + plan.offset
         var what = "\(lost) readable records and \(plan.later.count) later files"
-        if proven > cut {
-            what += ", including \(proven - cut) durable bytes: acknowledged writes may be among them"
+        if proven > newEnd {
+            what += ", including \(proven - newEnd) durable bytes: acknowledged writes may be among them"
         }
         guard writes else {
             output.verdict(
@@ -40,7 +40,7 @@ extension WALReplay {
         return .ok
     }
 
-    private struct CutPlan {
+    private struct TruncationPlan {
         let file: LogFileReport
         /// Where the file will end.
         let offset: UInt64
@@ -48,7 +48,7 @@ extension WALReplay {
         let later: [LogFileReport]
     }
 
-    private func cutPlan(_ path: String, _ at: UInt64) throws(ToolFailure) -> CutPlan {
+    private func truncationPlan(_ path: String, _ at: UInt64) throws(ToolFailure) -> TruncationPlan {
         var starts: [String: [UInt64]] = [:]
         let isDirectory = paths.isDirectory(path)
         let target = isDirectory ? path : segmentDirectory(of: path) ?? path
@@ -75,7 +75,7 @@ extension WALReplay {
                 "offset \(offset) of \(file.path) is not between two records; the nearest valid offsets are \(before) and \(after)"
             )
         }
-        return CutPlan(
+        return TruncationPlan(
             file: file,
             offset: offset,
             recordsBehind: UInt64(records.count { $0 >= offset }),
@@ -104,7 +104,7 @@ extension WALReplay {
         return locks
     }
 
-    private func perform(_ plan: CutPlan) throws(FileError) -> [String] {
+    private func perform(_ plan: TruncationPlan) throws(FileError) -> [String] {
         let directory = parentDirectory(of: plan.file.path)
         var backups = [unusedName(plan.file.path)]
         try fileSystem.copyFile(plan.file.path, to: backups[0])

@@ -153,8 +153,8 @@ package struct WALReplay {
                     [
                         .text(directory), .number(UInt64(group.rawValue)), .number(state.hardState.term),
                         .optional(state.hardState.vote?.rawValue), .number(state.hardState.commit),
-                        .number(state.cut.index + 1), .number(state.lastIndex), .number(state.lastTerm),
-                        .number(state.cut.index), .number(state.cut.term),
+                        .number(state.truncation.index + 1), .number(state.lastIndex), .number(state.lastTerm),
+                        .number(state.truncation.index), .number(state.truncation.term),
                     ]
                 }
             )

@@ -200,7 +200,7 @@ struct NodeLook {
                 }
             }
             if let backup = LogFormat.backup(in: try fileSystem.list(directory)) {
-                let damage = LogDamage.cutByHand(backup: backup)
+                let damage = LogDamage.truncatedByHand(backup: backup)
                 findings.append(lostLog("\(directory)/\(backup)", "the log in this directory is incomplete: \(damage)"))
             }
             if try LogEnd(fileSystem, directory: directory) == .damaged {
@@ -256,11 +256,11 @@ struct NodeLook {
 
     private mutating func verifyTablets(_ group: GroupID, _ manifest: GroupManifestReport, _ offline: OfflineNodeLog?) {
         guard let state = manifest.state else { return }
-        let cut = ManifestTruncation(
+        let truncation = ManifestTruncation(
             TruncationPoint(index: state.truncatedIndex, term: state.truncatedTerm),
             isInstalled: state.installedIndex == state.truncatedIndex
         )
-        if let loss = offline?.loss(group, cut) {
+        if let loss = offline?.loss(group, truncation) {
             findings.append(lostLog(logDirectory, "\(loss), according to \(manifest.path)"))
         }
         let logEnd = offline.map { $0.groups[group]?.lastIndex ?? 0 }

@@ -136,14 +136,14 @@ private struct ReplaySource {
         manifest = GroupManifestInspection.read(fileSystem, directory + "/groups/\(group)")
         if let finding = manifest.findings.first { throw Self.failure(finding) }
         do throws(LogError) {
-            let cut = TruncationPoint(
+            let truncation = TruncationPoint(
                 index: manifest.state?.truncatedIndex ?? 0,
                 term: manifest.state?.truncatedTerm ?? 0
             )
             log = try OfflineNodeLog(
                 fileSystem,
                 directory: options.logDirectory ?? directory + "/log",
-                cuts: [group: cut]
+                truncations: [group: truncation]
             )
         } catch {
             throw ToolFailure(
@@ -236,8 +236,8 @@ private struct ReplaySource {
 
     /// A damaged log may end before what the youngest tablet holds: then the others cannot be brought as far.
     private func checkReach(_ tablets: [Tablet], _ held: LogIndex, _ logEnd: LogIndex) throws(ToolFailure) {
-        let cut = manifest.state?.truncatedIndex ?? 0
-        let older = tablets.filter { max($0.report.mark.appliedIndex, cut) < held }
+        let truncatedIndex = manifest.state?.truncatedIndex ?? 0
+        let older = tablets.filter { max($0.report.mark.appliedIndex, truncatedIndex) < held }
         guard !log.contents.verdict.isUsable, logEnd < held, !older.isEmpty else { return }
         let shards = older.map { "\($0.name.shard)" }.joined(separator: ", ")
         throw ToolFailure(
@@ -319,7 +319,7 @@ private struct ReplaySource {
             try offline.finish()
             return Replayed(mark: replay.mark, entries: entries, keys: countKeys(directory))
         } catch let error as LogReadError {
-            let first = (log.groups[group]?.cut.index ?? 0) + 1
+            let first = (log.groups[group]?.truncation.index ?? 0) + 1
             throw ToolFailure(
                 .damage,
                 "shard \(source.name.shard) holds index \(mark.appliedIndex), but the log of group \(group) begins at \(first): \(error)"

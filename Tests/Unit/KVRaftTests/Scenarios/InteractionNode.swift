@@ -34,11 +34,11 @@ final class InteractionNode {
     var core: RaftCore
     private var effects = Effects()
     var isDown = false
-    /// What the disk holds above `cut`.
+    /// What the disk holds above `truncatedIndex`.
     var entries: [Entry] = []
     /// Term, vote and commit as the disk holds them.
     var hardState: HardState
-    var cut: LogIndex
+    var truncatedIndex: LogIndex
     /// After each applied entry one.
     var history: [Snapshot]
     var writes: [WriteTask] = []
@@ -63,7 +63,7 @@ final class InteractionNode {
         let term: Term = index > 0 ? 1 : 0
         hardState = HardState(commit: index)
         given = hardState
-        cut = index
+        truncatedIndex = index
         history = [Snapshot(index: index, term: term, configuration: configuration)]
         core = try RaftCore(
             settings,
@@ -188,18 +188,18 @@ final class InteractionNode {
 
     // MARK: The disk
 
-    var lastStored: LogIndex { cut + LogIndex(entries.count) }
+    var lastStored: LogIndex { truncatedIndex + LogIndex(entries.count) }
 
     func store(entries new: [Entry], _ state: HardState?) {
         if let state { hardState = state }
-        guard let first = new.first?.index, first > cut, first <= lastStored + 1 else { return }
+        guard let first = new.first?.index, first > truncatedIndex, first <= lastStored + 1 else { return }
         entries.removeLast(Int(lastStored + 1 - first))
         entries += new
     }
 
     /// The snapshot is installed; returns what the core answers to that.
     func install(_ offer: SnapshotOffer) -> [Message] {
-        cut = offer.index
+        truncatedIndex = offer.index
         history.append(Snapshot(index: offer.index, term: offer.term, configuration: offer.configuration))
         core.snapshotInstalled()
         hardState = core.hardState
@@ -212,11 +212,11 @@ final class InteractionNode {
 
     /// Forgets the log through `index`; returns whether there was any of it.
     func compact(through index: LogIndex) -> Bool {
-        guard index > cut else { return false }
+        guard index > truncatedIndex else { return false }
         core.truncateLog(through: index)
-        let count = min(entries.count, Int(clamping: index - cut))
+        let count = min(entries.count, Int(clamping: index - truncatedIndex))
         entries.removeFirst(count)
-        cut += LogIndex(count)
+        truncatedIndex += LogIndex(count)
         return true
     }
 
@@ -267,7 +267,7 @@ final class InteractionNode {
     ///
     /// What was applied above the log's cut was in memory only: it is applied anew.
     func restart() throws {
-        guard isDown, let base = history.last(where: { $0.index == cut }) else { return }
+        guard isDown, let base = history.last(where: { $0.index == truncatedIndex }) else { return }
         history = [base]
         core = try RaftCore(
             settings,
@@ -275,10 +275,10 @@ final class InteractionNode {
                 replica: replica,
                 hardState: hardState,
                 configuration: base.configuration,
-                truncatedIndex: cut,
+                truncatedIndex: truncatedIndex,
                 truncatedTerm: base.term,
                 entries: entries,
-                applied: cut
+                applied: truncatedIndex
             ),
             seed: replica.rawValue
         )
@@ -289,7 +289,9 @@ final class InteractionNode {
     // MARK: What is shown
 
     var log: [String] {
-        guard !entries.isEmpty else { return ["log is empty: first index=\(cut + 1), last index=\(cut)"] }
+        guard !entries.isEmpty else {
+            return ["log is empty: first index=\(truncatedIndex + 1), last index=\(truncatedIndex)"]
+        }
         return entries.map(ScenarioText.entry)
     }
 

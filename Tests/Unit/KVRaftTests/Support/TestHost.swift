@@ -25,7 +25,7 @@ struct TestDisk {
         entries += new
     }
 
-    mutating func cut(through index: LogIndex, term: Term) {
+    mutating func truncatePrefix(through index: LogIndex, term: Term) {
         guard index > truncatedIndex else { return }
         entries.removeFirst(min(entries.count, Int(index - truncatedIndex)))
         truncatedIndex = index
@@ -208,7 +208,7 @@ final class TestHost {
         let index = min(index, disk.applied)
         guard let term = core.term(at: index) else { return }
         core.truncateLog(through: index)
-        disk.cut(through: index, term: term)
+        disk.truncatePrefix(through: index, term: term)
     }
 
     private func install(_ offer: SnapshotOffer) throws {
@@ -220,7 +220,7 @@ final class TestHost {
         core.snapshotInstalled()
         guard core.applied == offer.index else { return }
         state = data.state
-        disk.cut(through: offer.index, term: offer.term)
+        disk.truncatePrefix(through: offer.index, term: offer.term)
         if core.lastIndex == offer.index { disk.entries = [] }
         disk.truncatedIndex = offer.index
         disk.truncatedTerm = offer.term

@@ -43,8 +43,8 @@ struct FullDiskLogTests {
         pass(node, 1)
         #expect(node.seen.states[GroupID(1)]?.term == 2)
 
-        let cut = last
-        node.onHome { $0.cut(GroupID(1), to: TruncationPoint(index: cut, term: 1)) }
+        let truncatedIndex = last
+        node.onHome { $0.truncatePrefix(GroupID(1), to: TruncationPoint(index: truncatedIndex, term: 1)) }
         pass(node, 3)
         var isRefused = true
         node.onHome { isRefused = $0.takesNoEntries(600) }
@@ -74,7 +74,7 @@ struct FullDiskLogTests {
         node.run()
         node.kill(survival)
         let before = node.disk.usedBytes
-        try LogSlack.cut(node.disk, directory: "data/log")
+        try LogSlack.trim(node.disk, directory: "data/log")
         #expect(node.disk.usedBytes <= before - (32 << 10))
         try node.start()
         #expect(try node.entries(1) == (1...1000).map { entry($0) })

@@ -17,7 +17,7 @@ struct NodeLogSweepTests {
             for group: UInt32 in 0...2 {
                 let from = last[group, default: 0] + 1
                 // Now and then a new leader replaces the last two entries.
-                let isOverwrite = (round + UInt64(group)) % 4 == 0 && from > (cut(node, group) + 3)
+                let isOverwrite = (round + UInt64(group)) % 4 == 0 && from > (truncatedIndex(node, group) + 3)
                 let first = isOverwrite ? from - 2 : from
                 node.append(
                     group,
@@ -32,23 +32,25 @@ struct NodeLogSweepTests {
             for group: UInt32 in 0...2 where round % 3 == 0 {
                 let through = (last[group] ?? 0) > 4 ? (last[group] ?? 0) - 4 : 0
                 let term = node.log?.term(GroupID(group), at: through)
-                guard let term, through > cut(node, group), node.seen.failures.isEmpty else { continue }
+                guard let term, through > truncatedIndex(node, group), node.seen.failures.isEmpty else { continue }
                 let point = TruncationPoint(index: through, term: term)
                 // The manifest is written first; here it is memory that survives.
-                node.cuts[GroupID(group)] = point
-                node.onHome { $0.cut(GroupID(group), to: point) }
+                node.truncations[GroupID(group)] = point
+                node.onHome { $0.truncatePrefix(GroupID(group), to: point) }
             }
             node.world.run(until: node.world.now + 1_000_000_000)
             if !node.seen.failures.isEmpty { return }
         }
     }
 
-    private func cut(_ node: LogNode, _ group: UInt32) -> LogIndex { node.cuts[GroupID(group)]?.index ?? 0 }
+    private func truncatedIndex(_ node: LogNode, _ group: UInt32) -> LogIndex {
+        node.truncations[GroupID(group)]?.index ?? 0
+    }
 
     private func check(_ node: LogNode, _ context: String) throws {
         for (group, acknowledged) in node.seen.acknowledged {
             let first = node.log?.firstIndex(group) ?? 0
-            #expect(first <= (node.cuts[group]?.index ?? 0) + 1, "\(context): group \(group) begins at \(first)")
+            #expect(first <= (node.truncations[group]?.index ?? 0) + 1, "\(context): group \(group) begins at \(first)")
             let entries = try node.entries(group.rawValue)
             let found = Dictionary(uniqueKeysWithValues: entries.map { ($0.index, $0) })
             for (index, entry) in acknowledged where index >= first {

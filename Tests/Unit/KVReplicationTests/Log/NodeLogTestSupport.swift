@@ -13,9 +13,9 @@ final class LogNode {
     let world: SimulatedWorld
     let disk: SimulatedFileSystem
     var options = NodeLogOptions()
-    var cuts: [GroupID: TruncationPoint] = [:]
+    var truncations: [GroupID: TruncationPoint] = [:]
     /// Whether snapshots that were installed made the cuts.
-    var cutsAreInstalled = false
+    var truncationsAreInstalled = false
 
     private(set) var log: NodeLog?
     private(set) var recovered: RecoveredLog?
@@ -54,7 +54,7 @@ final class LogNode {
             thread: thread,
             pool: pool,
             options: options,
-            cuts: cuts.mapValues { ManifestTruncation($0, isInstalled: cutsAreInstalled) }
+            truncations: truncations.mapValues { ManifestTruncation($0, isInstalled: truncationsAreInstalled) }
         )
         let seen = seen
         log.setEvents(

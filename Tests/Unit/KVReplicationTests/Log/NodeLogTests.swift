@@ -131,18 +131,18 @@ struct NodeLogTests {
         }
         node.run()
         let before = try #require(node.log?.segmentCount)
-        node.onHome { $0.cut(GroupID(1), to: TruncationPoint(index: 280, term: 1)) }
-        node.onHome { $0.cut(GroupID(2), to: TruncationPoint(index: 50, term: 1)) }
+        node.onHome { $0.truncatePrefix(GroupID(1), to: TruncationPoint(index: 280, term: 1)) }
+        node.onHome { $0.truncatePrefix(GroupID(2), to: TruncationPoint(index: 50, term: 1)) }
         node.run()
         #expect(node.log?.segmentCount == before)
         #expect(node.log?.oldestPinned.map(\.group) == [GroupID(3)])
-        node.onHome { $0.cut(GroupID(3), to: TruncationPoint(index: 2, term: 1)) }
+        node.onHome { $0.truncatePrefix(GroupID(3), to: TruncationPoint(index: 2, term: 1)) }
         node.run()
         let after = try #require(node.log?.segmentCount)
         #expect(after < before / 2)
         #expect(node.log?.segmentsDropped == before - after)
         node.kill(.random)
-        node.cuts = [
+        node.truncations = [
             GroupID(1): TruncationPoint(index: 280, term: 1), GroupID(2): TruncationPoint(index: 50, term: 1),
             GroupID(3): TruncationPoint(index: 2, term: 1),
         ]
@@ -168,7 +168,7 @@ struct NodeLogTests {
         let before = try #require(node.log?.segmentCount)
         node.disk.faults.failAt = node.disk.operationCount + operation
         node.disk.faults.reason = reason
-        node.onHome { $0.cut(GroupID(1), to: TruncationPoint(index: 280, term: 1)) }
+        node.onHome { $0.truncatePrefix(GroupID(1), to: TruncationPoint(index: 280, term: 1)) }
         node.run()
         #expect(node.seen.failures.count == (isFatal ? 1 : 0))
         #expect(node.log?.segmentsDropped == (isFatal ? 0 : before - (node.log?.segmentCount ?? 0)))
@@ -181,7 +181,7 @@ struct NodeLogTests {
         try node.start()
         for batch in 0..<200 { node.append(1, LogIndex(batch * 5 + 1)...LogIndex(batch * 5 + 5)) }
         node.run()
-        node.onHome { $0.cut(GroupID(1), to: TruncationPoint(index: 1000, term: 1)) }
+        node.onHome { $0.truncatePrefix(GroupID(1), to: TruncationPoint(index: 1000, term: 1)) }
         node.run()
         let bytes = try #require(node.log?.retainedBytes)
         #expect(bytes <= 20_000 && bytes > 12_000)
@@ -203,7 +203,7 @@ struct NodeLogTests {
         for batch in 0..<200 { node.append(1, LogIndex(batch * 5 + 1)...LogIndex(batch * 5 + 5)) }
         node.run()
         #expect(node.log?.firstIndex(GroupID(1)) == 1)
-        node.onHome { $0.cut(GroupID(1), to: TruncationPoint(index: 1000, term: 1)) }
+        node.onHome { $0.truncatePrefix(GroupID(1), to: TruncationPoint(index: 1000, term: 1)) }
         node.run()
         let first = try #require(node.log?.firstIndex(GroupID(1)))
         // Whole segments go, of some fifty entries.
@@ -219,7 +219,7 @@ struct NodeLogTests {
         try node.start()
         for batch in 0..<100 { node.append(1, LogIndex(batch * 5 + 1)...LogIndex(batch * 5 + 5)) }
         node.run()
-        node.onHome { $0.cut(GroupID(1), to: TruncationPoint(index: 500, term: 1)) }
+        node.onHome { $0.truncatePrefix(GroupID(1), to: TruncationPoint(index: 500, term: 1)) }
         node.run()
         #expect(node.log?.firstIndex(GroupID(1)) == 1)
         _ = node.home.schedule(afterNanoseconds: 61_000_000_000) {}
@@ -236,8 +236,8 @@ struct NodeLogTests {
         node.append(1, 20...20, term: 2)
         for batch in 0..<40 { node.append(2, LogIndex(batch * 5 + 1)...LogIndex(batch * 5 + 5)) }
         node.run()
-        node.onHome { $0.cut(GroupID(1), to: TruncationPoint(index: 20, term: 2)) }
-        node.onHome { $0.cut(GroupID(2), to: TruncationPoint(index: 200, term: 1)) }
+        node.onHome { $0.truncatePrefix(GroupID(1), to: TruncationPoint(index: 20, term: 2)) }
+        node.onHome { $0.truncatePrefix(GroupID(2), to: TruncationPoint(index: 200, term: 1)) }
         node.run()
         #expect(node.log?.segmentCount == 1)
     }
@@ -251,7 +251,7 @@ struct NodeLogTests {
         node.append(1, 21...22, term: 6)
         node.run()
         node.kill(.loseAll)
-        node.cuts = [GroupID(1): TruncationPoint(index: 20, term: 5)]
+        node.truncations = [GroupID(1): TruncationPoint(index: 20, term: 5)]
         try node.start()
         #expect(node.seen.order == [0, 99, 0])
         #expect(try node.entries(1) == [entry(21, term: 6), entry(22, term: 6)])
@@ -260,39 +260,41 @@ struct NodeLogTests {
 
     @Test(arguments: [TruncationPoint(index: 50, term: 4), TruncationPoint(index: 20, term: 4)])
     func `a log behind the cut of an installed snapshot, or of another term there, is voided for good`(
-        cut: TruncationPoint
+        truncation: TruncationPoint
     ) throws {
         let node = LogNode(seed: 9)
         try node.start()
         node.append(1, 1...30)
         node.run()
         node.kill(.loseAll)
-        node.cuts = [GroupID(1): cut]
-        node.cutsAreInstalled = true
+        node.truncations = [GroupID(1): truncation]
+        node.truncationsAreInstalled = true
         try node.start()
-        #expect(node.log?.lastIndex(GroupID(1)) == cut.index)
-        node.append(1, (cut.index + 1)...(cut.index + 3), term: 5)
+        #expect(node.log?.lastIndex(GroupID(1)) == truncation.index)
+        node.append(1, (truncation.index + 1)...(truncation.index + 3), term: 5)
         node.run()
         node.kill(.loseAll)
-        node.cutsAreInstalled = false
+        node.truncationsAreInstalled = false
         try node.start()
-        #expect(try node.entries(1).map(\.index) == [cut.index + 1, cut.index + 2, cut.index + 3])
+        #expect(try node.entries(1).map(\.index) == [truncation.index + 1, truncation.index + 2, truncation.index + 3])
     }
 
     @Test(arguments: [TruncationPoint(index: 50, term: 4), TruncationPoint(index: 20, term: 4)])
-    func `a log that lacks what its manifest's cut was made of is refused, each time`(cut: TruncationPoint) throws {
+    func `a log that lacks what its manifest's cut was made of is refused, each time`(
+        truncation: TruncationPoint
+    ) throws {
         let node = LogNode(seed: 9)
         try node.start()
         node.append(1, 1...30)
         node.run()
         node.kill(.loseAll)
-        node.cuts = [GroupID(1): cut]
+        node.truncations = [GroupID(1): truncation]
         for _ in 0..<2 {
             let error = #expect(throws: LogError.self) { try node.start() }
-            let expected = cut.index == 50 ? "once held entry 50" : ", expected 4"
+            let expected = truncation.index == 50 ? "once held entry 50" : ", expected 4"
             #expect("\(error.map { "\($0)" } ?? "")".contains(expected))
         }
-        node.cuts = [GroupID(1): TruncationPoint(index: 30, term: 1)]
+        node.truncations = [GroupID(1): TruncationPoint(index: 30, term: 1)]
         try node.start()
         #expect(node.log?.lastIndex(GroupID(1)) == 30)
     }

@@ -11,7 +11,7 @@ extension GroupReplica {
 
     /// The leader's node, if it is known.
     package var leaderNode: NodeID? {
-        leadership.leaderSinceStop?.node ?? core.leader.flatMap { membership.node(of: $0) ?? strangers[$0] }
+        leadership.leaderSinceStop?.node ?? core.leader.flatMap { membership.node(of: $0) ?? unknownSenders[$0] }
     }
 
     func noticeRoleChange() {

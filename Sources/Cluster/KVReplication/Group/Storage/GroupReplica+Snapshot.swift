@@ -221,13 +221,13 @@ extension GroupReplica {
                 self.stop("its manifest cannot be written: \(error.map { "\($0)" } ?? "the group stopped")")
                 return completion(false)
             }
-            let cut = TruncationPoint(index: manifest.index, term: manifest.term)
-            self.retention.manifestRecorded(cut)
+            let truncation = TruncationPoint(index: manifest.index, term: manifest.term)
+            self.retention.manifestRecorded(truncation)
             let finish: @Sendable () -> Void = { [weak self] in
                 self?.finishInstall(tablets, received, on: workers)
                 completion(true)
             }
-            if keepsLog { finish() } else { self.host.log.reset(self.id, to: cut, completion: finish) }
+            if keepsLog { finish() } else { self.host.log.reset(self.id, to: truncation, completion: finish) }
         }
     }
 

@@ -38,8 +38,10 @@ extension GroupReplica {
     /// Lets the log drop flushed entries, except those that must follow a snapshot in transfer.
     private func releaseLog() {
         let needed = observer?.retainFrom(self)
-        guard let cut = retention.allowedTruncation(keepingFrom: needed, termAt: { core.term(at: $0) }) else { return }
-        host.log.cut(id, to: cut)
+        guard let truncation = retention.allowedTruncation(keepingFrom: needed, termAt: { core.term(at: $0) }) else {
+            return
+        }
+        host.log.truncatePrefix(id, to: truncation)
     }
 
     /// The log dropped segments: the core must not count on what they held.

@@ -13,8 +13,8 @@ struct LogRetention {
     /// How many bytes of entries may stay in memory.
     var memoryBytesMax: Int
 
-    init(cut: TruncationPoint, memoryBytesMax: Int) {
-        durableTruncation = cut
+    init(truncation: TruncationPoint, memoryBytesMax: Int) {
+        durableTruncation = truncation
         self.memoryBytesMax = memoryBytesMax
     }
 
@@ -46,7 +46,7 @@ struct LogRetention {
 
     mutating func endTruncating() { isTruncating = false }
 
-    mutating func manifestRecorded(_ cut: TruncationPoint) { durableTruncation = cut }
+    mutating func manifestRecorded(_ truncation: TruncationPoint) { durableTruncation = truncation }
 
     /// How far the log may be dropped if a snapshot transfer needs the entries from `needed` on.
     func allowedTruncation(keepingFrom needed: LogIndex?, termAt: (LogIndex) -> Term?) -> TruncationPoint? {
