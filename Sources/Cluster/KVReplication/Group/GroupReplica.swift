@@ -2,6 +2,7 @@ package import KVBase
 import KVEnvironment
 package import KVRaft
 import KVRequests
+import KVShard
 
 /// One group's replica on this node: drives the consensus core and carries out its decisions.
 ///

@@ -1,17 +1,16 @@
 import DequeModule
-import KVBase
-import KVShard
-import KVStorage
+package import KVBase
+package import KVStorage
 
 /// Paces a leader's removal of expired rows, within one term.
 ///
 /// A worker finds removals in *rounds*. They wait here until they are proposed, and count until they are applied. A leader
 /// loses no entry of its own term, so each row needs to be found only once.
-struct ExpirySweep {
+package struct ExpirySweep {
     /// One piece of the search, for a worker.
-    struct Round: Sendable {
+    package struct Round: Sendable {
         /// The budget of each direction, in look-ups of one row.
-        static let workMax = 8_192
+        package static let workMax = 8_192
 
         var sweepers: [Sweeper]
         let time: UInt64
@@ -19,7 +18,7 @@ struct ExpirySweep {
         var removals = Removals()
         var isComplete = true
 
-        mutating func run(workMax: Int = Self.workMax) {
+        package mutating func run(workMax: Int = Self.workMax) {
             var (forward, backward) = (workMax, workMax)
             for index in sweepers.indices {
                 for hash in purged where hash.shard == sweepers[index].shard {
@@ -38,13 +37,13 @@ struct ExpirySweep {
     private static let stallMillisecondsMax: UInt64 = 5_000
 
     /// The term in which this replica leads; nil if it does not.
-    private(set) var term: Term?
+    package private(set) var term: Term?
     /// Rounds find the rows that have expired by this moment.
     ///
     /// It advances only with ticks, so that rounds come to an end.
-    private(set) var time: UInt64 = 0
+    package private(set) var time: UInt64 = 0
     /// Tells the running round from one that started before a reset.
-    private(set) var roundNumber = 0
+    package private(set) var roundNumber = 0
     private var isRunning = false
     private var isRoundDue = false
     private var lastRoundTime: UInt64 = 0
@@ -58,19 +57,21 @@ struct ExpirySweep {
     /// The most bytes that clients recently had on their way.
     private var clientBytes = 0
 
-    var hasWork: Bool { isRoundDue || cost > 0 }
+    package init() {}
+
+    package var hasWork: Bool { isRoundDue || cost > 0 }
 
     /// How far the search is behind the last tick.
-    var delayMilliseconds: UInt64 { time - min(time, sweptThrough ?? time) }
+    package var delayMilliseconds: UInt64 { time - min(time, sweptThrough ?? time) }
 
     /// Forgets everything; a new search finds all rows that are left.
-    mutating func reset() {
+    package mutating func reset() {
         let number = roundNumber + 1
         self = ExpirySweep()
         roundNumber = number
     }
 
-    mutating func tick(term: Term, time: UInt64) {
+    package mutating func tick(term: Term, time: UInt64) {
         if term != self.term || time < self.time { reset() }
         if !isRunning, time - lastRoundTime > Self.stallMillisecondsMax { sweepers = [:] }
         (self.term, self.time, isRoundDue) = (term, time, true)
@@ -78,12 +79,14 @@ struct ExpirySweep {
     }
 
     /// Removals get a larger share of the log than the clients, who therefore cannot outrun them.
-    mutating func noteWrites(bytes: Int) { clientBytes = max(clientBytes, bytes) }
+    package mutating func noteWrites(bytes: Int) { clientBytes = max(clientBytes, bytes) }
 
-    var wantsRound: Bool { isRoundDue && !isRunning && cost < min(Self.windowMin + 2 * clientBytes, Self.windowMax) }
+    package var wantsRound: Bool {
+        isRoundDue && !isRunning && cost < min(Self.windowMin + 2 * clientBytes, Self.windowMax)
+    }
 
     /// Starts a round over the shards that have expiries; nil if there are none.
-    mutating func beginRound(over shards: [ShardStateMachine<Tablet>.Seed]) -> Round? {
+    package mutating func beginRound(over shards: [ShardStateMachine<Tablet>.Seed]) -> Round? {
         let (known, purged) = (exchange(&sweepers, with: [:]), exchange(&self.purged, with: []))
         (isRoundDue, lastRoundTime) = (false, time)
         guard !shards.isEmpty else {
@@ -101,7 +104,7 @@ struct ExpirySweep {
         return Round(sweepers: sweepers, time: time, purged: purged)
     }
 
-    mutating func endRound(_ round: Round, number: Int) {
+    package mutating func endRound(_ round: Round, number: Int) {
         guard number == roundNumber else { return }
         (isRunning, lastRoundTime) = (false, time)
         if !round.isComplete { isRoundDue = true }
@@ -111,15 +114,15 @@ struct ExpirySweep {
         cost += round.removals.cost
     }
 
-    var nextPayload: [UInt8]? { waiting.first?.entry.payload }
+    package var nextPayload: [UInt8]? { waiting.first?.entry.payload }
 
     /// Notes that `nextPayload` is in the log.
-    mutating func proposed(at index: LogIndex) {
+    package mutating func proposed(at index: LogIndex) {
         let batch = waiting.removeFirst()
         logged.append((index, batch.hashes, batch.cost))
     }
 
-    mutating func applied(through index: LogIndex) {
+    package mutating func applied(through index: LogIndex) {
         while let first = logged.first, first.index <= index {
             logged.removeFirst()
             cost -= first.cost

@@ -1,6 +1,6 @@
-package import KVBase
+import KVBase
 import KVRequests
-package import KVStorage
+import KVStorage
 
 /// Follows one tablet's expiry index, so that the leader can log the removal of each row that has expired.
 ///
@@ -9,7 +9,7 @@ package import KVStorage
 /// latest moments and has its own budget.
 ///
 /// Every replica decides again from the row when it applies a removal: a key that was written meanwhile stays.
-package struct Sweeper: Sendable {
+struct Sweeper: Sendable {
     /// The first period that the search of the past covers; each further one is four times as long.
     private static let firstPeriodMilliseconds: UInt64 = 500
     private static let retryMilliseconds: UInt64 = 10_000
@@ -22,11 +22,11 @@ package struct Sweeper: Sendable {
         case done
     }
 
-    package let shard: ShardID
-    package let epoch: Epoch
-    package let tablet: Tablet
+    let shard: ShardID
+    let epoch: Epoch
+    let tablet: Tablet
     /// The moment through which the forward search is complete.
-    package private(set) var sweptThrough: UInt64
+    private(set) var sweptThrough: UInt64
     private var seenSequence: UInt64
     private var present: (scan: ExpiryScan, through: UInt64)?
     private var past: Past
@@ -36,14 +36,14 @@ package struct Sweeper: Sendable {
     /// The row keys of the hashes whose purge is on its way, until `recheck`.
     private var purging: Set<[UInt8]> = []
 
-    package init(_ tablet: Tablet, shard: ShardID, epoch: Epoch, time: UInt64) {
+    init(_ tablet: Tablet, shard: ShardID, epoch: Epoch, time: UInt64) {
         (self.tablet, self.shard, self.epoch) = (tablet, shard, epoch)
         (sweptThrough, seenSequence) = (time, tablet.lastSequence)
         past = .searching(nil, end: time, period: Self.firstPeriodMilliseconds)
     }
 
     /// Finds rows that have expired since the last call, until `work` is used up; returns whether it has reached `time`.
-    package mutating func advance(to time: UInt64, work: inout Int, into removals: inout Removals) -> Bool {
+    mutating func advance(to time: UInt64, work: inout Int, into removals: inout Removals) -> Bool {
         while work > 0 {
             let query = ExpiryQuery(after: sweptThrough, through: time, seenSequence: seenSequence)
             var (scan, through) = present.take() ?? (ExpiryScan(tablet, query), time)
@@ -58,7 +58,7 @@ package struct Sweeper: Sendable {
     }
 
     /// Finds rows that expired earlier, until `work` is used up; returns whether none are left for now.
-    package mutating func catchUp(at time: UInt64, work: inout Int, into removals: inout Removals) -> Bool {
+    mutating func catchUp(at time: UInt64, work: inout Int, into removals: inout Removals) -> Bool {
         while work > 0 {
             switch past {
             case .searching(var scan?, let end, let period):
@@ -84,7 +84,7 @@ package struct Sweeper: Sendable {
     }
 
     /// Looks at a hash whose purge was applied; a purge removes only so many fields, and fails if its entry is full.
-    package mutating func recheck(_ hash: Removals.Hash, at time: UInt64, into removals: inout Removals) {
+    mutating func recheck(_ hash: Removals.Hash, at time: UInt64, into removals: inout Removals) {
         purging.remove(hash.rowKey)
         do throws(StorageError) {
             guard let row = try tablet.get(hash.rowKey) else { return }
