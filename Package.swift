@@ -350,12 +350,21 @@ let tree: [[Module]] = [
             "KVReplicationTests",
             .test,
             [
-                "KVBase", "KVCollections", "KVEnvironment", "KVLog", "KVRaft", "KVReplication", "KVRequests", "KVShard",
-                "KVSimulation", "KVStorage", "KVTransport",
+                "KVBase", "KVEnvironment", "KVLog", "KVRaft", "KVReplication", "KVRequests", "KVShard", "KVSimulation",
+                "KVStorage", "KVTestSupport", "KVTransport",
             ]
         ),
+        Module("KVRequestsTests", .test, ["KVBase", "KVRequests"]),
         Module("KVScriptTests", .test, ["KVScript"]),
         Module("KVServiceTests", .test, ["KVBase", "KVRequests", "KVService"]),
+        Module(
+            "KVShardTests",
+            .test,
+            [
+                "KVBase", "KVCollections", "KVEnvironment", "KVRequests", "KVShard", "KVSimulation", "KVStorage",
+                "KVTestSupport",
+            ]
+        ),
         Module(
             "KVStandaloneTests",
             .test,

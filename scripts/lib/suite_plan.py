@@ -8,7 +8,7 @@ END_TO_END = "EndToEndTests"
 # These tests compute for minutes. They would take all threads from tests that wait for sockets in the same process.
 COMPUTING = {
     "CrashTests", "FuzzTests", "KVBenchTests", "KVCollectionsTests", "KVPlacementTests", "KVRaftTests",
-    "KVReplicationTests", "KVScriptTests", "KVStandaloneTests", "KVStorageTests", "SimulationTests",
+    "KVReplicationTests", "KVScriptTests", "KVShardTests", "KVStandaloneTests", "KVStorageTests", "SimulationTests",
 }
 # This suite keeps seven nodes busy. Next to other clusters, their groups would lose one leader after another.
 ALONE = "long runs in short"

@@ -2,30 +2,8 @@ import KVBase
 import KVReplication
 import KVRequests
 import KVShard
+import KVTestSupport
 import Testing
-
-/// Numbers from a seed (a linear congruential generator, the upper bits).
-struct Numbers {
-    private var state: UInt64
-    init(seed: UInt64) { state = seed &* 2 &+ 1 }
-    mutating func next() -> UInt64 {
-        state = state &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
-        return state >> 32
-    }
-    mutating func below(_ bound: Int) -> Int { Int(next() % UInt64(bound)) }
-    mutating func byte() -> UInt8 { UInt8(truncatingIfNeeded: next()) }
-
-    /// Changes, inserts or removes a few bytes.
-    mutating func mutate(_ bytes: inout [UInt8]) {
-        for _ in 0...below(3) where !bytes.isEmpty {
-            switch below(3) {
-            case 0: bytes[below(bytes.count)] = byte()
-            case 1: bytes.insert(byte(), at: below(bytes.count + 1))
-            default: bytes.remove(at: below(bytes.count))
-            }
-        }
-    }
-}
 
 private func mixedBatch() -> RequestBatch {
     var batch = RequestBatch()
@@ -171,25 +149,5 @@ private func commands(_ payload: [UInt8]) throws -> [EntryCommand] {
         _ = try? decodedReplies(mutated)
         _ = try? commands(mutated)
         _ = mutated.withUnsafeBytes { try? StoredValue($0).bytes.count }
-    }
-}
-
-@Test func `the content hash depends on every byte, on lengths and on order`() {
-    func hash(_ parts: [[UInt8]]) -> UInt64 {
-        var hash = ContentHash()
-        for part in parts { part.withUnsafeBytes { hash.add($0) } }
-        return hash.value
-    }
-    let parts: [[[UInt8]]] = [
-        [], [[]], [[0]], [[0, 0]], [[], []], [[1], [2]], [[2], [1]], [[1, 2]], [Array(repeating: 0, count: 8)],
-        [Array(repeating: 0, count: 16)], [Array(repeating: 0, count: 8), Array(repeating: 0, count: 8)],
-    ]
-    #expect(Set(parts.map(hash)).count == parts.count)
-    let long = (0..<100).map { UInt8($0) }
-    var seen: Set<UInt64> = [hash([long])]
-    for place in long.indices {
-        var other = long
-        other[place] ^= 0x80
-        #expect(seen.insert(hash([other])).inserted)
     }
 }

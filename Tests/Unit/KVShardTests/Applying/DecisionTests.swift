@@ -1,6 +1,6 @@
 import KVBase
-import KVReplication
 import KVRequests
+import KVShard
 import Testing
 
 /// A row as a test writes it.

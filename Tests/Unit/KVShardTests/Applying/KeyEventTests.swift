@@ -2,8 +2,6 @@ import KVBase
 import KVRequests
 import Testing
 
-@testable import KVReplication
-
 @Suite struct `events and databases at apply` {
     private let store = MemoryRowStore()
     private let bench: ApplyBench<MemoryRowStore>

@@ -1,8 +1,8 @@
 import KVBase
-import KVRaft
 import KVRequests
 import KVShard
 import KVStorage
+import KVTestSupport
 import Testing
 
 /// A random log: entries of a few commands each over few keys, with time that mostly grows.

@@ -1,6 +1,4 @@
 import KVBase
-import KVRaft
-import KVReplication
 import KVRequests
 import KVShard
 import KVStorage

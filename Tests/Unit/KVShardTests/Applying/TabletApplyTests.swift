@@ -1,11 +1,10 @@
 import KVBase
 import KVEnvironment
-import KVRaft
-import KVReplication
 import KVRequests
 import KVShard
 import KVSimulation
 import KVStorage
+import KVTestSupport
 import Testing
 
 /// Real tablets on a simulated disk, with memtables and a cache so small that everything flushes and nothing stays in memory.
@@ -49,18 +48,6 @@ private final class TabletNode {
     }
 
     func run() { _ = world.runUntilIdle() }
-
-    /// The tablets as those of a group.
-    var group: ShardGroupMachine {
-        ShardGroupMachine(
-            tablets.enumerated().map { place, tablet in
-                let shard = ShardID(UInt32(place))
-                return HostedTablet(name: .init(shard: shard, epoch: Epoch(1), number: 1), tablet: tablet)
-            },
-            readers: world.makeWorkerPool("readers", in: domain),
-            home: world.makeScheduler("home", in: domain)
-        )
-    }
 
     /// The machine stops and comes back with what was flushed.
     func crash(_ survival: CrashSurvival) throws {
@@ -152,31 +139,4 @@ func `a replay over recovered tablets ends where a run without crash does`(
     let after = try ShardScan.digest(of: shard.pin(), group: GroupID(1))
     #expect(after.appliedIndex == 2)
     #expect(after.hash != before.hash)
-}
-
-@Test func `a worker reads a view as it was when the group handed it over`() throws {
-    let node = try TabletNode(seed: 42, shards: 1)
-    let bench = ApplyBench(node.tablets)
-    func write(_ value: String) throws {
-        try bench.run { for key in ["{k}a", "{k}b"] { $0.put(key, value) } }
-        node.tablets[0].flush()
-        node.run()
-    }
-    try write("before")
-    var batch = RequestBatch()
-    batch.transaction(.allOrNothing) { for key in ["{k}a", "{k}b"] { $0.get(key) } }
-    try batch.bytes.withUnsafeBytes { bytes in
-        let request = RoutedRequest(bytes: bytes, item: batch.items[0], shard: ShardID(0), epoch: Epoch(1))
-        let outcome = try node.group.read(request, now: 0) { _ in Issue.record("no block is in memory") }
-        guard case .onWorker(let reader, let time) = outcome else {
-            Issue.record("\(outcome)")
-            return
-        }
-        try write("after")
-        var answer: Answer?
-        _ = try reader.read(try Request(bytes), loggedTime: time, wallTime: time, memoryOnly: false) {
-            answer = Answer(ordinal: 0, reply: OwnedReply(copying: $0))
-        }
-        #expect(answer?.parts.map { $0.reply.value } == [Array("before".utf8), Array("before".utf8)])
-    }
 }

@@ -1,5 +1,4 @@
 import KVBase
-import KVReplication
 import KVRequests
 import KVStorage
 import Testing

@@ -3,7 +3,6 @@ import KVRequests
 import KVSimulation
 import KVStorage
 
-@testable import KVReplication
 @testable import KVShard
 
 /// Sweeps a real tablet that has the rows of a `MemoryRowStore`.

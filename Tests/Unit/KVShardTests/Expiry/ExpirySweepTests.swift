@@ -3,7 +3,6 @@ import KVRequests
 import KVStorage
 import Testing
 
-@testable import KVReplication
 @testable import KVShard
 
 struct ExpirySweepTests {

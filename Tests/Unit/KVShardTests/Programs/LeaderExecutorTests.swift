@@ -1,10 +1,8 @@
 import KVBase
 import KVCollections
-import KVRaft
 import KVRequests
 import Testing
 
-@testable import KVReplication
 @testable import KVShard
 
 private func words(_ line: String) -> [[UInt8]] { line.split(separator: " ").map { Array($0.utf8) } }
@@ -381,20 +379,5 @@ private final class ExecutorBench {
         executor.limits.bytesMax = 25 << 20
         entry.appendAllowance(executor.limits)
         #expect(try executor.bench.apply(entry.take()).suffix(3).map(\.code) == [.overloaded, nil, nil])
-    }
-
-    @Test func `a slow entry pauses elections in proportion, and for a bounded time`() {
-        var grace = ElectionGrace()
-        let goesOn = grace.extend(since: 0, now: 1_000)
-        #expect(goesOn && grace.lasts(at: 2_999) && !grace.lasts(at: 3_000))
-        let goesOnLater = grace.extend(since: 0, now: 9_000_000_000)
-        #expect(!goesOnLater && !grace.lasts(at: 10_000_000_000))
-    }
-
-    @Test func `an entry pauses elections once, and for a bounded time`() {
-        var grace = ElectionGrace()
-        #expect(!grace.lasts(at: 0))
-        for now: UInt64 in [0, 9_000_000_000] { grace.grant(bytes: .max, for: 5, of: GroupID(1), now: now) }
-        #expect(grace.lasts(at: 9_999_999_999) && !grace.lasts(at: 10_000_000_000))
     }
 }

@@ -1,7 +1,7 @@
 import KVBase
-import KVRaft
 import KVRequests
 import KVStorage
+import KVTestSupport
 import Testing
 
 @testable import KVShard
