@@ -1,58 +1,54 @@
 package import KVBase
 
-/// What the host is to do, in any order but where it says otherwise.
+/// A batch of work for the host; the arrays are reused between batches.
 ///
-/// The arrays are reused from batch to batch.
-///
-/// The host's duties:
-/// 1. Send `messagesNow` at once.
-/// 2. Write `entries` (the first may overwrite the log from its index on) and `hardState` in the order of the batches, sync, and
-///    then call `persisted(ticket:)`. Several batches may be on their way; reporting one reports all before it.
-/// 3. Send `messagesAfterPersist` once everything through `ticket` is durable, not before.
-/// 4. Apply `entriesToApply` in order, calling `applyConfiguration` for each configuration entry, then `applied(through:)`.
-/// 5. Answer every other request when it can; none is urgent.
+/// The host performs these duties in any order:
+/// - Send `messagesNow` immediately.
+/// - Write `entries` and `hardState` in batch order, sync, then call `persisted(ticket:)`. The entries may overwrite
+///   the end of the log. Several batches may be in flight; reporting one reports all earlier ones.
+/// - Send `messagesAfterPersist` only once everything through `ticket` is durable.
+/// - Apply `entriesToApply` in order, calling `applyConfiguration` for each configuration entry, then
+///   `applied(through:)`.
+/// - Answer the other requests when convenient.
 package struct Effects: Sendable {
-    /// Messages that may leave at once.
+    /// Messages to send immediately.
     package var messagesNow: [Message] = []
     /// Entries to write.
     package var entries: [Entry] = []
-    /// Term, vote and commit to write, where term or vote changed or where entries are written anyway.
+    /// The term, vote and commit to write; set if term or vote changed, or along with entries.
     package var hardState: HardState?
-    /// The newest write: of this batch where it has one, else an earlier one that `messagesAfterPersist` waits for; 0 before any.
+    /// Identifies this batch's write, or the latest earlier write if it has none; 0 before the first write.
     package var ticket: UInt64 = 0
-    /// Messages that may leave when all through `ticket` is durable.
+    /// Messages to send once all writes through `ticket` are durable.
     package var messagesAfterPersist: [Message] = []
     /// Entries to apply, committed and durable here.
     package var entriesToApply: [Entry] = []
     /// Reads that may be served once `index` is applied.
     package var readsReady: [ReadyRead] = []
-    /// Reads (their contexts) that will not be answered: leadership changed or the leader did not answer.
-    ///
-    /// They may be asked again.
+    /// The contexts of reads that failed because the leader changed or did not answer; they may be retried.
     package var readsFailed: [UInt64] = []
-    /// The role, term and leader, where one of them changed since the last batch.
+    /// Set if the role, term or leader changed since the last batch.
     package var roleChange: RoleChange?
-    /// Followers that need a snapshot, which the host makes and sends; then `snapshotDelivered` or `reportSnapshotFailed`.
+    /// Snapshots to create and send; the host then calls `snapshotDelivered` or `reportSnapshotFailed`.
     package var snapshotsToSend: [SnapshotRequest] = []
-    /// A snapshot to install, whose data is here; then `snapshotInstalled` or `snapshotRefused`.
+    /// A received snapshot to install; the host then calls `snapshotInstalled` or `snapshotRefused`.
     package var snapshotToInstall: SnapshotOffer?
-    /// Entries to read from disk; then `supplyEntries`.
+    /// Entries to read from disk and pass to `supplyEntries`.
     package var entriesNeeded: [EntryRequest] = []
-    /// Whether the host, as leader, is to propose `ConfigurationChange.leaveJoint`; asked again with each heartbeat until it does.
+    /// Whether the host must propose `ConfigurationChange.leaveJoint`; repeated with each heartbeat until it does.
     package var leaveJointWanted = false
-    /// What happened, for traces; empty unless the settings ask for it.
+    /// Trace events; empty unless `RaftSettings.tracesEvents` is set.
     package var events: [RaftEvent] = []
 
-    /// Nothing to do.
     package init() {}
 
     /// Whether there is something to write and sync.
     package var needsPersisting: Bool { !entries.isEmpty || hardState != nil }
 
-    /// Whether a batch was handed over in it and not forgotten since.
+    /// Whether this value holds a batch that has not been cleared.
     var isTaken = false
 
-    /// Forgets everything, keeping the memory.
+    /// Clears the batch, keeping the arrays' capacity.
     package mutating func removeAll() {
         guard isTaken else { return }
         isTaken = false
@@ -73,10 +69,9 @@ package struct Effects: Sendable {
     }
 }
 
-/// What a replica is in its term.
 package enum Role: UInt8, Sendable {
     case follower
-    /// Asks whether it would be elected.
+    /// Collecting pre-votes.
     case preCandidate
     case candidate
     case leader
@@ -84,45 +79,39 @@ package enum Role: UInt8, Sendable {
 
 /// A replica's role and whom it follows.
 package struct RoleChange: Sendable, Equatable {
-    /// The role.
     package var role: Role
-    /// The term.
     package var term: Term
-    /// The leader of the term where it is known.
+    /// The leader of the term, if known.
     package var leader: ReplicaID?
 }
 
 /// A read that may be served once `index` is applied.
 package struct ReadyRead: Sendable, Equatable {
-    /// What the host named it.
+    /// The identifier that the host passed to `readIndex`.
     package var context: UInt64
-    /// What must be applied first.
     package var index: LogIndex
 }
 
 /// A follower that needs a snapshot.
 package struct SnapshotRequest: Sendable, Equatable {
-    /// The follower.
     package var replica: ReplicaID
-    /// What the snapshot must hold at least.
+    /// The minimum index of the snapshot.
     package var atLeast: LogIndex
 }
 
 /// A snapshot that a leader sent.
 package struct SnapshotOffer: Sendable, Equatable {
-    /// Who sent it.
     package var from: ReplicaID
-    /// The last index it holds.
+    /// The last index that the snapshot covers.
     package var index: LogIndex
-    /// The term of the entry there.
+    /// The term of the entry at `index`.
     package var term: Term
-    /// The group's configuration there.
+    /// The group's configuration as of `index`.
     package var configuration: Configuration
 }
 
-/// Entries that are no longer in memory.
+/// A request to read evicted entries from disk.
 package struct EntryRequest: Sendable, Equatable {
-    /// What entries are needed for.
     package enum Purpose: Sendable, Equatable {
         /// To send to a follower.
         case replicate(ReplicaID)
@@ -130,25 +119,21 @@ package struct EntryRequest: Sendable, Equatable {
         case apply
     }
 
-    /// What they are needed for.
     package var purpose: Purpose
-    /// The first index.
     package var first: LogIndex
-    /// The last index that is useful.
+    /// The last index to read; the host may stop earlier.
     package var last: LogIndex
-    /// How many bytes are useful; at least one entry is.
+    /// The size limit; the first entry is read even if it is larger.
     package var bytesMax: Int
 }
 
-/// Something that happened, for traces and for tests; costs nothing where it is not asked for.
+/// An event for traces and tests; recorded only if tracing is enabled.
 package enum RaftEvent: Sendable, Equatable {
-    /// It follows this leader (nil: nobody yet) in this term.
+    /// `leader` is nil if no leader is known yet.
     case becameFollower(term: Term, leader: ReplicaID?)
-    /// It asks for pre-votes for the term after this one.
+    /// The replica asks for pre-votes for `term + 1`.
     case becamePreCandidate(term: Term)
-    /// It asks for votes.
     case becameCandidate(term: Term)
-    /// It was elected.
     case becameLeader(term: Term)
     /// A vote or pre-vote was given or refused.
     case voted(for: ReplicaID, term: Term, isPreVote: Bool, granted: Bool)
@@ -156,14 +141,13 @@ package enum RaftEvent: Sendable, Equatable {
     case stuckToLeader(ignored: ReplicaID, term: Term)
     /// The leader stepped down: no quorum answered, or it left the group.
     case steppedDown(term: Term, lostQuorum: Bool)
-    /// A campaign did not start: a committed configuration change is unapplied, or it may not be elected.
+    /// A campaign did not start, because a committed configuration change is unapplied or the replica is ineligible.
     case campaignRefused(hasUnappliedChange: Bool)
     /// A follower refused the append after `index`, and may agree at `hint`.
     case appendRefused(by: ReplicaID, index: LogIndex, hint: LogIndex)
-    /// A follower refused what it had acknowledged: it lost part of its log.
+    /// A follower lost entries that it had acknowledged.
     case acknowledgedLogMissing(at: ReplicaID, match: LogIndex, last: LogIndex)
     /// A follower needs a snapshot.
     case snapshotNeeded(by: ReplicaID, atLeast: LogIndex)
-    /// The configuration changed.
     case switched(to: Configuration)
 }

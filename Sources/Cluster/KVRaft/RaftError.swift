@@ -1,25 +1,24 @@
 package import KVBase
 
-/// Why a call to the core was refused.
+/// The reason why the core refused a call.
 ///
-/// Nothing changed then, but that a message of a higher term may have ended the own one.
+/// The state is unchanged, except that a message with a higher term may have advanced the term.
 package enum RaftError: Error, Sendable, Equatable {
-    /// This replica is not the leader; the hint says who may be.
+    /// This replica is not the leader; the value is the likely leader.
     case notLeader(ReplicaID?)
-    /// Leadership is being handed to this replica; ask it soon.
+    /// Leadership is being transferred to the given replica; retry there shortly.
     case transferring(ReplicaID)
-    /// A bound on waiting work is reached: uncommitted bytes or pending reads.
+    /// The limit on uncommitted bytes or pending reads is reached.
     case overloaded
     /// This replica is not (any more) in the group's configuration.
     case notMember
-    /// The change of the configuration is refused.
     case configurationRefused(ConfigurationRefusal)
-    /// A replica outside the configuration answered, or one was named.
+    /// The sender of a response, or the target of a call, is not in the configuration.
     case unknownPeer(ReplicaID)
-    /// The message or the restored state is nothing that a correct sender says; the text names the field and the values.
+    /// A message or the restored state is invalid; the text names the field and the values.
     case malformed(String)
-    /// What is known to be committed or acknowledged is not in the log: the log was lost in part.
+    /// Committed or acknowledged entries are missing from the log.
     case logLost(last: LogIndex, needed: LogIndex)
-    /// The leader has another entry at this index than the one that is committed here: a majority lost what it had acknowledged.
+    /// The leader's entry at this index differs from the one committed here, so a majority lost acknowledged data.
     case committedElsewise(LogIndex)
 }

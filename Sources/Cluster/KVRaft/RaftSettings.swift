@@ -1,73 +1,74 @@
 package import KVBase
 
-/// How a group's replica behaves; the same on all replicas of a group but for the bounds.
+/// A replica's settings; all but the limits must be the same throughout a group.
 package struct RaftSettings: Sendable {
-    /// Ticks without word from a leader after which a replica may campaign: drawn anew from [this, twice this) at every change of
-    /// role or term.
+    /// The minimum election timeout, in ticks.
+    ///
+    /// The actual timeout is drawn from `electionTicks..<2 * electionTicks` at every change of role or term.
     package var electionTicks = 10
     /// Ticks between a leader's heartbeats; below `electionTicks`.
     package var heartbeatTicks = 1
-    /// The same where a leader has nothing to tell: all that it has is committed, and everybody holds it.
+    /// Ticks between heartbeats while the leader's whole log is committed and on every replica.
     ///
-    /// Below `electionTicks`; up to `heartbeatTicks` it has no effect.
+    /// Must be below `electionTicks`, and has no effect unless it is above `heartbeatTicks`.
     package var restingHeartbeatTicks = 1
-    /// Whether a replica asks first whether it would be elected, so one that was cut off does not disturb terms.
+    /// Whether a replica collects pre-votes first, so that a partitioned replica does not raise the group's term.
     package var preVotes = true
-    /// Whether a leader steps down that did not hear from a quorum for an election timeout, and whether replicas that heard from a
-    /// leader within one refuse to vote (stickiness).
+    /// Whether a leader steps down after an election timeout without responses from a quorum.
+    ///
+    /// Also enables stickiness: replicas refuse to vote for an election timeout after hearing from a leader.
     package var checksQuorum = true
-    /// Whether anything relies on nobody voting within an election timeout of the last heartbeat: then a leader is
-    /// never forgotten early.
+    /// Whether leases may rely on replicas not voting for an election timeout after a heartbeat.
     ///
+    /// If set, a follower never forgets its leader early.
     package var isLeaseEnabled = false
-    /// For how long a quorum's answer lets a leader serve reads without asking again, in nanoseconds from when it asked; 0: no leases.
+    /// How long a leader may serve reads after sending a round that a quorum confirmed; 0 disables leases.
     ///
-    /// It must end, by the slowest clock, before `electionTicks` do by the fastest: `leaseNanoseconds(ticks:of:)`. Needs `isLeaseEnabled` and
-    /// `checksQuorum`. Replicas that promise less than this, or nothing, do not count for a lease.
+    /// The lease must end on the slowest clock before `electionTicks` pass on the fastest; see
+    /// `leaseNanoseconds(ticks:of:)`. Requires `isLeaseEnabled` and `checksQuorum`. Replicas that promise less time do
+    /// not count toward a lease.
     package var leaseNanoseconds: UInt64 = 0
-    /// Whether followers hear of a commit that no append tells them of at the next tick only, and not at once.
+    /// Whether a new commit index waits for the next append or tick instead of being sent immediately.
     ///
-    /// A message to each follower for each commit then costs nobody anything; a follower applies up to a tick later. A read that a
-    /// follower passed on is told of at once.
+    /// This saves a message per follower and commit, but followers apply up to a tick later. A forwarded read still has
+    /// the commit index sent immediately.
     package var tellsCommitAtTicks = false
     /// Whether rounds for reads ask only the followers that formed the last quorum, unless leases are on.
     ///
     /// That halves the messages of reads. If one of these followers stops, reads wait until the next tick.
     package var asksQuickestForReads = false
-    /// Whether a leader that is no longer a voter steps down when it applies that.
+    /// Whether a leader steps down when it applies a change that removes it from the voters.
     package var stepsDownOnRemoval = true
-    /// Whether a change of the configuration is checked against the present one when it is proposed.
-    ///
-    /// Off only in scenarios.
+    /// Whether configuration changes are validated when proposed; disabled only in test scenarios.
     package var validatesChanges = true
-    /// The entries of one append, in bytes; one entry may be larger.
+    /// The limit on the entries of one append, in bytes; a single entry may be larger.
     package var messageBytesMax = 1 << 20
-    /// Appends on their way to one follower.
+    /// The limit on unacknowledged appends to one follower.
     package var inflightMessagesMax = 256
-    /// Bytes on their way to one follower; one message may pass it.
+    /// The limit on unacknowledged bytes to one follower; one message may exceed it.
     package var inflightBytesMax = 16 << 20
-    /// Proposed bytes that are not committed; one proposal may pass it where nothing else waits.
+    /// The limit on uncommitted bytes; a proposal may exceed it if nothing else is uncommitted.
     package var uncommittedBytesMax = 64 << 20
-    /// Bytes given to apply in one batch of effects; one entry may be larger.
+    /// The limit on bytes to apply in one batch of effects; a single entry may be larger.
     package var applyPageBytesMax = 4 << 20
-    /// Bytes given to apply and not reported applied; one page may pass it.
+    /// The limit on bytes that the host is still applying; one page may exceed it.
     package var applyingBytesMax = 16 << 20
-    /// Reads that wait for a round or for the term's first commit, and on a follower for the leader.
+    /// The limit on reads that wait for a round, for the term's first commit, or for the leader's response.
     package var pendingReadsMax = 64 << 10
-    /// What the checksums of this group's entries start from.
+    /// The group, which is part of each entry's checksum.
     package var group = GroupID(0)
     /// Whether `Effects.events` is filled.
     package var tracesEvents = false
-    /// Errors to make on purpose, for the tests of the tests.
+    /// Deliberate bugs, which show that the tests can find them.
     package var plantedBugs: PlantedBugs = []
 
     /// The defaults, for ticks of 25 ms.
     package init() {}
 
-    /// The longest lease for promises of so many ticks.
+    /// The longest safe lease if followers promise not to vote for `ticks`.
     ///
-    /// A follower's first tick may follow at once, and another is kept in reserve. Of the rest it is four fifths: the clocks of two nodes may
-    /// differ in speed by a fifth.
+    /// One tick is subtracted because a follower may tick immediately, and one as a margin. The lease is four fifths of
+    /// the rest, since clock rates may differ by a fifth.
     package static func leaseNanoseconds(ticks: Int, of tickNanoseconds: UInt64) -> UInt64 {
         UInt64(max(0, ticks - 2)) * tickNanoseconds * 4 / 5
     }

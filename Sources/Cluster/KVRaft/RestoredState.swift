@@ -1,38 +1,32 @@
 package import KVBase
 
-/// What a replica finds on its disk when it starts.
-///
-/// All of it is durable.
+/// The durable state from which a replica starts.
 ///
 ///     truncatedIndex ……… evictedThrough ……… entries.last
 ///        │  terms only   │   entries in memory
 package struct RestoredState: Sendable {
-    /// Which replica this is.
     package var replica: ReplicaID
-    /// Term, vote and commit.
     package var hardState: HardState
     /// The group's configuration as of `applied`.
     package var configuration: Configuration
-    /// The index through which the log is cut (a snapshot or a flush holds it); 0 for none.
+    /// The last index removed from the log after a snapshot or flush; 0 for none.
     package var truncatedIndex: LogIndex
-    /// The term of the entry at the cut.
+    /// The term of the entry at `truncatedIndex`.
     package var truncatedTerm: Term
-    /// Terms of the entries after the cut that are not in `entries`: the first run starts at `truncatedIndex + 1`.
-    ///
-    /// Empty where `entries` starts there.
+    /// The terms of the entries from `truncatedIndex + 1` through `evictedThrough`, which are not in memory.
     package var evictedTerms: [TermRun]
-    /// The last index covered by `evictedTerms`; `truncatedIndex` where that is empty.
+    /// The last index that `evictedTerms` covers, or `truncatedIndex` if nothing is evicted.
     package var evictedThrough: LogIndex
-    /// Where configuration entries stand in the range of `evictedTerms` above `applied`.
+    /// The indexes of the evicted configuration entries above `applied`.
     package var evictedConfigurations: [LogIndex]
     /// The entries after `evictedThrough`.
     package var entries: [Entry]
     /// The last applied index, at least `truncatedIndex`.
     package var applied: LogIndex
-    /// The time of the newest entry where `entries` is empty.
+    /// The time of the newest entry; used if `entries` is empty.
     package var lastTime: UInt64
 
-    /// A state with these parts; a replica that never ran has none but itself and the configuration it starts with.
+    /// The defaults describe a replica that has never run.
     package init(
         replica: ReplicaID,
         hardState: HardState = HardState(),
@@ -59,10 +53,10 @@ package struct RestoredState: Sendable {
         self.lastTime = lastTime
     }
 
-    /// A replica of a new group, of which all start with the same configuration.
+    /// The state of a founding replica; all founders pass the same configuration.
     ///
-    /// The group's log starts cut at index 1, as if that had made the configuration: a replica that joins later holds less, so it
-    /// always gets a snapshot and with it the configuration. (One that replayed changes on top of nothing would have another.)
+    /// The log starts truncated at index 1, so a replica that joins later always gets a snapshot with the
+    /// configuration. Replaying the log alone would give it only the changes.
     package static func founding(_ replica: ReplicaID, configuration: Configuration) -> RestoredState {
         RestoredState(
             replica: replica,
@@ -73,12 +67,12 @@ package struct RestoredState: Sendable {
         )
     }
 
-    /// A replica that joins a group: it knows nothing, is nobody, and waits for a snapshot.
+    /// The state of a joining replica, which has no configuration and waits for a snapshot.
     package static func joining(_ replica: ReplicaID) -> RestoredState {
         RestoredState(replica: replica, configuration: Configuration())
     }
 
-    /// Checks that the parts fit together, so that the core can rely on it.
+    /// Checks that the fields are consistent, as the core assumes.
     func validate() throws(RaftError) {
         guard replica.rawValue != 0 else { throw .malformed("replica 0") }
         guard truncatedIndex <= evictedThrough, evictedThrough < RaftCore.numberMax, hardState.term < RaftCore.numberMax

@@ -1,4 +1,4 @@
-/// A small generator of random numbers that repeats from its seed (SplitMix64): elections need no more.
+/// A seeded random number generator (SplitMix64), good enough for election timeouts.
 struct SeededGenerator: RandomNumberGenerator, Sendable {
     private var state: UInt64
 

@@ -14,13 +14,13 @@ extension RaftCore {
             || !output.events.isEmpty
     }
 
-    /// Reads computed properties, for a class that stores the core and asks in every turn or tick.
+    /// Reads computed properties without copying the core; for hot paths of a class that stores it.
     ///
     /// The compiler copies the whole core out of a class before it calls a getter, but not before a mutating method.
     @inlinable @inline(never)
     package mutating func peek<Value>(_ read: (borrowing RaftCore) -> Value) -> Value { read(self) }
 
-    /// Hands over what is to be done, in `effects`, whose arrays are emptied and reused; returns whether there is anything.
+    /// Moves the pending effects into `effects`, reusing its arrays; returns whether there were any.
     @discardableResult
     package mutating func takeEffects(into effects: inout Effects) -> Bool {
         effects.removeAll()
@@ -43,7 +43,8 @@ extension RaftCore {
         let changed = hardStateChanged
         let state = hardState
         if log.takeUnwritten(hardState: state, hardStateChanged: changed, into: &effects.entries) != nil {
-            // A commit index alone is not worth a write: it goes with the next one, and applied entries imply it.
+            // The commit index alone is not worth a write: it is saved with the next write, and applied entries imply
+            // it.
             if state != givenHardState { effects.hardState = state }
             givenHardState = state
         }
@@ -60,7 +61,7 @@ extension RaftCore {
 
     private var owesCommit: Bool { maySendCommit && hasUntoldCommit }
 
-    /// Whether a follower that could hear of a commit has not been told: the next tick's turn does.
+    /// Whether an unpaused follower has yet to be sent the commit index, which the next tick will do.
     package var hasUntoldCommit: Bool {
         guard role == .leader else { return false }
         for position in tracker.replicas.indices where tracker[position].replica != replica {
@@ -73,9 +74,9 @@ extension RaftCore {
 
     // MARK: Reports
 
-    /// Everything in the batches through `ticket` is durable: entries, term and vote.
+    /// Reports that the entries, term and vote of all batches through `ticket` are durable.
     ///
-    /// Tickets may be skipped, not invented.
+    /// The host may skip tickets, but may only report those that it was given.
     package mutating func persisted(ticket: UInt64) {
         precondition(ticket <= log.writes.lastTicket, "ticket \(ticket), given \(log.writes.lastTicket)")
         while let write = log.takeDurable(through: ticket) {
@@ -86,8 +87,8 @@ extension RaftCore {
         ownEntriesDurable()
     }
 
-    /// Entries through `index` are applied; nothing happens where a later index, or a snapshot beyond it, was reported before.
-    /// - Precondition: they were given to apply.
+    /// Reports that the entries through `index` are applied; ignored if a later index or snapshot was reported before.
+    /// - Precondition: the entries were handed out in `entriesToApply`.
     package mutating func applied(through index: LogIndex) {
         guard index > log.applied else { return }
         log.applied(through: index)
@@ -97,16 +98,16 @@ extension RaftCore {
         }
     }
 
-    /// Entries through `index` will be gone from the disk: who needs them needs a snapshot from now on.
+    /// Truncates the log through `index`, but not beyond the applied index.
     ///
-    /// Bounded by what is applied.
+    /// A follower that needs these entries gets a snapshot from now on.
     package mutating func truncateLog(through index: LogIndex) {
         log.truncatePrefix(through: index)
     }
 
-    /// Entries through `index` may leave memory; they stay on disk and are asked for where they are needed.
+    /// Evicts the entries through `index` from memory, as far as they are committed and durable.
     ///
-    /// Bounded by what is committed and durable here.
+    /// They stay on disk, and the core asks the host for them if it needs them.
     package mutating func evict(through index: LogIndex) {
         log.evict(through: index)
     }

@@ -1,18 +1,16 @@
 package import KVBase
 
 extension RaftCore {
-    // MARK: What the host asks for
+    // MARK: Calls from the host
 
-    /// Campaigns now, with pre-votes where the settings have them; nothing happens at a leader or a replica that may not be elected.
+    /// Starts an election, with pre-votes if enabled; does nothing on a leader or a replica that cannot be elected.
     package mutating func campaign() {
         startElection(isTransfer: false)
     }
 
-    /// Forgets that a leader exists, keeping term and vote: from now on this replica votes, and the clock of its own
-    /// campaign goes on.
+    /// Forgets the leader, so that this replica grants votes again; term, vote and election timer are kept.
     ///
-    /// A heartbeat brings the leader back. Returns whether there was something to forget; with leases on nothing is
-    /// ever forgotten.
+    /// The next heartbeat restores the leader. Returns whether a leader was forgotten, which never happens with leases.
     @discardableResult
     package mutating func forgetLeader() -> Bool {
         guard role == .follower, leader != nil, !settings.isLeaseEnabled else { return false }
@@ -22,10 +20,9 @@ extension RaftCore {
         return true
     }
 
-    /// The connection to a replica was closed by its end.
+    /// Reports that a peer closed its connection; if the peer was the leader, it is forgotten.
     ///
-    /// Where that was the leader it is forgotten, and the host is to call `campaignSoon` after a short random delay;
-    /// returns whether it is.
+    /// Returns whether the host must call `campaignSoon` after a short random delay.
     @discardableResult
     package mutating func leaderConnectionClosed(_ peer: ReplicaID) -> Bool {
         guard peer == leader, forgetLeader() else { return false }
@@ -33,7 +30,7 @@ extension RaftCore {
         return isPromotable
     }
 
-    /// The delay after `leaderConnectionClosed` is over: campaigns, unless a leader was heard from since or a vote given.
+    /// Campaigns, unless this replica has heard from a leader or voted since `leaderConnectionClosed`.
     package mutating func campaignSoon() {
         guard lostLeader else { return }
         startElection(isTransfer: false)
@@ -41,7 +38,7 @@ extension RaftCore {
 
     // MARK: Roles
 
-    /// Whether this replica heard from a leader so lately that it answers no request for a vote.
+    /// Whether this replica heard from a leader recently enough to ignore vote requests.
     var sticksToLeader: Bool {
         (settings.checksQuorum || settings.isLeaseEnabled) && leader != nil && electionElapsed < settings.electionTicks
     }
@@ -53,7 +50,7 @@ extension RaftCore {
         trace(.becameFollower(term: newTerm, leader: newLeader))
     }
 
-    /// What every change of role or term forgets.
+    /// Resets the state that does not survive a change of role or term.
     private mutating func startTerm(_ newTerm: Term) {
         precondition(newTerm >= term, "term \(newTerm) after \(term)")
         if newTerm != term {
@@ -82,7 +79,7 @@ extension RaftCore {
             trace(.campaignRefused(hasUnappliedChange: false))
             return
         }
-        // Who is to be asked is not known before a committed change of the configuration is applied.
+        // The voters are not known until all committed configuration changes are applied.
         if let change = log.configurations.first, change <= log.commit {
             trace(.campaignRefused(hasUnappliedChange: true))
             return
@@ -100,7 +97,7 @@ extension RaftCore {
         tracker.forgetVotes()
         trace(.becamePreCandidate(term: term))
         askVoters(.preVote(voteRequest(isTransfer: false)), term: term + 1)
-        // The own pre-vote promises nothing, so it waits for nothing; a lone voter needs no other.
+        // A pre-vote is not a promise, so it counts without being durable. A single voter wins immediately.
         tracker.recordVote(replica, granted: true)
         concludeElection()
     }
@@ -110,7 +107,7 @@ extension RaftCore {
         role = .candidate
         vote = replica
         trace(.becameCandidate(term: term))
-        // The own vote counts when it is durable, in persisted(ticket:).
+        // The candidate's own vote counts once it is durable; see persisted(ticket:).
         askVoters(.vote(voteRequest(isTransfer: isTransfer)), term: term)
     }
 
@@ -124,21 +121,21 @@ extension RaftCore {
         .init(lastIndex: log.lastIndex, lastTerm: log.lastTerm, isTransfer: isTransfer, commit: knownCommit)
     }
 
-    /// The commit that the requests and responses of an election carry.
+    /// The commit index and term that election messages carry.
     ///
-    /// Configurations take effect when they are applied, so a voter that has not heard of a commit may ask by an old configuration,
-    /// in which a majority may be impossible: those whom a newer one removed may be gone or, with longer logs, refuse for ever.
+    /// Configurations take effect when applied, so a voter that missed a commit may campaign under an old one. It might
+    /// never win there: removed voters may be gone, or refuse forever because their logs are longer.
     private var knownCommit: Message.KnownCommit { .init(index: log.commit, term: log.term(at: log.commit) ?? 0) }
 
-    /// Learns of a commit from a request or answer of an election: what both logs hold at that place and term is the same.
+    /// Adopts the commit index of an election message if this log has the same term at that index.
     ///
-    /// (No entry has term 0, which says that the sender does not know the term.)
+    /// Term 0 means that the sender does not know the term, and matches no entry.
     mutating func learnCommit(_ commit: Message.KnownCommit) {
         guard role != .leader, installing == nil, commit.index > log.commit,
             log.term(at: commit.index) == commit.term
         else { return }
         log.commit(through: commit.index)
-        // The configuration may change by this: the campaign starts again when it is applied.
+        // If this commits a configuration change, abandon the campaign until the change is applied.
         guard role != .follower, let change = log.configurations.first, change <= log.commit else { return }
         becomeFollower(term: term, leader: nil)
     }
@@ -148,7 +145,7 @@ extension RaftCore {
         role = .leader
         leader = replica
         trace(.becameLeader(term: term))
-        // A change of the configuration may stand in what is not committed yet; it is not worth the search.
+        // Assume that the uncommitted entries contain a configuration change, instead of searching them.
         pendingConfigurationIndex = log.lastIndex
         if let own = tracker.position(of: replica) {
             tracker[own].match = log.durable
@@ -171,7 +168,7 @@ extension RaftCore {
         term asked: Term,
         isPreVote: Bool
     ) {
-        // Only what is asked in a pre-vote may be of a term that has not begun: nobody was promised anything in that.
+        // Only a pre-vote can ask about a future term, in which no vote has been cast yet.
         let isFree = vote == candidate || (vote == nil && leader == nil) || asked > term
         let granted = isFree && log.isUpToDate(index: request.lastIndex, term: request.lastTerm)
         learnCommit(request.commit)
@@ -192,13 +189,13 @@ extension RaftCore {
 
     mutating func countVote(_ response: Message.VoteResponse, from voter: ReplicaID) {
         learnCommit(response.commit)
-        // What was learned may have ended the campaign.
+        // Learning of the commit may have ended the campaign.
         guard role != .follower else { return }
         tracker.recordVote(voter, granted: response.isGranted)
         concludeElection()
     }
 
-    /// Counts the own vote once it is durable.
+    /// Counts the candidate's own vote once it is durable.
     mutating func countOwnVote() {
         guard role == .candidate, isOwnVoteDurable else { return }
         tracker.recordVote(replica, granted: true)
@@ -213,8 +210,8 @@ extension RaftCore {
             if role == .preCandidate {
                 askVotes(isTransfer: false)
             } else if isOwnVoteDurable {
-                // Not before, even where the others' votes suffice: a leader that crashed without a trace of its term could be
-                // elected in it again, by the same votes, and put other entries where its first life put some.
+                // The own vote must be durable even if the other votes suffice. Otherwise the leader could crash, win
+                // the same term again, and write different entries at the same indexes.
                 becomeLeader()
             }
         case .lost:

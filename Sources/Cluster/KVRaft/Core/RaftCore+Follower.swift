@@ -2,19 +2,19 @@ import KVBase
 
 extension RaftCore {
     mutating func takeAppend(_ append: Message.Append, from leader: ReplicaID) throws(RaftError) {
-        // The log may be void when the snapshot is in place: as if the append had been lost.
+        // Installing the snapshot may discard the log, so treat the append as lost.
         guard installing == nil else { return }
         try checkAcknowledged(through: append.acknowledged)
         let previous = append.previousIndex
-        // On top of nothing, entries would make another configuration than the others have: only a snapshot brings one
-        // (RestoredState.founding). The leader takes a refusal at index 0 for that.
+        // A replica without a configuration must get it from a snapshot, since the log holds only changes (see
+        // RestoredState.founding). A refusal at index 0 asks the leader for one.
         guard !tracker.configuration.replicas.isEmpty else {
             refuse(.init(index: previous, hintIndex: 0), to: leader)
             return
         }
         try checkCommitted(append)
         guard previous >= log.commit else {
-            // Old news, perhaps a duplicate: say what is certain.
+            // A stale or duplicate append: acknowledge the committed entries.
             acknowledge(through: log.commit, to: leader)
             return
         }
@@ -24,15 +24,15 @@ extension RaftCore {
             refuse(.init(index: previous, hintIndex: hint.index, hintTerm: hint.term), to: leader)
             return
         }
-        // Entries that are here already are left alone: a late or repeated append must not cut off what a newer one brought.
+        // Skip entries that the log already has: a late or repeated append must not remove newer entries.
         let new = append.entries.firstIndex { log.term(at: $0.index) != $0.term } ?? append.entries.endIndex
         if new < append.entries.endIndex {
-            // After `previous`, so it is not committed here.
+            // The first new index is after `previous`, so no committed entry is replaced.
             let first = append.entries[new].index
             if first <= log.lastIndex { log.truncateSuffix(from: first) }
             for entry in append.entries[new...] { log.append(entry) }
         }
-        // Only what this append confirmed may be committed: beyond it the log may hold entries of an older leader.
+        // Commit no further than this append reaches: later entries may come from an older leader.
         let confirmed = previous + LogIndex(append.entries.count)
         log.commit(through: min(append.commit, confirmed))
         acknowledge(through: confirmed, to: leader)
@@ -46,16 +46,18 @@ extension RaftCore {
         settings.plantedBugs.contains(.skipPreviousEntryCheck) && previous <= log.lastIndex
     }
 
-    /// Acknowledges entries, when they are durable: also those of a duplicate, whose first copy may still be on its way to the disk.
+    /// Acknowledges entries once they are durable.
+    ///
+    /// This also applies to duplicates, whose first copy may not be synced yet.
     mutating func acknowledge(through index: LogIndex, to leader: ReplicaID) {
         let answer = message(.appendAccepted(through: index), to: leader)
         if settings.plantedBugs.contains(.acknowledgeBeforeSync) { send(answer) } else { sendDurable(answer) }
     }
 
-    /// Whether the leader's log has what is committed here, as far as both are seen.
+    /// Throws if the append contradicts an entry that this replica has committed.
     ///
-    /// No leader lacks any of it (Raft 5.4.3), unless replicas came back without what they had acknowledged, and were a majority. To follow it
-    /// would give up the last copy.
+    /// A leader has all committed entries (Raft 5.4.3), unless a majority lost acknowledged data. Following such a
+    /// leader would destroy the last copy.
     private func checkCommitted(_ append: Message.Append) throws(RaftError) {
         let previous = append.previousIndex
         guard previous <= log.commit else { return }
@@ -67,13 +69,13 @@ extension RaftCore {
         }
     }
 
-    /// Whether the log has what this replica acknowledged to this leader, who counts on it in this very term.
+    /// Throws if the log lacks entries that this replica acknowledged in the current term.
     private func checkAcknowledged(through index: LogIndex) throws(RaftError) {
         guard index <= log.lastIndex else { throw .logLost(last: log.lastIndex, needed: index) }
     }
 
     mutating func takeHeartbeat(_ heartbeat: Message.Heartbeat, from leader: ReplicaID) throws(RaftError) {
-        // The leader caps this at what was acknowledged.
+        // The leader caps the commit index at this follower's acknowledged index.
         try checkAcknowledged(through: heartbeat.commit)
         log.commit(through: heartbeat.commit)
         let response = Message.HeartbeatResponse(

@@ -1,7 +1,8 @@
 extension RaftCore {
-    /// Traps where the parts contradict each other.
+    /// Traps if the state is inconsistent.
     ///
-    /// For tests and simulations, after each input. - Complexity: O(replicas + term runs).
+    /// Tests and simulations call this after each input.
+    /// - Complexity: O(replicas + term runs).
     package func checkInvariants() {
         log.checkInvariants()
         precondition(durableTerm <= term, "durable term \(durableTerm) past \(term)")
@@ -77,7 +78,7 @@ extension RaftCore {
 }
 
 extension Progress {
-    /// Whether nothing goes on: as it is where its holder does not lead.
+    /// Whether no replication is in progress, as required on a replica that is not the leader.
     fileprivate var isIdle: Bool { state == .probe && !awaitsEntries && !isRebuilding }
 }
 

@@ -3,10 +3,11 @@ package import KVBase
 extension RaftCore {
     /// Appends entries to the group's log.
     ///
-    /// They are committed when an effect gives them to apply; another leader may overwrite them before.
+    /// Another leader may overwrite them until they appear in `entriesToApply`.
     ///
-    /// - Returns: the index of the first one (the others follow it) and the term of all.
-    /// - Throws: `notLeader`, `notMember`, `transferring`, `overloaded`, `configurationRefused`; or `malformed` where there is no entry.
+    /// - Returns: the index of the first entry, and the term of all entries.
+    /// - Throws: `notLeader`, `notMember`, `transferring`, `overloaded`, `configurationRefused`; or `malformed` if
+    ///   `proposed` is empty.
     package mutating func propose(_ proposed: [ProposedEntry]) throws(RaftError) -> (first: LogIndex, term: Term) {
         guard role == .leader else { throw .notLeader(leader) }
         guard let own = tracker.position(of: replica) else { throw .notMember }
@@ -23,7 +24,7 @@ extension RaftCore {
                 change = first + LogIndex(position)
             }
         }
-        // Where nothing waits, anything is taken: a bound must not stop an entry for ever.
+        // If nothing is uncommitted, accept any size, so that the limit cannot block a large entry forever.
         guard uncommittedBytes == 0 || uncommittedBytes + bytes <= settings.uncommittedBytesMax else {
             throw .overloaded
         }
@@ -50,16 +51,16 @@ extension RaftCore {
         log.append(entry)
     }
 
-    /// The own log is durable further than before: own entries count as held here only now.
+    /// Counts the leader's newly durable entries toward the quorum.
     mutating func ownEntriesDurable() {
         guard role == .leader, let own = tracker.position(of: replica) else { return }
         if tracker[own].acknowledged(through: log.durable) { advanceCommit() }
     }
 
-    /// Commits what the quorum holds.
+    /// Commits the entries that a quorum holds.
     ///
-    /// Only an entry of the own term is committed by counting; those before it are committed with it (Raft 5.4.2).
-    /// Followers are told when the effects are taken, with the entries that leave anyway.
+    /// Only an entry of the current term is committed by counting replicas; earlier entries commit with it (Raft
+    /// 5.4.2). Followers learn of the commit from the messages in the next batch of effects.
     mutating func advanceCommit() {
         let held = min(tracker.committed, log.lastIndex)
         guard held > log.commit else { return }
@@ -101,12 +102,12 @@ extension RaftCore {
             return
         }
         if refusal.index == 0, tracker[position].match == 0 {
-            // Every log agrees before its first entry: it knows nothing of the group and needs all of it.
+            // Logs always match at index 0, so this refusal means that the follower has no state at all.
             askForSnapshot(position)
             return
         }
-        // The follower's log holds nothing above the hint that this one could hold; what this log holds above the hint's term
-        // the follower cannot hold. Both together skip a term for each probe.
+        // The logs cannot match above the hinted index, nor at entries with a term above the hinted term. Using both
+        // hints skips a whole term with each probe.
         var hint = refusal.hintIndex
         if refusal.hintTerm > 0 { hint = log.terms.highest(atMost: refusal.hintTerm, through: hint).index }
         guard tracker[position].refused(at: refusal.index, hint: hint) else { return }
@@ -128,10 +129,10 @@ extension RaftCore {
             tracker[position].becomeReplicate()
         case .snapshot:
             if tracker[position].match >= log.truncatedIndex {
-                // Whatever the snapshot has become: the log reaches this follower again.
+                // The follower can catch up from the log again, whatever became of the snapshot.
                 tracker[position].becomeReplicate()
             } else if let snapshot = tracker[position].snapshotMessage, tracker[position].match >= snapshot.index {
-                // It has the snapshot, but the log was cut further meanwhile: it needs another.
+                // The follower has the snapshot, but needs another because the log was truncated past it.
                 tracker[position].becomeProbe()
             }
         case .replicate:
@@ -155,13 +156,13 @@ extension RaftCore {
             if let snapshot = tracker[position].snapshotMessage {
                 send(message(.snapshot(snapshot), to: follower))
             } else if tracker[position].match < log.lastIndex || tracker[position].state == .probe {
-                // An append or its answer may be lost: this one's answer tells.
+                // An append or its response may have been lost. The response to this append will show it.
                 sendAppend(position, evenEmpty: true)
             }
         }
         if response.readRound > tracker[position].confirmedRead, response.readRound <= leaderReads.started {
             tracker[position].confirmedRead = response.readRound
-            // Its settings may be others, or its software older: a promise that is too short counts for nothing.
+            // Ignore a promise shorter than the lease; the follower may have other settings or an older version.
             if response.leaseNanoseconds >= settings.leaseNanoseconds {
                 tracker[position].promisedRead = response.readRound
             }
@@ -171,10 +172,10 @@ extension RaftCore {
 
     // MARK: Transfer
 
-    /// Hands leadership to a voter: it is brought up to date and told to campaign.
+    /// Transfers leadership: brings the target up to date, then tells it to campaign.
     ///
-    /// Until it is elected, or an election timeout passes, proposals are refused. - Throws: `notLeader`, or
-    /// `unknownPeer` where the target is no voter.
+    /// Proposals are refused until the target is elected or an election timeout passes.
+    /// - Throws: `notLeader`, or `unknownPeer` if the target is not a voter.
     package mutating func transferLeadership(to target: ReplicaID) throws(RaftError) {
         guard role == .leader else { throw .notLeader(leader) }
         guard tracker.configuration.voters.contains(target), let position = tracker.position(of: target) else {

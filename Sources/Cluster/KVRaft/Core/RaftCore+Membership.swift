@@ -1,14 +1,14 @@
 package import KVBase
 
 extension RaftCore {
-    /// Whether a change may be proposed now: one at a time, and only what leads somewhere.
+    /// Throws if another configuration change is pending, or if this one is invalid.
     func checkChange(_ payload: [UInt8]) throws(RaftError) {
         let change = try decodeChange(payload)
         guard settings.validatesChanges else { return }
         guard pendingConfigurationIndex <= log.applied else {
             throw .configurationRefused(.pending(pendingConfigurationIndex))
         }
-        // Without items it can only be meant to leave.
+        // An empty change can only mean "leave the joint configuration".
         guard !change.items.isEmpty || tracker.configuration.isJoint else { throw .configurationRefused(.notJoint) }
         do {
             _ = try ConfigurationChanger.apply(change, to: tracker.configuration)
@@ -34,16 +34,16 @@ extension RaftCore {
         }
     }
 
-    /// Takes the configuration entry that the host is applying into effect.
+    /// Puts into effect the configuration entry that the host is applying.
     ///
-    /// - Returns: the configuration from now on, which the host stores with the applied index.
-    /// - Throws: `configurationRefused` where the change does not apply; every replica then keeps the configuration it has.
+    /// - Returns: the new configuration, which the host stores with the applied index.
+    /// - Throws: `configurationRefused` if the change is invalid; every replica then keeps its configuration.
     package mutating func applyConfiguration(_ entry: Entry) throws(RaftError) -> Configuration {
         precondition(
             entry.kind == .configuration && entry.index > log.applied && entry.index <= log.applying,
             "configuration entry \(entry.index) outside \(log.applied)…\(log.applying)"
         )
-        // On top of nothing a change gives another configuration than the others have: see RestoredState.founding.
+        // Applying a change to an empty configuration would diverge from the group; see RestoredState.founding.
         guard !tracker.configuration.voters.isEmpty else { throw .configurationRefused(.noVoterToStartFrom) }
         let change = try decodeChange(entry.payload)
         var changed: Configuration
@@ -55,7 +55,7 @@ extension RaftCore {
         } catch {
             throw .configurationRefused(error)
         }
-        // What it holds itself it knows.
+        // This replica's own progress stays valid even if it was removed and added again.
         switchTo(changed, anew: change.replaced(in: changed).filter { $0 != replica })
         return changed
     }
@@ -73,19 +73,20 @@ extension RaftCore {
             return
         }
         lease.configurationChanged()
-        // At once: should this leader be lost, those that vote by the old configuration might miss a majority of it.
+        // Announce the commit immediately. If this leader fails, replicas that still use the old configuration might
+        // not reach a majority.
         isCommitDue = true
-        // Fewer replicas may be needed now than before.
+        // The quorum may have become smaller.
         advanceCommit()
         confirmReads()
-        // Newcomers hear at once.
+        // Probe new replicas immediately.
         for position in tracker.replicas.indices where tracker[position].replica != replica {
             sendAppend(position, evenEmpty: false)
         }
         if let target = transferTarget, !configuration.voters.contains(target) { transferTarget = nil }
     }
 
-    /// Whether the host is to propose leaving the joint configuration: applied, wanted, and not under way.
+    /// Whether the host should now propose leaving the joint configuration.
     var wantsToLeaveJoint: Bool {
         role == .leader && tracker.configuration.isJoint && tracker.configuration.leavesAutomatically
             && pendingConfigurationIndex <= log.applied && transferTarget == nil

@@ -1,12 +1,11 @@
 package import KVBase
 
 extension RaftCore {
-    /// Asks for the index that must be applied before a read that arrived by now may be served: `readsReady` or
-    /// `readsFailed` will name `context`.
+    /// Requests the index that must be applied before a read may be served.
     ///
-    /// A follower asks its leader.
+    /// The result arrives with `context` in `readsReady` or `readsFailed`. A follower asks its leader.
     ///
-    /// - Throws: `notLeader` where no leader is known; `overloaded`.
+    /// - Throws: `notLeader` if no leader is known; `overloaded`.
     package mutating func readIndex(context: UInt64) throws(RaftError) {
         if role == .leader {
             guard leaderReads.count < settings.pendingReadsMax else { throw .overloaded }
@@ -23,16 +22,15 @@ extension RaftCore {
 
     // MARK: Leases
 
-    /// The index that must be applied before a read may be served that arrived by `now`, the host's clock, where the lease lets this leader
-    /// answer without asking anybody; else nil, and `readIndex` tells.
+    /// The read index if this leader holds a lease at `now` on the host's clock; otherwise nil, so use `readIndex`.
     package func leaseIndex(at now: UInt64) -> LogIndex? {
         guard settings.leaseNanoseconds > 0, role == .leader, hasCommittedInTerm else { return nil }
-        // A lone voter needs nobody's word.
+        // A single voter needs no confirmation.
         let isHeld = lease.holds(at: now, for: settings.leaseNanoseconds) || tracker.confirmedRead(own: replica) == .max
         return isHeld ? log.commit : nil
     }
 
-    /// Votes for nobody for the next `electionTicks`, where leases are on.
+    /// If leases are enabled, promises not to vote for the next `electionTicks`.
     mutating func promise() {
         if settings.leaseNanoseconds > 0 { promiseTicks = settings.electionTicks }
     }
@@ -44,7 +42,7 @@ extension RaftCore {
             leaderReads.addEarly(from: asking, context: context)
             return
         }
-        // A lone voter needs nobody's word.
+        // A single voter needs no confirmation.
         guard tracker.confirmedRead(own: replica) < .max, !settings.plantedBugs.contains(.readsWithoutRound) else {
             answerRead(from: asking, context: context, index: log.commit)
             return
@@ -100,7 +98,7 @@ extension RaftCore {
             return
         }
         send(message(.readIndexResponse(request: context, index: index), to: asking))
-        // The follower can serve it only once it knows of that commit.
+        // The follower cannot serve the read until it knows that the read index is committed.
         isCommitDue = true
     }
 

@@ -7,7 +7,9 @@ extension RaftCore {
         }
     }
 
-    /// Sends the next append to a follower, unless it is paused or (but for `evenEmpty`) there is nothing to send; returns whether it did.
+    /// Sends the next append unless the follower is paused; returns whether it was sent.
+    ///
+    /// An append without entries is sent only if `evenEmpty` is set.
     @discardableResult
     mutating func sendAppend(_ position: Int, evenEmpty: Bool) -> Bool {
         guard !tracker[position].isPaused else { return false }
@@ -37,7 +39,7 @@ extension RaftCore {
             previousIndex: tracker[position].next - 1,
             previousTerm: previousTerm,
             commit: log.commit,
-            // A follower that was started on an older copy of its files finds that out here, before more depends on it.
+            // Lets a follower detect early that it was started from an old copy of its files.
             acknowledged: tracker[position].state == .probe ? tracker[position].match : 0,
             entries: entries
         )
@@ -45,22 +47,21 @@ extension RaftCore {
         tracker[position].sent(count: count, bytes: bytes, commit: log.commit)
     }
 
-    /// Tells followers of a commit that no append told them of.
+    /// Sends the commit index to followers that have not received it with an append.
     ///
-    /// Called when effects are taken, so one message tells of many commits, and entries that left in the meantime tell
-    /// of it for nothing.
+    /// Called when effects are taken, so that one message covers many commits, or none is needed.
     mutating func tellCommit() {
         guard role == .leader, maySendCommit else { return }
         isCommitDue = false
         for position in tracker.replicas.indices where tracker[position].replica != replica {
             let known = min(log.commit, tracker[position].next - 1)
             guard tracker[position].sentCommit < known, !tracker[position].isPaused else { continue }
-            // Where nothing can be sent (a snapshot would be needed) a heartbeat tells of it in time.
+            // If no append can be sent because a snapshot is needed, a later heartbeat carries the commit index.
             if !sendAppend(position, evenEmpty: true) { tracker[position].sentCommit = known }
         }
     }
 
-    /// Whether a commit may be told of by a message of its own now.
+    /// Whether a message may now be sent just to announce the commit index.
     var maySendCommit: Bool { isCommitDue || !settings.tellsCommitAtTicks }
 
     // MARK: Heartbeats
@@ -74,7 +75,7 @@ extension RaftCore {
     }
 
     mutating func sendHeartbeat(_ position: Int) {
-        // A follower may lack what it has not acknowledged: it must not commit that.
+        // A follower must not commit entries that it has not acknowledged, since it may lack them.
         let commit = min(tracker[position].match, log.commit)
         send(message(.heartbeat(.init(commit: commit, readRound: leaderReads.started)), to: tracker[position].replica))
         tracker[position].sentCommit = max(tracker[position].sentCommit, commit)
@@ -94,10 +95,10 @@ extension RaftCore {
         )
     }
 
-    /// Answers a request for entries: as many as fit, from its first on; none where they cannot be read (it is asked again later).
+    /// Answers an `EntryRequest` with a prefix of the requested entries.
     ///
-    /// What is no longer wanted is dropped. Terms that differ from the log's are refused: the disk holds something else.
-    /// - Throws: `malformed` where the entries are not those asked for.
+    /// Pass none if they cannot be read; the core asks again later. Entries that are no longer needed are dropped.
+    /// - Throws: `malformed` if the indexes are not the requested ones, or the terms differ from the log's.
     package mutating func supplyEntries(_ entries: [Entry], for request: EntryRequest) throws(RaftError) {
         switch request.purpose {
         case .apply:
@@ -109,12 +110,12 @@ extension RaftCore {
             guard let position = tracker.position(of: peer), tracker[position].awaitsEntries else { return }
             tracker[position].awaitsEntries = false
             guard tracker[position].next == request.first else {
-                // It answered in the meantime and needs others now.
+                // The follower has responded in the meantime, and now needs different entries.
                 sendAppend(position, evenEmpty: false)
                 return
             }
             try check(entries, for: request)
-            // The window had room when they were asked for, and nothing was sent since.
+            // The window had room when the entries were requested, and nothing has been sent since.
             guard !entries.isEmpty, let previousTerm = log.term(at: request.first - 1) else { return }
             send(
                 append: entries,
@@ -137,7 +138,7 @@ extension RaftCore {
 
     // MARK: Reports about connections
 
-    /// A message to this replica was not delivered: stop sending ahead.
+    /// Reports that a message to `peer` was not delivered, which stops pipelining to it.
     package mutating func reportUnreachable(_ peer: ReplicaID) {
         guard let position = tracker.position(of: peer), tracker[position].state == .replicate else { return }
         tracker[position].becomeProbe()

@@ -1,6 +1,6 @@
 package import KVBase
 
-// How a snapshot travels. The data goes from host to host; the core knows its place in the log.
+// The steps of a snapshot transfer. The hosts move the data; the core tracks only the snapshot's log position.
 //
 //     leader core           leader host                    follower host               follower core
 //     snapshotsToSend ────▶ makes it, sends the data ─────▶ stores it beside the old
@@ -14,7 +14,7 @@ extension RaftCore {
     // MARK: At the leader
 
     mutating func askForSnapshot(_ position: Int) {
-        // One that was not heard from may be gone for good: a snapshot is too dear to try.
+        // An inactive follower may be gone for good, and a snapshot is too expensive to waste.
         guard tracker[position].isRecentlyActive, log.applied > 0 else { return }
         let peer = tracker[position].replica
         tracker[position].becomeSnapshot(atLeast: log.applied)
@@ -22,7 +22,9 @@ extension RaftCore {
         trace(.snapshotNeeded(by: peer, atLeast: log.applied))
     }
 
-    /// A follower whose log is whole asks for a snapshot of the state: its log goes on meanwhile, and its acknowledgements count.
+    /// Requests a snapshot for a follower that must replace its applied state.
+    ///
+    /// The follower's log is intact, so replication continues and its acknowledgements count.
     mutating func askForRebuild(_ position: Int) {
         guard log.applied > 0 else { return }
         let peer = tracker[position].replica
@@ -31,9 +33,9 @@ extension RaftCore {
         trace(.snapshotNeeded(by: peer, atLeast: log.applied))
     }
 
-    /// The data of a snapshot has arrived at a follower: tells its core.
+    /// Tells a follower's core that the snapshot's data has reached its host.
     ///
-    /// Repeated with heartbeats until the follower answers; one that rebuilds its state asks again itself.
+    /// The message is repeated with heartbeats until answered. A rebuilding follower repeats its request instead.
     package mutating func snapshotDelivered(
         to peer: ReplicaID,
         index: LogIndex,
@@ -52,7 +54,7 @@ extension RaftCore {
         send(message(.snapshot(snapshot), to: peer))
     }
 
-    /// A snapshot did not reach a follower or was refused there: it is probed again, from the next heartbeat on.
+    /// Reports that a snapshot was lost or refused; the follower is probed again after the next heartbeat.
     package mutating func reportSnapshotFailed(_ peer: ReplicaID) {
         guard let position = tracker.position(of: peer), tracker[position].state == .snapshot else { return }
         tracker[position].pendingSnapshot = 0
@@ -62,10 +64,9 @@ extension RaftCore {
 
     // MARK: At the follower
 
-    /// What this replica applied is damaged or differs from the others': from now on it leads nobody, and a snapshot of the leader takes
-    /// the place of what it applied although its log goes as far.
+    /// Marks the applied state as damaged or divergent, to be replaced by a snapshot from the leader.
     ///
-    /// Its log, vote and acknowledgements stay what they are.
+    /// Until then the replica is not promotable. Its log, vote and acknowledgements stay valid.
     package mutating func beginRebuild() {
         isRebuilding = true
     }
@@ -76,7 +77,7 @@ extension RaftCore {
         refuse(.init(index: 0, hintIndex: log.lastIndex, wantsRebuild: true), to: leader)
     }
 
-    /// Whether a snapshot is taken although the log may hold its last entry: it must not be older than what was applied.
+    /// Whether a rebuild accepts this snapshot even if the log already holds its last entry.
     private func takesForRebuild(_ snapshot: Message.Snapshot) -> Bool {
         isRebuilding && snapshot.index >= log.applied && snapshot.index > 0
     }
@@ -97,7 +98,7 @@ extension RaftCore {
             return
         }
         if log.term(at: snapshot.index) == snapshot.term {
-            // The log holds the entry, so it holds all before it: nothing is to be installed.
+            // The log already has every entry that the snapshot covers, so nothing needs installing.
             log.commit(through: snapshot.index)
             acknowledge(through: snapshot.index, to: leader)
             return
@@ -106,7 +107,7 @@ extension RaftCore {
     }
 
     private mutating func begin(_ snapshot: Message.Snapshot, from leader: ReplicaID, _ configuration: Configuration) {
-        // A snapshot that does not know this replica is from before it joined or after it left.
+        // A snapshot whose configuration lacks this replica dates from before it joined or after it left.
         guard installing == nil, configuration.contains(replica) else { return }
         let offer = SnapshotOffer(
             from: leader,
@@ -118,10 +119,10 @@ extension RaftCore {
         output.snapshotToInstall = offer
     }
 
-    /// The snapshot that was to be installed is in place, durably, and the log before it is of no use any more.
+    /// Reports that the offered snapshot is durably installed, and drops the entries that it covers.
     ///
-    /// The host discards its own log too, unless `lastIndex` is above `index` afterwards: then the log held the snapshot's last entry, and
-    /// what follows it stays.
+    /// The host must discard its log too, unless `lastIndex` is still above the snapshot's index. In that case the log
+    /// matched the snapshot, and the later entries are kept.
     package mutating func snapshotInstalled() {
         guard let offer = installing else { preconditionFailure("no snapshot was to be installed") }
         installing = nil
@@ -136,7 +137,7 @@ extension RaftCore {
         if let leader { acknowledge(through: offer.index, to: leader) }
     }
 
-    /// The snapshot that was to be installed is not, or its data never came: tells the leader, which may make another.
+    /// Reports that the offered snapshot could not be installed; the leader is notified and may send another.
     package mutating func snapshotRefused() {
         guard let offer = installing else { return }
         installing = nil

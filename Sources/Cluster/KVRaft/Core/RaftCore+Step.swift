@@ -1,24 +1,24 @@
 import KVBase
 
 extension RaftCore {
-    /// Takes a message of a peer.
+    /// Handles a message from a peer.
     ///
-    ///     term of the message    what happens first
-    ///     higher, vote asked     ignored where a leader was heard from lately (stickiness); a pre-vote changes no term
-    ///     higher, else           this replica's term ends
-    ///     lower                  not taken; who leads or asks in an old term is told of the new one
+    /// The message's term is considered first:
+    /// - A higher term ends this replica's term, except in a pre-vote. Vote requests are ignored if a leader was heard
+    ///   from recently (stickiness).
+    /// - A message with a lower term is dropped. A stale leader or pre-candidate is sent the current term.
     ///
-    /// - Throws: `malformed` where no correct peer sends it; `unknownPeer` where a replica outside the configuration answers; `logLost` where
-    ///   the leader counts on entries that this replica acknowledged and does not have.
+    /// - Throws: `malformed` if no correct peer would send the message; `unknownPeer` for a response from outside the
+    ///   configuration; `logLost` if this replica lacks entries that it acknowledged.
     package mutating func step(_ message: Message) throws(RaftError) {
         try check(message)
-        // Before terms are looked at: a replica that was removed must not end this one's term.
+        // Checked before the term, so that a removed replica cannot end the current term.
         if message.payload.kind.isAnswer, tracker.position(of: message.from) == nil { throw .unknownPeer(message.from) }
         if message.term < term {
             answerLowerTerm(message)
             return
         }
-        // Also in its own term, and where it knows of no leader: the promise may be one to the leader of an earlier term.
+        // This applies even in the current term and without a known leader: an earlier leader may hold the lease.
         if promiseTicks > 0, message.payload.challengesLeader {
             trace(.stuckToLeader(ignored: message.from, term: message.term))
             return
@@ -32,7 +32,7 @@ extension RaftCore {
                 }
                 if message.payload.kind == .vote { becomeFollower(term: message.term, leader: nil) }
             case .preVoteResponse(let response) where response.isGranted:
-                // It grants what was asked for a term that has not begun.
+                // A granted pre-vote carries the term of the planned campaign, which has not begun.
                 guard message.term == term + 1 else { return }
             case .append, .heartbeat, .snapshot:
                 becomeFollower(term: message.term, leader: message.from)
@@ -54,7 +54,7 @@ extension RaftCore {
         case .voteResponse(let response):
             if role == .candidate { countVote(response, from: sender) }
         case .preVoteResponse(let response):
-            // A pre-vote for a term that has begun was asked for in an earlier round.
+            // A grant for any other term belongs to an earlier campaign.
             if role == .preCandidate, !response.isGranted || message.term == term + 1 {
                 countVote(response, from: sender)
             }
@@ -82,13 +82,13 @@ extension RaftCore {
         }
     }
 
-    /// Refuses what no correct peer sends, so that nothing after this can overflow.
+    /// Rejects messages that no correct peer sends, so that later arithmetic cannot overflow.
     private func check(_ message: Message) throws(RaftError) {
         let (kind, fields) = (message.payload.kind, message.payload.fields)
         guard message.to == replica, message.from != replica, message.from.rawValue != 0 else {
             throw .malformed("a \(kind) from \(message.from) to \(message.to) at \(replica)")
         }
-        // The limit is a power of two, so one comparison does for all.
+        // The limit is a power of two, so one comparison checks all the numbers.
         let numbers = message.term | fields.logTerm | fields.index | fields.commit | fields.rejectHint
         guard numbers < Self.numberMax, message.term > 0 else {
             throw .malformed("a \(kind) with a number past the limit, term \(message.term)")
@@ -121,7 +121,7 @@ extension RaftCore {
         case .follower:
             electionElapsed = 0
             lostLeader = false
-            // Without a leader no reads wait, and a term has one only.
+            // A term has only one leader, so none was known before, and no forwarded reads are pending.
             if leader != sender {
                 leader = sender
                 trace(.becameFollower(term: term, leader: sender))
@@ -132,12 +132,12 @@ extension RaftCore {
     private mutating func answerLowerTerm(_ stale: Message) {
         switch stale.payload {
         case .append, .heartbeat, .snapshot:
-            // A replica that came back with a higher term would refuse this leader for ever without being heard, since nobody
-            // answers a vote request while the leader is there. This answer ends the leader's term and frees it.
+            // A replica that returns with a higher term rejects the leader, and its vote requests are ignored. This
+            // response ends the leader's term, so that the replica can rejoin.
             guard settings.checksQuorum || settings.preVotes else { return }
             sendDurable(message(.appendAccepted(through: 0), to: stale.from))
         case .preVote:
-            // Older replicas learn the term from the refusal, or two could refuse each other for ever.
+            // The refusal tells the sender the current term; otherwise two replicas could refuse each other forever.
             sendInTerm(message(.preVoteResponse(.init(isGranted: false)), to: stale.from))
         case .vote, .voteResponse, .preVoteResponse, .appendAccepted, .appendRefused, .heartbeatResponse, .timeoutNow,
             .readIndex, .readIndexResponse:
@@ -157,16 +157,16 @@ extension RaftCore {
             tickForwardedReads()
             if electionElapsed >= electionTimeout, mayCampaign {
                 startElection(isTransfer: false)
-                // Where it was refused, too: it is tried again later.
+                // Reset the timer even if the campaign was refused, so that it is retried later.
                 electionElapsed = 0
             }
         }
     }
 
-    /// With how many further ticks something may happen, 1 or more: what comes before it changes counters only.
+    /// The number of ticks, at least 1, until a tick may do more than advance counters.
     ///
-    /// A host that has nothing else to do may let so many pass at once. For an election, and for the look at the quorum, it is one tick less:
-    /// after a pause of the whole process, what waits in its sockets is to be heard before that.
+    /// An idle host may deliver that many ticks together. Elections and quorum checks are reported one tick early, so
+    /// that a process that was paused reads its sockets before they fire.
     package var ticksUntilDue: Int {
         guard !lostLeader, forwardedReads.count == 0, !leaderReads.awaitsQuickest else { return 1 }
         if role == .leader {
@@ -175,29 +175,29 @@ extension RaftCore {
                 min(heartbeatInterval - heartbeatElapsed, settings.electionTicks - electionElapsed - 1)
             )
         }
-        // Who is not to campaign waits for others.
+        // A replica that cannot be elected has no deadline.
         return isPromotable ? max(1, electionTimeout - electionElapsed - 1) : Int.max
     }
 
-    /// With how many further ticks this leader's next heartbeat is due; nil where it leads nobody.
+    /// The number of ticks until the next heartbeat; nil if this replica is not the leader.
     package var ticksUntilHeartbeat: Int? {
         role == .leader ? max(1, heartbeatInterval - heartbeatElapsed) : nil
     }
 
-    /// Has the next heartbeat sent with the tick that is so many away, where at least half of the time to it is over by then.
+    /// Brings the next heartbeat forward to `ticks` from now, if at least half its interval has passed by then.
     ///
-    /// So those of all groups that a node leads come to be sent together.
+    /// This aligns the heartbeats of all groups that a node leads.
     package mutating func hastenHeartbeat(toTick ticks: Int) {
         guard role == .leader, 2 * (heartbeatElapsed + ticks) >= heartbeatInterval else { return }
         heartbeatElapsed = max(heartbeatElapsed, heartbeatInterval - ticks)
     }
 
-    /// Ticks between heartbeats as things stand.
+    /// The current number of ticks between heartbeats.
     private var heartbeatInterval: Int {
         isAtRest ? max(settings.heartbeatTicks, settings.restingHeartbeatTicks) : settings.heartbeatTicks
     }
 
-    /// Whether this leader has nothing to tell, and waits for nobody's answer.
+    /// Whether this leader has nothing to send and awaits no response.
     private var isAtRest: Bool {
         log.commit == log.lastIndex && leaderReads.count == 0 && transferTarget == nil && !hasUntoldCommit
             && tracker.haveAll(but: replica, reached: log.lastIndex)
@@ -235,7 +235,7 @@ extension RaftCore {
 }
 
 extension Message.Payload {
-    /// Whether it asks for a vote or pre-vote without the leader's consent.
+    /// Whether this is a vote or pre-vote request that is not part of a leadership transfer.
     fileprivate var challengesLeader: Bool {
         switch self {
         case .preVote(let request), .vote(let request): !request.isTransfer
@@ -245,7 +245,7 @@ extension Message.Payload {
 }
 
 extension MessageKind {
-    /// Whether only a replica that was asked something says this.
+    /// Whether this kind of message is a response.
     fileprivate var isAnswer: Bool {
         switch self {
         case .preVoteResponse, .voteResponse, .appendResponse, .heartbeatResponse: true

@@ -1,50 +1,48 @@
 import DequeModule
 package import KVBase
 
-/// One replica of one Raft group: everything that is decided, nothing that is done.
+/// The state machine of one replica of a Raft group; it makes decisions and performs no I/O.
 ///
-/// Inputs are ticks, messages, proposals, reads and the host's reports; `takeEffects` says what is to be done. There is no clock, disk,
-/// network, thread or randomness of its own (the generator repeats from its seed), so the same inputs give the same effects.
+/// Inputs are ticks, messages, proposals, reads and the host's reports; `takeEffects` returns the work for the host.
+/// The core has no clock or threads, and its randomness is seeded, so the same inputs give the same effects.
 ///
-/// 1. *Election* (RaftCore+Election): Raft with pre-votes, check of the quorum and stickiness (Ongaro 4.2.3, 9.6). A vote counts, the own
-///    one too, when it is durable.
-/// 2. *Replication* (RaftCore+Leader, +Replication, +Follower): pipelined appends, in a window for each follower; refusals carry a term, so
-///    one probe settles a term. Followers write in parallel with the leader, which counts itself only when its write is durable.
-/// 3. *Commit*: by counting entries of the own term only; a follower commits no further than the append at hand confirmed.
-/// 4. *Reads* (RaftCore+Reads): the commit index, confirmed by a round of heartbeats that many reads share.
-/// 5. *Membership* (RaftCore+Membership): joint consensus with learners, one change at a time, effective when applied.
-/// 6. *Snapshots* (RaftCore+Snapshot): only their place in the log is the core's business; the data is the host's.
+/// - *Election* (RaftCore+Election): pre-votes, quorum checks and leader stickiness (Ongaro 4.2.3, 9.6). Every vote,
+///   including the candidate's own, counts only once it is durable.
+/// - *Replication* (RaftCore+Leader, +Replication, +Follower): pipelined appends, with a window for each follower.
+///   Refusals carry a term, so one probe skips a whole term. Followers write in parallel with the leader, which counts
+///   itself only once its write is durable.
+/// - *Commit*: replicas are counted only for entries of the current term. A follower commits no further than the latest
+///   append reaches.
+/// - *Reads* (RaftCore+Reads): the commit index is confirmed by a round of heartbeats that many reads share.
+/// - *Membership* (RaftCore+Membership): joint consensus with learners, one change at a time, effective when applied.
+/// - *Snapshots* (RaftCore+Snapshot): the core tracks their position in the log; the host transfers the data.
 ///
-/// It traps where the host breaks its contract, and never on what a peer sends: that throws.
+/// The core traps if the host breaks its contract. Bad input from a peer throws instead.
 package struct RaftCore: Sendable {
-    /// Terms and indexes from here on are refused: sums of two that are below never overflow.
+    /// Terms and indexes must be below this limit, so that the sum of two cannot overflow.
     package static let numberMax: UInt64 = 1 << 62
 
-    /// Which replica this is.
     package let replica: ReplicaID
-    /// How it behaves.
     package let settings: RaftSettings
-    /// The term.
     package internal(set) var term: Term
-    /// Whom it voted for in this term.
+    /// The candidate that this replica voted for in the current term.
     package internal(set) var vote: ReplicaID?
-    /// What it is in this term.
     package internal(set) var role = Role.follower
-    /// The leader of this term where it is known.
+    /// The leader of the current term, if known.
     package internal(set) var leader: ReplicaID?
-    /// To whom leadership is being handed.
+    /// The target of the leadership transfer in progress.
     package internal(set) var transferTarget: ReplicaID?
-    /// Whether followers are to hear of commits that no append told them of.
+    /// Whether the commit index must be sent to followers now, even without entries.
     var isCommitDue = false
 
-    /// Its log.
+    /// The replica's log.
     ///
-    /// A driver that keeps its core in a class reads the log's indexes here: a computed property of the core costs it a copy of the core.
+    /// A host that stores the core in a class should read indexes here, since the core's getters copy the core.
     package internal(set) var log: RaftLog
     var tracker: ProgressTracker
     var generator: SeededGenerator
 
-    /// Whether the leader's end closed its connection and nothing was heard since, so a campaign may start early.
+    /// Whether the leader closed its connection and has been silent since, which allows an early campaign.
     var lostLeader = false
     var electionElapsed = 0
     var heartbeatElapsed = 0
@@ -58,18 +56,18 @@ package struct RaftCore: Sendable {
     var uncommittedBytes = 0
     /// The snapshot that the host is installing.
     var installing: SnapshotOffer?
-    /// Whether what this replica applied is void and the leader's is to take its place; its log is whole.
+    /// Whether the applied state is invalid and awaits a snapshot from the leader; the log is intact.
     package internal(set) var isRebuilding = false
 
     var leaderReads = LeaderReads()
     var lease = LeaderLease()
-    /// The host's clock when it last told: with leases on, before whatever may begin a round.
+    /// The host's clock, in nanoseconds.
     ///
-    /// One that is late makes leases shorter.
+    /// With leases, the host sets it before any call that may start a read round. A stale value only shortens leases.
     package var now: UInt64 = 0
-    /// With leases on: for so many more ticks this replica votes for nobody, since it may have promised a leader not to.
+    /// The number of ticks for which this replica must not vote, because a leader may hold a lease.
     var promiseTicks = 0
-    /// While set, silence neither deposes a leader nor makes its followers campaign; safety needs neither.
+    /// Suspends quorum checks and the election timeouts of a leader's followers; safety needs neither.
     package var toleratesSilence = false
     var forwardedReads: ForwardedReads
 
@@ -78,13 +76,13 @@ package struct RaftCore: Sendable {
     var durableTerm: Term
     var durableVote: ReplicaID?
 
-    /// Pages that were given to apply and not reported applied.
+    /// Pages of entries that the host is still applying.
     var applyPages: Deque<ApplyPage> = []
     var applyingBytes = 0
     var isReadingToApply = false
     var readToApply: [Entry] = []
 
-    /// What `takeEffects` is to hand over.
+    /// The effects collected for the next `takeEffects`.
     var output = Effects()
     var reportedRole = RoleChange(role: .follower, term: 0, leader: nil)
 
@@ -93,13 +91,13 @@ package struct RaftCore: Sendable {
         let bytes: Int
     }
 
-    /// A replica as it was when it stopped, or a new one; a follower in its last term.
+    /// Creates a follower in its last stored term.
     ///
     /// - Parameters:
-    ///   - settings: how it behaves.
-    ///   - restored: what its disk holds.
-    ///   - seed: what its random numbers start from; another one for each replica and start.
-    /// - Throws: `malformed` or `logLost` where the restored parts do not fit together.
+    ///   - settings: the timeouts and limits.
+    ///   - restored: the state read from disk.
+    ///   - seed: the random seed, which must differ for each replica and each start.
+    /// - Throws: `malformed` or `logLost` if the restored state is inconsistent.
     package init(_ settings: RaftSettings, restored: RestoredState, seed: UInt64) throws(RaftError) {
         precondition(
             settings.heartbeatTicks > 0
@@ -120,21 +118,20 @@ package struct RaftCore: Sendable {
         reportedRole.term = term
         commitEarlierChanges()
         drawElectionTimeout()
-        // What it promised before it stopped is not known.
+        // The replica may have promised not to vote just before it stopped.
         promise()
     }
 
-    // MARK: What it knows
+    // MARK: State
 
-    /// The last index of its log.
     package var lastIndex: LogIndex { log.lastIndex }
-    /// The first index that its log, on disk or in memory, still has.
+    /// The first index that is still in the log, on disk or in memory.
     package var firstIndex: LogIndex { log.firstIndex }
     /// The first index whose entry is in memory.
     package var firstInMemory: LogIndex { log.firstInMemory }
-    /// The index through which its own log is durable.
+    /// The last durable index of this replica's log.
     package var durableIndex: LogIndex { log.durable }
-    /// The highest index that it knows to be committed.
+    /// The highest index known to be committed.
     package var commit: LogIndex { log.commit }
     /// The last index that the host reported applied.
     package var applied: LogIndex { log.applied }
@@ -144,12 +141,12 @@ package struct RaftCore: Sendable {
     package var hardState: HardState { HardState(term: term, vote: vote, commit: log.commit) }
     /// The group's configuration as of the last applied entry.
     package var configuration: Configuration { tracker.configuration }
-    /// Whether it may be elected: a voter, and no snapshot is being installed or asked for.
+    /// Whether this replica can be elected: it is a voter, and is neither installing a snapshot nor rebuilding.
     package var isPromotable: Bool { isSettledVoter && !isRebuilding }
-    /// Whether it campaigns when its time comes: also where what it applied is wrong and nobody else did for long, so that its log may be
-    /// what the others lack.
+    /// Whether this replica campaigns when its election timer fires.
     ///
-    /// The host of such a leader proposes and serves nothing, and hands leadership over to who gets its log.
+    /// A rebuilding replica does so only after a long time without a leader, since it may have the only complete log.
+    /// Its host then serves nothing, and transfers leadership once another replica has caught up.
     var mayCampaign: Bool {
         isSettledVoter
             && (!isRebuilding || electionElapsed >= electionTimeout + Self.patienceTimeouts * settings.electionTicks)
@@ -157,38 +154,38 @@ package struct RaftCore: Sendable {
 
     private var isSettledVoter: Bool { tracker.configuration.isVoter(replica) && installing == nil }
 
-    /// How many more election timeouts a replica that is to be rebuilt waits for somebody else to lead.
+    /// The extra election timeouts that a rebuilding replica waits before it campaigns.
     static let patienceTimeouts = 4
 
-    /// As leader: whether an entry of its own term is committed, so that reads are served.
+    /// Whether an entry of the current term is committed, which a leader needs in order to serve reads.
     package var hasCommittedInTerm: Bool { log.term(at: log.commit) == term }
-    /// As leader: the bytes of its entries that are not committed.
+    /// The total size of a leader's uncommitted entries.
     package var uncommittedByteCount: Int { uncommittedBytes }
 
     /// The term of the entry at `index`, or nil where the log does not hold it.
     package func term(at index: LogIndex) -> Term? { log.term(at: index) }
 
-    /// What it knows, as leader, of each replica, itself among them; else of no use.
+    /// The progress of every replica, including this one; meaningful only on the leader.
     package var progress: [ReplicaProgress] { tracker.replicas.map(ReplicaProgress.init) }
 
-    // MARK: Helpers that all parts use
+    // MARK: Sending
 
     /// A message from this replica in its current term.
     func message(_ payload: consuming Message.Payload, to peer: ReplicaID) -> Message {
         Message(payload, from: replica, to: peer, term: term)
     }
 
-    /// Sends a message that may leave immediately.
+    /// Queues a message to be sent immediately.
     mutating func send(_ message: Message) {
         output.messagesNow.append(message)
     }
 
-    /// Sends a message that may leave when everything that it says is durable.
+    /// Queues a message to be sent once all writes so far are durable.
     mutating func sendDurable(_ message: Message) {
         output.messagesAfterPersist.append(message)
     }
 
-    /// Sends a message that promises nothing but the term: at once where the term is durable.
+    /// Queues a message to be sent as soon as the current term is durable.
     mutating func sendInTerm(_ message: Message) {
         if term == durableTerm { send(message) } else { sendDurable(message) }
     }
@@ -202,27 +199,25 @@ package struct RaftCore: Sendable {
     }
 }
 
-/// What a leader knows about one replica.
+/// The leader's view of one replica.
 package struct ReplicaProgress: Sendable, Equatable {
-    /// Which replica.
     package var replica: ReplicaID
-    /// The highest index that it is known to hold durably.
+    /// The highest index known to be durable on the replica.
     package var match: LogIndex
     /// The first index to send next.
     package var next: LogIndex
-    /// How it is sent to.
     package var state: ReplicationState
-    /// In `snapshot`: what the snapshot holds at least.
+    /// In the `snapshot` state, the minimum index of the snapshot.
     package var pendingSnapshot: LogIndex
-    /// Whether it receives the log without a vote.
+    /// Whether the replica receives the log but does not vote.
     package var isLearner: Bool
-    /// Whether it was heard from in the present interval of the quorum check.
+    /// Whether the replica has responded since the last quorum check.
     package var isRecentlyActive: Bool
-    /// Whether nothing is sent until it answers.
+    /// Whether sending is paused until the replica responds.
     package var isPaused: Bool
-    /// Appends on their way.
+    /// The number of unacknowledged appends.
     package var inflightCount: Int
-    /// Whether no more fit.
+    /// Whether the window of unacknowledged appends is full.
     package var isInflightFull: Bool
 
     init(_ progress: Progress) {

@@ -1,19 +1,16 @@
 import DequeModule
 import KVBase
 
-/// The writes that the host was given and has not reported durable, oldest first.
+/// The writes that the host has not yet reported durable, oldest first.
 ///
-/// Several may be on their way.
-///
-/// Each names the last entry that is durable with it. When entries are rewritten, the writes that hold their old form are
-/// shortened, so the report of such a write never makes the new form count as durable, not even where index and term came
-/// back to what they were.
+/// Each write records the last index that it makes durable. Overwriting entries lowers that index in pending writes. So
+/// an old write never makes a new entry count as durable, even if the index and term are the same.
 struct PendingWrites: Sendable {
     struct Write: Sendable {
         let ticket: UInt64
-        /// The last entry that is durable with this write, in it or in one before; 0 for none.
+        /// The last index that is durable once this write completes; 0 for none.
         var last: LogIndex
-        /// The term and the vote that are durable with it.
+        /// The term and vote that are durable once this write completes.
         let term: Term
         let vote: ReplicaID?
     }
@@ -33,13 +30,13 @@ struct PendingWrites: Sendable {
         return lastTicket
     }
 
-    /// The oldest write at or below `ticket`, taken out.
+    /// Removes and returns the oldest write if its ticket is at most `ticket`.
     mutating func removeFirst(through ticket: UInt64) -> Write? {
         guard let first = writes.first, first.ticket <= ticket else { return nil }
         return writes.removeFirst()
     }
 
-    /// Entries from `index` on are rewritten.
+    /// Excludes the entries from `index` on, which are being overwritten, from all pending writes.
     mutating func shorten(to index: LogIndex) {
         for position in writes.indices where writes[position].last >= index { writes[position].last = index - 1 }
     }

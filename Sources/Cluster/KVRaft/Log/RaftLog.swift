@@ -3,21 +3,20 @@ package import KVBase
 
 /// A replica's view of its log.
 ///
-///     cut ……… firstInMemory ……… applied ……… applying ……… durable, commit ……… given ……… last
-///     │ only on disk │            in memory                                                │
+///     truncatedIndex … firstInMemory … applied … applying … durable, commit … given … lastIndex
+///     │  only on disk  │                        in memory                                     │
 ///
-/// 1. At and below `cut` nothing is left but the term at the cut; who needs that needs a snapshot.
-/// 2. From `cut` to `firstInMemory` only terms are here (as runs); the host reads the entries when asked.
-/// 3. `given` is what the host got to write; `durable` what it reported written.
-/// 4. Applied is only what is committed and durable here, in order; `applying` is what the host got to apply.
+/// - The entries through `truncatedIndex` are gone; a follower that needs them gets a snapshot.
+/// - Below `firstInMemory` only the terms are kept, and the host reads entries on request.
+/// - The host was given the entries through `given` to write, and has reported those through `durable` as written.
+/// - The host was given the entries through `applying` to apply. They are committed and locally durable.
 ///
-/// Invariants: cut ≤ applied ≤ applying ≤ commit ≤ last, durable ≤ given ≤ last, applying ≤ durable (but for planted bugs),
-/// firstInMemory ≤ given + 1.
+/// Invariants: truncatedIndex ≤ applied ≤ applying ≤ commit ≤ lastIndex, durable ≤ given ≤ lastIndex,
+/// applying ≤ durable (except with planted bugs), firstInMemory ≤ given + 1.
 package struct RaftLog: Sendable {
     private(set) var truncatedIndex: LogIndex
     private(set) var terms: TermRuns
     private(set) var entries: Deque<Entry>
-    /// The last index.
     package private(set) var lastIndex: LogIndex
     private(set) var given: LogIndex
     private(set) var durable: LogIndex
@@ -27,11 +26,10 @@ package struct RaftLog: Sendable {
     /// The last index that the host reported applied.
     package private(set) var applied: LogIndex
     private(set) var writes = PendingWrites()
-    /// Where configuration entries stand that are not applied yet, ascending.
+    /// The indexes of unapplied configuration entries, ascending.
     private(set) var configurations: Deque<LogIndex>
     /// The time of the newest entry; a new one must not be older.
     package private(set) var lastTime: UInt64
-    /// Planted bugs that concern the log.
     let plantedBugs: PlantedBugs
 
     init(_ restored: RestoredState, plantedBugs: PlantedBugs) throws(RaftError) {
@@ -65,12 +63,12 @@ package struct RaftLog: Sendable {
 
     var truncatedTerm: Term { terms.runs[0].term }
 
-    /// The term at `index`, or nil where the log does not hold it (any more).
+    /// The term at `index`, or nil if the index is outside the log.
     func term(at index: LogIndex) -> Term? {
         index >= truncatedIndex && index <= lastIndex ? terms.term(at: index) : nil
     }
 
-    /// Whether a log that ends in (`index`, `term`) holds everything committed that this one may hold (Raft 5.4.1).
+    /// Whether a log that ends at (`index`, `term`) is at least as up to date as this log (Raft 5.4.1).
     func isUpToDate(index: LogIndex, term: Term) -> Bool {
         term > lastTerm || (term == lastTerm && index >= lastIndex)
     }
@@ -101,7 +99,6 @@ package struct RaftLog: Sendable {
 
     // MARK: Writing
 
-    /// Appends one entry at the end.
     mutating func append(_ entry: Entry) {
         precondition(entry.index == lastIndex + 1, "entry \(entry.index) after \(lastIndex)")
         precondition(
@@ -115,7 +112,7 @@ package struct RaftLog: Sendable {
         entries.append(entry)
     }
 
-    /// Forgets the entries from `index` on, which another leader rewrites.
+    /// Removes the entries from `index` on, which conflict with the leader's.
     /// - Precondition: they are not committed.
     mutating func truncateSuffix(from index: LogIndex) {
         precondition(
@@ -135,7 +132,7 @@ package struct RaftLog: Sendable {
         if !plantedBugs.contains(.stalePersistedAckAccepted) { writes.shorten(to: index) }
     }
 
-    /// What the host has not got yet, and the ticket under which it will report it; nil where there is nothing to write.
+    /// Hands out the unwritten entries and returns the write's ticket, or nil if there is nothing to write.
     mutating func takeUnwritten(
         hardState: HardState,
         hardStateChanged: Bool,
@@ -144,11 +141,11 @@ package struct RaftLog: Sendable {
         guard given < lastIndex || hardStateChanged else { return nil }
         unwritten.append(contentsOf: entries.suffix(Int(lastIndex - given)))
         given = lastIndex
-        // Where there are none, an earlier write has them: this one is durable after it.
+        // `lastIndex` is right even without new entries, because writes become durable in order.
         return writes.add(last: lastIndex, term: hardState.term, vote: hardState.vote)
     }
 
-    /// Notes a durable write; nil once all through `ticket` are noted.
+    /// Marks the oldest pending write as durable and returns it; nil if none through `ticket` remains.
     mutating func takeDurable(through ticket: UInt64) -> PendingWrites.Write? {
         guard let write = writes.removeFirst(through: ticket) else { return nil }
         durable = max(durable, min(write.last, given))
@@ -164,7 +161,7 @@ package struct RaftLog: Sendable {
         commit = max(commit, index)
     }
 
-    /// How far may be applied: what is committed and durable in this very log.
+    /// The last index that may be applied: it must be both committed and locally durable.
     var applicable: LogIndex {
         plantedBugs.contains(.appliedAheadOfOwnLog) ? commit : min(commit, durable)
     }
@@ -174,8 +171,8 @@ package struct RaftLog: Sendable {
         applying = index
     }
 
-    /// Notes what the host applied.
-    /// - Precondition: it was given to apply.
+    /// Advances the applied index.
+    /// - Precondition: the entries were handed to the host to apply.
     mutating func applied(through index: LogIndex) {
         precondition(index >= applied && index <= applying, "applied \(index), before \(applied), given \(applying)")
         applied = index
@@ -184,7 +181,7 @@ package struct RaftLog: Sendable {
 
     // MARK: Shrinking
 
-    /// Forgets entries through `index` entirely; bounded by what is applied.
+    /// Removes the entries through `index`, but not beyond the applied index.
     mutating func truncatePrefix(through index: LogIndex) {
         let index = min(index, applied, durable)
         guard index > truncatedIndex else { return }
@@ -193,18 +190,18 @@ package struct RaftLog: Sendable {
         truncatedIndex = index
     }
 
-    /// Takes entries through `index` out of memory; bounded by what is committed and written.
+    /// Evicts the entries through `index` from memory, as far as they are committed and durable.
     ///
-    /// Those that are to be applied yet are read again.
+    /// Unapplied entries are read back from disk later.
     mutating func evict(through index: LogIndex) {
         let index = min(index, commit, durable)
         guard index >= firstInMemory else { return }
         entries.removeFirst(Int(index - firstInMemory) + 1)
     }
 
-    /// A snapshot at (`index`, `term`) was installed.
+    /// Records that a snapshot at (`index`, `term`) was installed.
     ///
-    /// The log after it stays where it holds that very entry.
+    /// Later entries are kept if the log durably holds the snapshot's last entry.
     mutating func install(index: LogIndex, term: Term) {
         precondition(index >= applied, "installing \(index), applied \(applied)")
         if self.term(at: index) == term, index <= durable {

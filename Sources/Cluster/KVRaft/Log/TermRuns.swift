@@ -1,9 +1,9 @@
 package import KVBase
 
-/// Which term each index of a log has, as runs of equal terms: the term of any entry is known without the entry, and a search
-/// for a conflict steps over whole terms.
+/// The terms of a log's entries, run-length encoded.
 ///
-/// The first run starts at the cut, the index before the first entry. Terms ascend.
+/// This gives the term of an evicted entry, and lets a conflict search skip whole terms. The first run starts at the
+/// truncation point, the index before the first entry. Terms ascend.
 struct TermRuns: Sendable {
     private(set) var runs: [TermRun]
 
@@ -13,13 +13,12 @@ struct TermRuns: Sendable {
 
     var lastTerm: Term { runs[runs.count - 1].term }
 
-    /// The term at `index`.
-    /// - Precondition: `index` is at or after the cut; what lies past the log's end answers the last term.
+    /// The term at `index`, or the last term if `index` is past the end of the log.
+    /// - Precondition: `index` is at or after the truncation point.
     func term(at index: LogIndex) -> Term {
         runs[run(of: index)].term
     }
 
-    /// Notes the next entry.
     mutating func append(_ index: LogIndex, term: Term) {
         if term != lastTerm { runs.append(TermRun(first: index, term: term)) }
     }
@@ -29,7 +28,7 @@ struct TermRuns: Sendable {
         while runs.count > 1, runs[runs.count - 1].first >= index { runs.removeLast() }
     }
 
-    /// Makes `index` the cut.
+    /// Makes `index` the truncation point.
     mutating func truncatePrefix(through index: LogIndex) {
         let position = run(of: index)
         let term = runs[position].term
@@ -37,10 +36,10 @@ struct TermRuns: Sendable {
         runs[0] = TermRun(first: index, term: term)
     }
 
-    /// The highest index at or below `index` whose term is at most `term`: everything above it in a log that ends in
-    /// `term` differs.
+    /// The highest index at or below `index` whose term is at most `term`.
     ///
-    /// Where all of the log has higher terms: the index before the cut, with term 0.
+    /// Later entries cannot match a log that ends in `term`. If all terms are higher, returns the index before the
+    /// truncation point, with term 0.
     func highest(atMost term: Term, through index: LogIndex) -> (index: LogIndex, term: Term) {
         let truncatedIndex = runs[0].first
         guard index >= truncatedIndex else { return (index, 0) }
@@ -58,7 +57,7 @@ struct TermRuns: Sendable {
         precondition(index >= runs[0].first, "index \(index) before the cut at \(runs[0].first)")
         var position = runs.count - 1
         if runs[position].first <= index { return position }
-        // Runs are many only in a log of many elections, and most questions are about its end: halve.
+        // Binary search. It is rarely needed: logs have few runs, and most lookups are in the last one.
         var low = 0
         while low < position {
             let middle = (low + position + 1) / 2
@@ -68,14 +67,12 @@ struct TermRuns: Sendable {
     }
 }
 
-/// Entries of one term that follow each other.
+/// Consecutive entries with the same term.
 package struct TermRun: Sendable, Equatable {
-    /// The first index.
     package var first: LogIndex
-    /// The term from there on, up to the next run.
+    /// The term from `first` up to the next run.
     package var term: Term
 
-    /// A run from `first` on.
     package init(first: LogIndex, term: Term) {
         self.first = first
         self.term = term

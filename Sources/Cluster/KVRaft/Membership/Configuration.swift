@@ -1,15 +1,15 @@
 package import KVBase
 
-/// Who belongs to a group, and in which role.
+/// The members of a group and their roles.
 ///
 /// All lists ascend strictly.
 ///
 ///     id            voters  outgoing  learners  learnersNext
 ///     voter           ×                                        outside a joint configuration
-///     joining         ×                                        in it
+///     joining         ×                                        in a joint configuration
 ///     staying         ×        ×
 ///     leaving                  ×
-///     demoted                  ×                     ×         becomes a learner when the joint configuration is left
+///     demoted                  ×                     ×         a learner after the joint configuration
 ///     learner                            ×
 package struct Configuration: Sendable, Equatable {
     /// The replicas that vote (in a joint configuration: the new ones).
@@ -23,7 +23,6 @@ package struct Configuration: Sendable, Equatable {
     /// Whether the leader leaves the joint configuration by itself as soon as it is applied.
     package var leavesAutomatically: Bool
 
-    /// A configuration with these replicas.
     package init(
         voters: [ReplicaID] = [],
         outgoing: [ReplicaID] = [],
@@ -41,19 +40,18 @@ package struct Configuration: Sendable, Equatable {
     /// Whether two sets of voters must agree.
     package var isJoint: Bool { !outgoing.isEmpty }
 
-    /// What must agree to elect and to commit.
+    /// The quorum needed to elect a leader and to commit.
     package var quorum: JointQuorum { JointQuorum(incoming: Majority(voters), outgoing: Majority(outgoing)) }
 
     /// Whether a replica's vote counts now.
     package func isVoter(_ replica: ReplicaID) -> Bool { voters.contains(replica) || outgoing.contains(replica) }
 
-    /// Whether a replica is a learner now.
     package func isLearner(_ replica: ReplicaID) -> Bool { learners.contains(replica) }
 
-    /// Whether a replica has any part in the group.
+    /// Whether a replica is a voter or a learner.
     package func contains(_ replica: ReplicaID) -> Bool { isVoter(replica) || isLearner(replica) }
 
-    /// Everyone, in order.
+    /// All voters and learners, in ascending order.
     package var replicas: [ReplicaID] { (voters + outgoing + learners).sortedSet() }
 }
 
@@ -72,7 +70,6 @@ extension [ReplicaID] {
         if position == count || self[position] != replica { insert(replica, at: position) }
     }
 
-    /// Takes a replica out of a set.
     mutating func removeSorted(_ replica: ReplicaID) {
         if let position = firstIndex(of: replica) { remove(at: position) }
     }

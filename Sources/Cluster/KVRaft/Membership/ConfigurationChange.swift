@@ -1,55 +1,42 @@
 package import KVBase
 
-/// What the payload of a configuration entry asks for.
+/// The payload of a configuration entry.
 package struct ConfigurationChange: Sendable, Equatable {
-    /// What becomes of one replica.
-    ///
-    /// The number is stored and sent.
+    /// The change to one replica; the raw value is stored and sent.
     package enum Step: UInt8, Sendable {
-        /// It becomes a voter.
         case addVoter = 0
-        /// It leaves.
         case remove = 1
-        /// Nothing changes in the group; what surrounds it changed (an address).
+        /// The replica's role stays the same; only host data such as its address changes.
         case update = 2
-        /// It becomes a learner.
         case addLearner = 3
     }
 
-    /// How a joint configuration is entered and left.
-    ///
-    /// The number is stored and sent.
+    /// How a joint configuration is entered and left; the raw value is stored and sent.
     package enum Transition: UInt8, Sendable {
-        /// Joint only where more than one voter changes; then left automatically.
+        /// Uses a joint configuration only if there are several items, and leaves it automatically.
         case automatic = 0
-        /// Joint always, left automatically.
+        /// Always uses a joint configuration, and leaves it automatically.
         case jointAutomatic = 1
-        /// Joint always, left when asked for.
+        /// Always uses a joint configuration, and leaves it only on request.
         case jointExplicit = 2
     }
 
-    /// One replica and what becomes of it.
     package struct Item: Sendable, Equatable {
-        /// What becomes of it.
         package var step: Step
-        /// Which one.
         package var replica: ReplicaID
 
-        /// This step for this replica.
         package init(_ step: Step, _ replica: ReplicaID) {
             self.step = step
             self.replica = replica
         }
     }
 
-    /// How it is done.
     package var transition: Transition
-    /// What is done, in order; none at all means "leave the joint configuration".
+    /// The changes, in order; an empty list means "leave the joint configuration".
     package var items: [Item]
-    /// What the host needs to know beside it (which node a replica lives on); the core only carries it.
+    /// Data for the host, such as each replica's node; opaque to the core.
     package var context: [UInt8]
 
-    /// A change with these parts.
     package init(transition: Transition = .automatic, items: [Item], context: [UInt8] = []) {
         self.transition = transition
         self.items = items
@@ -59,8 +46,9 @@ package struct ConfigurationChange: Sendable, Equatable {
     /// The change that leaves a joint configuration.
     package static let leaveJoint = ConfigurationChange(items: [])
 
-    /// Who is taken out and in again by this, so that nothing known of it holds any more: not who still votes in the configuration that is
-    /// being left.
+    /// The replicas that this change removes and adds again, which invalidates their progress.
+    ///
+    /// Outgoing voters are excluded.
     func replaced(in changed: Configuration) -> [ReplicaID] {
         items.filter { $0.step == .remove }.map(\.replica)
             .filter { changed.contains($0) && !changed.outgoing.contains($0) }

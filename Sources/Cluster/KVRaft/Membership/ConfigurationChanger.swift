@@ -2,13 +2,13 @@ package import KVBase
 
 /// Why a change of the configuration is refused.
 package enum ConfigurationRefusal: Error, Sendable, Equatable, CustomStringConvertible {
-    /// A joint configuration was to be entered from one.
+    /// The change enters a joint configuration, but the group is already in one.
     case alreadyJoint
-    /// A joint configuration was to be left outside one.
+    /// The change leaves a joint configuration, but the group is not in one.
     case notJoint
-    /// A simple change was to be made in a joint configuration.
+    /// Simple changes are not allowed in a joint configuration.
     case simpleInJoint
-    /// There is no voter to start from.
+    /// The current configuration has no voters.
     case noVoterToStartFrom
     /// Nobody would be left to vote.
     case removesAllVoters
@@ -19,7 +19,6 @@ package enum ConfigurationRefusal: Error, Sendable, Equatable, CustomStringConve
     /// The payload of the entry cannot be decoded.
     case undecodable
 
-    /// The reason in words.
     package var description: String {
         switch self {
         case .alreadyJoint: "config is already joint"
@@ -34,7 +33,7 @@ package enum ConfigurationRefusal: Error, Sendable, Equatable, CustomStringConve
     }
 }
 
-/// Makes one configuration out of another; pure, so every replica that applies the same entries has the same configuration.
+/// Applies configuration changes as pure functions, so that all replicas reach the same configuration.
 package enum ConfigurationChanger {
     /// The configuration after `change`.
     /// - Throws: why the change does not apply to `configuration`.
@@ -49,7 +48,7 @@ package enum ConfigurationChanger {
         return try simple(configuration, change.items)
     }
 
-    /// At most one voter more or less; learners as many as wanted.
+    /// Adds or removes at most one voter, and any number of learners.
     /// - Throws: `simpleInJoint`, `removesAllVoters` or `changesSeveralVoters`.
     package static func simple(
         _ configuration: Configuration,
@@ -79,7 +78,7 @@ package enum ConfigurationChanger {
         return result
     }
 
-    /// Only the incoming voters are left; who was to become a learner is one.
+    /// Drops the outgoing voters, and turns `learnersNext` into learners.
     /// - Throws: `notJoint`.
     package static func leaveJoint(_ configuration: Configuration) throws(ConfigurationRefusal) -> Configuration {
         guard configuration.isJoint else { throw .notJoint }

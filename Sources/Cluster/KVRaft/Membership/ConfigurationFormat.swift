@@ -9,7 +9,6 @@ package import KVBase
 private let version: UInt8 = 1
 
 extension Configuration {
-    /// The configuration as bytes.
     package var encoded: [UInt8] {
         var bytes: [UInt8] = [version, leavesAutomatically ? 1 : 0]
         for list in [voters, outgoing, learners, learnersNext] {
@@ -19,8 +18,8 @@ extension Configuration {
         return bytes
     }
 
-    /// The configuration that these bytes say.
-    /// - Throws: `DecodingError` where they say none.
+    /// Decodes a configuration.
+    /// - Throws: `DecodingError` if the bytes are invalid.
     package init(decoding bytes: [UInt8]) throws(DecodingError) {
         self = try decoding(bytes) { (reader) throws(DecodingError) in
             try readVersion(&reader)
@@ -37,7 +36,6 @@ extension Configuration {
 }
 
 extension ConfigurationChange {
-    /// The change as bytes.
     package var encoded: [UInt8] {
         var bytes: [UInt8] = [version, transition.rawValue]
         bytes.append(varint: UInt64(items.count))
@@ -49,8 +47,8 @@ extension ConfigurationChange {
         return bytes
     }
 
-    /// The change that these bytes say.
-    /// - Throws: `DecodingError` where they say none.
+    /// Decodes a change.
+    /// - Throws: `DecodingError` if the bytes are invalid.
     package init(decoding bytes: [UInt8]) throws(DecodingError) {
         self = try decoding(bytes) { (reader) throws(DecodingError) in
             try readVersion(&reader)
@@ -76,7 +74,7 @@ private func decoding<Value>(
     _ bytes: [UInt8],
     _ body: (inout ByteReader) throws(DecodingError) -> Value
 ) throws(DecodingError) -> Value {
-    // withUnsafeBytes only rethrows untyped, hence the element view (`withUnsafeBufferPointer` throws typed).
+    // `withUnsafeBufferPointer` keeps the error's type, which `withUnsafeBytes` does not.
     try bytes.withUnsafeBufferPointer { (buffer) throws(DecodingError) in
         // SAFETY: the reader does not outlive this call, and what it returns is copied.
         var reader = ByteReader(UnsafeRawBufferPointer(buffer))

@@ -2,7 +2,6 @@ package import KVBase
 
 /// A message between two replicas of a group.
 package struct Message: Sendable, Equatable {
-    /// What a message says.
     package enum Payload: Sendable, Equatable {
         /// "Would you vote for me in `term`?"
         case preVote(VoteRequest)

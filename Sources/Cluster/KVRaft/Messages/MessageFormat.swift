@@ -133,7 +133,7 @@ extension Message.Payload {
         }
     }
 
-    /// The bytes that the wire calls the configuration; nil for kinds that have none.
+    /// The contents of the wire's `configuration` field; nil for kinds that do not use it.
     package var attachment: [UInt8]? {
         switch self {
         case .snapshot(let snapshot): snapshot.configuration

@@ -1,9 +1,9 @@
 import DequeModule
 import KVBase
 
-/// The appends that were sent to a follower and are not acknowledged yet, bounded in number and in bytes.
+/// The unacknowledged appends to one follower, limited in number and in bytes.
 ///
-/// The byte bound may be passed by one message, or an entry larger than it could never be sent.
+/// One message may exceed the byte limit; otherwise a larger entry could never be sent.
 struct InflightWindow: Sendable {
     private struct Sent {
         let last: LogIndex
@@ -32,7 +32,7 @@ struct InflightWindow: Sendable {
         bytes += size
     }
 
-    /// Frees what an acknowledgement through `index` covers.
+    /// Removes the appends that an acknowledgement through `index` covers.
     mutating func free(through index: LogIndex) {
         while let first = sent.first, first.last <= index {
             bytes -= first.bytes

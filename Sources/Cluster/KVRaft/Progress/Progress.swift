@@ -1,48 +1,52 @@
 import KVBase
 
-/// How a leader sends to a follower.
+/// How a leader sends entries to a follower.
 ///
-///     state      sends                                   becomes
-///     probe      one append, then waits for its answer   replicate on an acknowledgement; snapshot where the log is cut
-///     replicate  a window of appends                     probe on a refusal or a lost connection
-///     snapshot   nothing                                 replicate when the follower holds the log's start; probe on failure
+/// - `probe`: one append at a time. An acknowledgement leads to `replicate`, a truncated log to `snapshot`.
+/// - `replicate`: a window of appends. A refusal or a lost connection leads to `probe`.
+/// - `snapshot`: no appends. Leads to `replicate` once the follower reaches the log's start, or to `probe` on failure.
 package enum ReplicationState: UInt8, Sendable {
     case probe
     case replicate
     case snapshot
 }
 
-/// What a leader knows about one replica (of itself, too).
+/// The leader's view of one replica, which may be the leader itself.
 ///
-/// Invariants: `match < next`. In `probe` and `replicate`, entries below `next` were sent or are known to be held. Where
-/// entries are awaited from disk, they could be sent at once. Who does not lead has all in `probe`, and awaits nothing.
+/// Invariants:
+/// - `match < next`.
+/// - In `probe` and `replicate`, the entries below `next` were sent or are known to be on the replica.
+/// - While entries are being read from disk, there is room to send them.
+/// - On a non-leader, every progress is in `probe` and awaits no entries.
 struct Progress: Sendable {
     let replica: ReplicaID
-    /// The highest index that it is known to hold durably.
+    /// The highest index known to be durable on the replica.
     var match: LogIndex = 0
     /// The first index to send next.
     var next: LogIndex
     var state: ReplicationState = .probe
-    /// In `snapshot`: the index that the snapshot on its way has at least.
+    /// In the `snapshot` state, the minimum index of the snapshot in flight.
     var pendingSnapshot: LogIndex = 0
-    /// Whether it was heard from since the last check of the quorum.
+    /// Whether the replica has responded since the last quorum check.
     var isRecentlyActive: Bool
-    /// Whether nothing is sent until it answers or a heartbeat does.
+    /// Whether sending is paused until the replica responds to an append or a heartbeat.
     var isFlowPaused = false
-    /// Whether the host is reading entries for it.
+    /// Whether the host is reading entries from disk for this replica.
     var awaitsEntries = false
-    /// Whether an answer to a heartbeat may start a probe: once each tick of the heartbeat, however many reads pass in between.
+    /// Whether a heartbeat response may start a probe.
+    ///
+    /// Set once per heartbeat interval, so that the extra heartbeats of reads cause no extra probes.
     var mayProbe = true
     var isLearner: Bool
-    /// The highest commit index that it was told.
+    /// The highest commit index sent to the replica.
     var sentCommit: LogIndex = 0
-    /// The highest read position that it confirmed in this term.
+    /// The latest read round that the replica confirmed in this term.
     var confirmedRead: UInt64 = 0
-    /// The highest read position that it confirmed in this term with a promise that is good for this leader's leases.
+    /// The latest read round that the replica confirmed with a promise long enough for this leader's lease.
     var promisedRead: UInt64 = 0
-    /// Whether it asked for a snapshot although its log is whole: its state is to be replaced.
+    /// Whether the replica asked for a snapshot to replace its applied state, although its log is intact.
     var isRebuilding = false
-    /// In `snapshot`: what tells the follower that the data is there, once it is.
+    /// In the `snapshot` state, the message that announces the snapshot; set once its data is delivered.
     var snapshotMessage: Message.Snapshot?
     var inflight: InflightWindow
 
@@ -87,7 +91,7 @@ struct Progress: Sendable {
         inflight.removeAll()
     }
 
-    /// Notes that an append with these entries is on its way.
+    /// Records that an append was sent.
     mutating func sent(count: Int, bytes: Int, commit: LogIndex) {
         switch state {
         case .replicate:
@@ -104,7 +108,7 @@ struct Progress: Sendable {
         sentCommit = max(sentCommit, commit)
     }
 
-    /// Notes an acknowledgement through `index`; returns whether it says anything new.
+    /// Records an acknowledgement through `index`; returns whether `match` advanced.
     mutating func acknowledged(through index: LogIndex) -> Bool {
         guard index > match else { return false }
         match = index
@@ -113,8 +117,9 @@ struct Progress: Sendable {
         return true
     }
 
-    /// Notes that the append after `rejected` was refused and that the logs may still agree at `hint`; returns whether that is
-    /// news and not the answer to something older.
+    /// Records that the append after `rejected` was refused, and that the logs may match at `hint`.
+    ///
+    /// Returns false if the refusal is stale.
     mutating func refused(at rejected: LogIndex, hint: LogIndex) -> Bool {
         if state == .replicate {
             guard rejected > match else { return false }

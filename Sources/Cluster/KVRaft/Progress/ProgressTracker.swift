@@ -24,10 +24,10 @@ struct ProgressTracker: Sendable {
         }
     }
 
-    /// Takes a new configuration over: those who stay keep their progress, who joins starts as one just heard from (or a check of
-    /// the quorum could depose the leader before a newcomer had a chance to answer).
+    /// Switches to a new configuration; the remaining replicas keep their progress.
     ///
-    /// So does who is in `anew`: it left and joined in one step, and may hold nothing of what it held.
+    /// New replicas start as recently active, so that a quorum check cannot depose the leader before they can respond.
+    /// Replicas in `anew` count as new: they were removed and added in one change, and may have lost their data.
     mutating func adopt(
         _ new: Configuration,
         anew: [ReplicaID] = [],
@@ -75,14 +75,13 @@ struct ProgressTracker: Sendable {
         }
     }
 
-    /// Forgets the votes.
     mutating func forgetVotes() {
         votes.removeAll(keepingCapacity: true)
     }
 
-    /// Where a replica's progress stands.
+    /// The replica's index in `replicas`.
     func position(of replica: ReplicaID) -> Int? {
-        // By index: a closure would be given a copy of each progress, with a count of references for each array in it.
+        // Loop by index: a closure would copy each progress and retain its arrays.
         for position in replicas.indices where replicas[position].replica == replica { return position }
         return nil
     }
@@ -95,7 +94,7 @@ struct ProgressTracker: Sendable {
     /// The highest index that the quorum holds.
     var committed: LogIndex { reached(own: nil) { $0.pointee.match } }
 
-    /// Whether all other replicas get appends in a stream, and hold this index.
+    /// Whether all other replicas are in the `replicate` state and have acknowledged `index`.
     func haveAll(but own: ReplicaID, reached index: LogIndex) -> Bool {
         for position in replicas.indices where replicas[position].replica != own {
             guard replicas[position].state == .replicate, replicas[position].match == index else { return false }
@@ -112,7 +111,7 @@ struct ProgressTracker: Sendable {
         return outcome == .won
     }
 
-    /// Forgets who was heard from; `own` is always there.
+    /// Marks every replica except `own` as inactive.
     mutating func startActivityInterval(own: ReplicaID) {
         for position in replicas.indices { replicas[position].isRecentlyActive = replicas[position].replica == own }
     }
@@ -141,15 +140,14 @@ struct ProgressTracker: Sendable {
         }
     }
 
-    /// Notes a vote; the first of a replica counts.
+    /// Records a voter's first vote.
     ///
-    /// A replica without a vote is not kept, so votes are bounded by the group.
+    /// Non-voters are ignored, which bounds the size of `votes`.
     mutating func recordVote(_ replica: ReplicaID, granted: Bool) {
         guard configuration.isVoter(replica), votes[replica] == nil else { return }
         votes[replica] = granted
     }
 
-    /// What the votes come to.
     var voteOutcome: VoteOutcome {
         (formerQuorum ?? quorum).outcome { votes[$0] }
     }

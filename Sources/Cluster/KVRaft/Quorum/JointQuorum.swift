@@ -1,14 +1,14 @@
 package import KVBase
 
-/// Two majorities that must both agree while a group changes from one set of voters to another (Ongaro 4.3); outside a change the
-/// outgoing one is empty and agrees to everything.
+/// Two majorities that must both agree while a group changes its voters (Ongaro 4.3).
+///
+/// Outside a change, the outgoing majority is empty and always agrees.
 package struct JointQuorum: Sendable, Equatable {
     /// The voters of the new configuration.
     package let incoming: Majority
-    /// The voters of the old one; empty outside a joint configuration.
+    /// The voters of the old configuration; empty outside a joint configuration.
     package let outgoing: Majority
 
-    /// Both of these.
     package init(incoming: Majority, outgoing: Majority) {
         self.incoming = incoming
         self.outgoing = outgoing
@@ -19,7 +19,7 @@ package struct JointQuorum: Sendable, Equatable {
         min(incoming.committed(acknowledged), outgoing.committed(acknowledged))
     }
 
-    /// What the votes come to: lost where either is lost, won where both are won.
+    /// The result of the vote: lost if either majority is lost, won if both are won.
     package func outcome(_ votes: (ReplicaID) -> Bool?) -> VoteOutcome {
         switch (incoming.outcome(votes), outgoing.outcome(votes)) {
         case (.lost, _), (_, .lost): .lost

@@ -1,6 +1,5 @@
 package import KVBase
 
-/// What a vote stands at.
 package enum VoteOutcome: Sendable, Equatable {
     /// Neither side has a majority yet.
     case pending
@@ -44,7 +43,7 @@ package struct Majority: Sendable, Equatable {
         }
     }
 
-    /// What the votes come to; nil is a voter who has not answered.
+    /// The result of the vote; `votes` returns nil for a voter that has not answered.
     package func outcome(_ votes: (ReplicaID) -> Bool?) -> VoteOutcome {
         guard !voters.isEmpty else { return .won }
         var granted = 0

@@ -1,9 +1,9 @@
 import KVBase
 
-/// The reads that a follower passes on to its leader: one request at a time stands for all reads that came before it was sent; those
-/// that come later go with the next.
+/// The reads that a follower forwards to its leader.
 ///
-/// Numbers start at random and grow, so an answer from before a restart or to an earlier request is never taken for this one's.
+/// One request is in flight at a time, and covers all reads that arrived before it was sent. Request numbers start at
+/// random and increase, so stale responses are recognized even across restarts.
 struct ForwardedReads: Sendable {
     private(set) var number: UInt64
     private var inFlight: [UInt64] = []
@@ -18,20 +18,20 @@ struct ForwardedReads: Sendable {
 
     var isInFlight: Bool { !inFlight.isEmpty }
 
-    /// Notes a read; returns whether a request with `number` is to be sent.
+    /// Adds a read; returns whether to send a request with `number`.
     mutating func add(_ context: UInt64) -> Bool {
         next.append(context)
         return startIfIdle()
     }
 
-    /// The contexts that the answer to `number` is for; none where it answers something else.
+    /// Removes and returns the contexts of the answered request; empty if the response is stale.
     mutating func answered(_ answered: UInt64) -> [UInt64] {
         guard answered == number else { return [] }
         defer { inFlight = [] }
         return inFlight
     }
 
-    /// Starts the next request where reads wait and none is on its way.
+    /// Starts the next request if reads are waiting and no request is in flight.
     mutating func startIfIdle() -> Bool {
         guard inFlight.isEmpty, !next.isEmpty else { return false }
         swap(&inFlight, &next)
@@ -40,14 +40,14 @@ struct ForwardedReads: Sendable {
         return true
     }
 
-    /// A tick passed; returns for how many the request has been on its way.
+    /// Counts a tick; returns the age in ticks of the request in flight.
     mutating func tick() -> Int {
         guard isInFlight else { return 0 }
         age += 1
         return age
     }
 
-    /// Forgets everything; returns the contexts.
+    /// Removes all reads and returns their contexts.
     mutating func removeAll() -> [UInt64] {
         defer {
             inFlight = []

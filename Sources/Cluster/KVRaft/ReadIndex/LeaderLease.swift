@@ -1,18 +1,18 @@
-/// From when on a quorum has promised a leader to elect nobody else (Ongaro 6.4.1).
+/// Tracks a quorum's promise not to elect another leader (Ongaro 6.4.1).
 ///
-/// A follower that takes a message of its leader keeps from voting for `electionTicks` of its clock (`RaftCore.promiseTicks`). The promise is
-/// counted from when the round that it answers was *sent*: when the answer arrives, the follower's time may be nearly over.
+/// After a message from its leader, a follower does not vote for `electionTicks` (`RaftCore.promiseTicks`). The lease
+/// starts when the round is *sent*, since the promise may be nearly over when the response arrives.
 ///
-/// 1. One round is on its way at a time; what is sent again in the same round counts from its first sending.
-/// 2. Another configuration has another quorum: a round from before it gives nothing.
-/// 3. Who was told to campaign gets votes in spite of promises, and the word may arrive late: from then on there is no lease in this term.
+/// - One round is in flight at a time. Resending does not move its start.
+/// - A configuration change invalidates earlier rounds, because the quorum differs.
+/// - A leadership transfer ends leases for the rest of the term: its target gets votes despite the promises, and may
+///   receive the order to campaign late.
 struct LeaderLease: Sendable {
     /// When the newest confirmed round was sent, by the leader's clock.
     private(set) var start: UInt64?
     private var sent: UInt64?
     private var isGivenUp = false
 
-    /// A round begins.
     mutating func roundBegan(at now: UInt64) {
         sent = now
     }
@@ -24,26 +24,25 @@ struct LeaderLease: Sendable {
         self.sent = nil
     }
 
-    /// The planted bug: what counts is when the answer arrived.
+    /// A planted bug: starts the lease when the response arrives.
     mutating func roundConfirmed(at now: UInt64) {
         if sent != nil { sent = now }
         roundConfirmed()
     }
 
-    /// The quorum is another one.
     mutating func configurationChanged() {
         start = nil
         sent = nil
     }
 
-    /// Somebody may campaign in spite of all promises.
+    /// Ends leases for this term, because a transfer target can be elected despite the promises.
     mutating func giveUp() {
         start = nil
         sent = nil
         isGivenUp = true
     }
 
-    /// Whether it holds at `now`, where a promise is good for so many nanoseconds.
+    /// Whether a lease that lasts `nanoseconds` is valid at `now`.
     func holds(at now: UInt64, for nanoseconds: UInt64) -> Bool {
         guard let start else { return false }
         return now >= start && now - start < nanoseconds

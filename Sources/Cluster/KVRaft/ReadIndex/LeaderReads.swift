@@ -3,14 +3,16 @@ import KVBase
 
 /// The reads that wait at a leader (Ongaro 6.4).
 ///
-/// 1. A read notes the commit index when it arrives. Before the term's first commit that index may be too low, so reads wait.
-/// 2. A read gets a position. Heartbeats carry the newest position whose round was started; a follower echoes it.
-/// 3. When a quorum echoed a position, this leader was still one after every read at or below it had arrived: all of them are ready.
-/// 4. While a round is on its way, new reads join the next one, which starts as soon as this one ends: one round serves many reads.
-/// 5. The first round after a tick asks all voters. Until the next tick, rounds may ask only those that answered it first.
+/// - A read records the commit index on arrival. That index may be too low until the term's first commit, so earlier
+///   reads wait.
+/// - Each read gets a position, the number of its round. Heartbeats carry the latest started position, and followers
+///   echo it.
+/// - A quorum's echo proves that this replica still led after the reads up to that position arrived, so they are ready.
+/// - While a round is in flight, new reads join the next round, which starts as soon as the current one ends.
+/// - The first round after a tick asks all voters. Until the next tick, rounds may ask only the quickest of them.
 struct LeaderReads: Sendable {
     struct Read: Sendable {
-        /// Who asked: the own replica or a follower.
+        /// The replica that requested the read: the leader itself or a follower.
         let from: ReplicaID
         let context: UInt64
         let index: LogIndex
@@ -37,7 +39,7 @@ struct LeaderReads: Sendable {
         return early
     }
 
-    /// Notes a read; returns whether a round is to be started for it.
+    /// Adds a read; returns whether to start a round for it.
     mutating func add(from: ReplicaID, context: UInt64, index: LogIndex) -> Bool {
         let startsRound = startRound()
         let position = startsRound ? started : started + 1
@@ -50,7 +52,7 @@ struct LeaderReads: Sendable {
         confirmed = max(confirmed, min(position, started))
     }
 
-    /// Whether a round waits that may have asked only the quickest followers.
+    /// Whether the round in flight may have been sent only to the quickest followers.
     var awaitsQuickest: Bool { !quickest.isEmpty && started > confirmed }
 
     /// The next read that is ready, or nil.
@@ -59,19 +61,19 @@ struct LeaderReads: Sendable {
         return waiting.removeFirst()
     }
 
-    /// Whether reads wait for a round that is not started; starts it.
+    /// Starts a round if reads are waiting and none is in flight; returns whether it did.
     mutating func startNextRound() -> Bool {
         !waiting.isEmpty && startRound()
     }
 
-    /// Starts a round, whether or not reads wait for one; returns whether it did: one at a time is on its way.
+    /// Starts a round unless one is in flight, even without waiting reads; returns whether it did.
     mutating func startRound() -> Bool {
         guard started == confirmed else { return false }
         started += 1
         return true
     }
 
-    /// Forgets everything; returns the contexts that `own` asked with.
+    /// Removes all reads; returns the contexts of those from `own`.
     mutating func removeAll(own: ReplicaID) -> [UInt64] {
         let failed = early.filter { $0.from == own }.map(\.context) + waiting.filter { $0.from == own }.map(\.context)
         self = LeaderReads()
