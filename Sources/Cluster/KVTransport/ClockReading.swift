@@ -6,7 +6,7 @@ package enum TimeConfidence: UInt32, Sendable, Comparable {
     case unchecked = 0
     /// The node chose its time without a majority of clocks that agree.
     case guessed = 1
-    /// The time goes back to a majority of clocks.
+    /// The time is derived from a majority of clocks.
     case confirmed = 2
 
     package static func < (lhs: Self, rhs: Self) -> Bool { lhs.rawValue < rhs.rawValue }
@@ -18,7 +18,7 @@ package struct ClockReading: Sendable, Equatable {
     package let wallMilliseconds: UInt64
     /// The time that the node uses.
     package let steadyMilliseconds: UInt64
-    /// The support for `steadyMilliseconds`.
+    /// How far `steadyMilliseconds` can be trusted.
     package let confidence: TimeConfidence
 
     /// Both times must be from the same moment.

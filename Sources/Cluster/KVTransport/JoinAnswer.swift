@@ -1,32 +1,29 @@
 package import KVBase
 
-/// What a member tells a node that wants to join. docs/formats/join.md
+/// A member's answer to a node that wants to join. docs/formats/join.md
 ///
 ///     u8 version 1 · u64 cluster high · u64 cluster low · varint shards · u8 state · text
 ///     varint members × (varint node · text address · u8 has incarnation [· u64 incarnation])
 ///     varint replicas × (varint group · varint replica)
 ///     text = varint length · UTF-8
 package struct JoinAnswer: Sendable, Equatable {
-    /// How the cluster regards the node that asks.
+    /// The joining node's status in the cluster.
     package enum State: UInt8, Sendable {
-        /// Nobody has added it yet, or the cluster does not know where it is to live; it asks again.
+        /// The node has not been added, or has no replicas assigned yet; it should ask again.
         case unknown = 0
-        /// It has its replicas.
+        /// The node has been assigned its replicas.
         case placed = 1
-        /// It can never join; the text says why.
+        /// The node can never join; `text` says why.
         case refused = 2
     }
 
-    /// A member.
     package struct Member: Sendable, Equatable {
-        /// Its id.
         package var node: NodeID
-        /// Where its peers reach it.
+        /// The member's peer address.
         package var address: String
-        /// The life of its data directory, where the cluster knows it.
+        /// The incarnation of the member's data directory, if known.
         package var incarnation: Incarnation?
 
-        /// A member with these parts.
         package init(node: NodeID, address: String, incarnation: Incarnation?) {
             self.node = node
             self.address = address
@@ -34,20 +31,15 @@ package struct JoinAnswer: Sendable, Equatable {
         }
     }
 
-    /// The cluster.
     package var cluster: ClusterID
-    /// How many shards it has.
     package var shardCount: Int
-    /// How the asking node stands.
     package var state: State
-    /// What to do, for a person.
+    /// Advice for the operator.
     package var text: String
-    /// The members.
     package var members: [Member]
-    /// Where `placed`: the replicas that the asking node hosts.
+    /// The replicas assigned to the joining node, if `state` is `placed`.
     package var replicas: [GroupID: ReplicaID]
 
-    /// An answer with these parts.
     package init(
         cluster: ClusterID,
         shardCount: Int,
@@ -67,7 +59,6 @@ package struct JoinAnswer: Sendable, Equatable {
     private static let version: UInt8 = 1
     private static let countMax: UInt64 = 4_096
 
-    /// The bytes that are sent.
     package var encoded: [UInt8] {
         var bytes: [UInt8] = [Self.version]
         bytes.append(littleEndian: cluster.high)
@@ -90,8 +81,8 @@ package struct JoinAnswer: Sendable, Equatable {
         return bytes
     }
 
-    /// The answer that these bytes are.
-    /// - Throws: what is wrong with them.
+    /// Decodes an answer.
+    /// - Throws: `DecodingError` if the bytes are invalid.
     package init(decoding bytes: [UInt8]) throws(DecodingError) {
         self = try bytes.withUnsafeBufferPointer { (buffer) throws(DecodingError) in
             var reader = ByteReader(UnsafeRawBufferPointer(buffer))

@@ -2,7 +2,6 @@
 ///
 /// Only nodes that support feature level 3 understand it.
 package struct PeerCall: Sendable, Equatable {
-    /// The message's part in a call.
     package enum Kind: UInt8, Sendable {
         /// The sender expects no answer.
         case notice = 0
@@ -21,7 +20,6 @@ package struct PeerCall: Sendable, Equatable {
     package var topic: UInt32
     package var payload: [UInt8]
 
-    /// A message with these parts.
     package init(_ kind: Kind, id: UInt64, topic: UInt32, payload: [UInt8]) {
         self.kind = kind
         self.id = id

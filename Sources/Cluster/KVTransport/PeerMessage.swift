@@ -1,32 +1,30 @@
 package import KVBase
 package import KVRaft
 
-/// What nodes say to each other.
+/// A message between two nodes.
 package enum PeerMessage: Sendable, Equatable {
     /// A Raft message of a group.
     case raft(GroupID, Message)
-    /// Requests that the receiver, as leader of the group, is to serve.
+    /// Requests forwarded to a group's leader.
     case requests(ProxiedRequests)
     /// Answers to proxied requests.
     case replies(ProxiedReplies)
     /// Part of a group's snapshot.
     case snapshotChunk(SnapshotChunk)
-    /// How far a snapshot has arrived, or that it is refused.
+    /// The receiver's response to snapshot chunks.
     case snapshotProgress(SnapshotProgress)
     /// A question, an answer or a notice for the node itself.
     case call(PeerCall)
 }
 
-/// Requests on their way to a leader.
+/// A batch of requests forwarded to a group's leader.
 package struct ProxiedRequests: Sendable, Equatable {
     /// The sender's number for this batch.
     package var id: UInt64
-    /// The group that they are for.
     package var group: GroupID
     /// Encoded requests with their consistency, in the form of ProxyFormat.
     package var payload: [UInt8]
 
-    /// Requests with these parts.
     package init(id: UInt64, group: GroupID, payload: [UInt8]) {
         self.id = id
         self.group = group
@@ -34,14 +32,13 @@ package struct ProxiedRequests: Sendable, Equatable {
     }
 }
 
-/// Answers on their way back.
+/// Replies to forwarded requests.
 package struct ProxiedReplies: Sendable, Equatable {
-    /// The number of the batch.
+    /// The `id` of the batch of requests.
     package var id: UInt64
-    /// Encoded replies, in the form of ProxyFormat; not all of a batch need come at once.
+    /// The replies, encoded in `ProxyFormat`; one batch's replies may be spread over several messages.
     package var payload: [UInt8]
 
-    /// Replies with these parts.
     package init(id: UInt64, payload: [UInt8]) {
         self.id = id
         self.payload = payload
@@ -50,15 +47,14 @@ package struct ProxiedReplies: Sendable, Equatable {
 
 /// A piece of a group's snapshot, sent over the bulk connection.
 package struct SnapshotChunk: Sendable, Equatable {
-    /// The group.
     package var group: GroupID
-    /// The sender's number for this transfer; a new one starts over.
+    /// The sender's number for this transfer; a new number restarts the snapshot.
     package var transfer: UInt64
-    /// The snapshot's place in the log.
+    /// The last log index that the snapshot covers.
     package var index: LogIndex
-    /// The term of the entry there.
+    /// The term of the entry at `index`.
     package var term: Term
-    /// Which file of the snapshot, as `<shard>/<name>`; the first chunk of a transfer is its manifest.
+    /// The file's path, as `<shard>/<name>`; the first chunk of a transfer carries the manifest.
     package var file: String
     /// Where in the file the bytes belong.
     package var offset: UInt64
@@ -68,14 +64,12 @@ package struct SnapshotChunk: Sendable, Equatable {
     package var endsSnapshot: Bool
     /// CRC32C of `bytes`.
     package var checksum: UInt32
-    /// The bytes.
     package var bytes: [UInt8]
-    /// With the manifest, for each of its files: the uid of the table that it is, 0 for other files.
+    /// Sent with the manifest: the table UID of each file, or 0 for files that are not tables.
     ///
-    /// Empty from older nodes.
+    /// Older nodes leave this empty.
     package var tableUIDs: [UInt64]
 
-    /// A chunk with these parts.
     package init(
         group: GroupID,
         transfer: UInt64,
@@ -103,33 +97,28 @@ package struct SnapshotChunk: Sendable, Equatable {
     }
 }
 
-/// What the receiver of a snapshot says back.
+/// The receiver's response to snapshot chunks.
 package struct SnapshotProgress: Sendable, Equatable {
-    /// How a transfer stands.
     package enum State: UInt8, Sendable {
-        /// The next chunk may come.
+        /// The receiver is ready for more chunks.
         case receiving = 0
-        /// All of it is on stable storage and installed.
+        /// The whole snapshot is durable and installed.
         case installed = 1
-        /// The receiver gave up or needs none; the text says why.
+        /// The receiver gave up or does not need the snapshot; `reason` says why.
         case refused = 2
     }
-    /// The group.
     package var group: GroupID
-    /// The transfer.
     package var transfer: UInt64
-    /// How it stands.
     package var state: State
     /// How many chunks arrived.
     package var chunks: UInt64
-    /// Why it was refused.
+    /// Why the snapshot was refused.
     package var reason: String
-    /// In answer to the manifest: the places of its files that are not to be sent, since the receiver has them.
+    /// In response to the manifest: the indexes of the files that the receiver already has.
     ///
-    /// Empty from older nodes.
+    /// Older nodes leave this empty.
     package var heldFiles: [UInt32]
 
-    /// Progress with these parts.
     package init(
         group: GroupID,
         transfer: UInt64,

@@ -4,18 +4,19 @@ package import KVBase
 ///
 /// Called on the node's home scheduler; never blocks.
 package protocol PeerTransport: AnyObject, Sendable {
-    /// Queues messages for a node, to leave in one frame where they fit. Dropped where no connection stands or more than the
-    /// configured bytes are queued already: Raft sends again, a proxied request is failed by `peerDisconnected` or its deadline.
-    /// Returns whether they were queued.
+    /// Queues messages for a node, in one frame if they fit; returns whether they were queued.
+    ///
+    /// Messages are dropped if the node is not connected or its queue is full. Raft resends its own, and a proxied
+    /// request fails on `peerDisconnected` or at its deadline.
     @discardableResult
     func send(_ messages: [PeerMessage], to node: NodeID) -> Bool
-    /// Whether a connection to the node stands and the handshake is done.
+    /// Whether the node is connected and the handshake is complete.
     func isConnected(_ node: NodeID) -> Bool
-    /// Keeps a connection to a node at `host:port` from now on; where it has one, the address counts from the next attempt.
+    /// Maintains a connection to a node at `host:port`; a changed address applies from the next dial.
     func setPeer(_ node: NodeID, address: String)
-    /// Closes every connection to a node and dials it no more.
+    /// Closes all connections to a node and stops dialing it.
     func removePeer(_ node: NodeID)
-    /// Every node that it keeps connections to.
+    /// The nodes to which the transport maintains connections.
     var peers: [NodeID] { get }
     /// How many bytes wait to be sent to a node.
     func queuedBytes(to node: NodeID) -> Int
@@ -25,29 +26,30 @@ extension PeerTransport {
     package func queuedBytes(to node: NodeID) -> Int { 0 }
 }
 
-/// Hears from other nodes.
-///
-/// All calls come on the node's home scheduler.
+/// Receives messages and connection events from a transport, always on the node's home scheduler.
 package protocol PeerReceiver: AnyObject, Sendable {
-    /// What this node says of itself in every handshake.
+    /// This node's handshake message.
     var hello: PeerHello { get }
-    /// Whether the node that says this may talk to us; durable knowledge is the receiver's business. A refusal is sent to the
-    /// peer as text and logged at both ends. `completion` is called on the home scheduler, perhaps after a sync.
+    /// Decides whether a peer may connect.
+    ///
+    /// A refusal is sent to the peer and logged at both ends. `completion` runs on the home scheduler, possibly after
+    /// the receiver has synced the peer's identity to disk.
     func admit(_ hello: PeerHello, completion: @escaping @Sendable (PeerVerdict) -> Void)
-    /// What a node that wants to become a member must know; `completion` is called on the home scheduler.
+    /// Answers a node that wants to join; `completion` runs on the home scheduler.
     func join(_ hello: PeerHello, completion: @escaping @Sendable (JoinAnswer) -> Void)
     /// A peer says that this node was removed from the cluster.
     func peerSaysRemoved(_ node: NodeID, reason: String)
-    /// A peer refuses this node for another reason, and will be asked again.
+    /// A peer refused this node for a reason other than removal or duplication; the transport will retry.
     func peerRefuses(_ node: NodeID, reason: String)
-    /// A peer says that another process with this node's identity is connected to it and answers: this one is a copy.
+    /// A peer reports that another live process with this node's identity is connected to it.
     func peerSaysDuplicate(_ node: NodeID, reason: String)
     /// A node of another cluster said hello. `member` is the node whose address was dialed, or nil if the other node called.
     func peerIsInOtherCluster(_ hello: PeerHello, dialedAs member: NodeID?)
-    /// A connection stands, both sides admitted each other.
+    /// A connection is established, and both sides admitted each other.
     func peerConnected(_ hello: PeerHello)
-    /// The last connection to a node went away. `closedByPeer`: its end was closed (the process died or stopped), not a time-out or
-    /// our own doing.
+    /// The last connection to a node ended.
+    ///
+    /// `closedByPeer` is true if the peer died or stopped, and false after a timeout or a local close.
     func peerDisconnected(_ node: NodeID, closedByPeer: Bool)
     /// This node's answer to a ping.
     var clockReading: ClockReading { get }
@@ -57,28 +59,25 @@ package protocol PeerReceiver: AnyObject, Sendable {
     func receive(_ messages: [PeerMessage], from node: NodeID)
 }
 
-/// What a node says of itself when a connection opens.
+/// The handshake message with which a node identifies itself.
 package struct PeerHello: Sendable, Equatable {
-    /// The cluster it belongs to.
     package var cluster: ClusterID
-    /// Its id.
     package var node: NodeID
-    /// The life of its data directory.
+    /// The incarnation of the node's data directory.
     package var incarnation: Incarnation
-    /// The oldest and newest peer protocol that it speaks.
+    /// The versions of the peer protocol that the node supports.
     package var protocolRange: ClosedRange<UInt32>
-    /// The newest feature level that it supports.
+    /// The highest feature level that the node supports.
     package var featureLevel: UInt32
-    /// Its addresses for clients, by edge (`resp`, `http`), and for peers (`peer`).
+    /// The node's addresses by protocol: `resp` and `http` for clients, `peer` for other nodes.
     package var addresses: [String: String]
-    /// Whether it has never voted or acknowledged anything (so a fresh incarnation under a known id is harmless).
+    /// Whether the node has never voted or acknowledged anything, which makes a new incarnation of a known id harmless.
     package var isBlank: Bool
-    /// The process that says it: drawn at its start, so that a restart is told from a copy that runs too; 0 where it does not say.
+    /// A random id chosen at process start, which distinguishes a restart from a running copy; 0 if not sent.
     package var process: UInt64 = 0
-    /// The address from which it was heard, as the receiver sees it; never sent.
+    /// The remote address as the receiver sees it; never sent.
     package var source = ""
 
-    /// A hello with these parts.
     package init(
         cluster: ClusterID,
         node: NodeID,
@@ -101,10 +100,10 @@ package struct PeerHello: Sendable, Equatable {
 /// Whether a peer may talk to us.
 package enum PeerVerdict: Sendable, Equatable {
     case admitted
-    /// Why not, and what to do about it.
+    /// The text gives the reason and the remedy.
     case refused(String)
-    /// It was a member and is one no more.
+    /// The peer was removed from the cluster.
     case removed(String)
-    /// Another process has its identity, is connected and answers.
+    /// Another live process with the peer's identity is already connected.
     case duplicate(String)
 }
