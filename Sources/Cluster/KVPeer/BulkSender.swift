@@ -1,8 +1,10 @@
 import KVTransport
 import NIOCore
 
-/// Sends snapshot chunks to one node over a connection of their own: one frame at a time, no faster than the set rate, from a
-/// queue bounded in bytes, so that neither the node's memory nor its heartbeats feel how large a snapshot is.
+/// Sends snapshot chunks to one node over a separate connection.
+///
+/// It sends one frame at a time, at a limited rate, from a bounded queue. So a large snapshot neither exhausts memory
+/// nor delays heartbeats.
 final class BulkSender: @unchecked Sendable {
     // SENDABLE: confined to the transport's event loop; closures carry it only back to that loop.
     private let loop: any EventLoop
@@ -14,7 +16,7 @@ final class BulkSender: @unchecked Sendable {
     private(set) var connection: PeerConnection?
     private var isWriting = false
     private var timer: Scheduled<Void>?
-    /// When the rate allows the next frame.
+    /// The earliest time at which the rate limit allows the next frame.
     private var nextSend = NIODeadline.uptimeNanoseconds(0)
     private var lastUse = NIODeadline.now()
 
@@ -25,7 +27,7 @@ final class BulkSender: @unchecked Sendable {
         self.dial = dial
     }
 
-    /// Queues a message; false where the queue is full or the message outgrows a frame.
+    /// Queues a message; returns false if the queue is full or the message exceeds the frame limit.
     func send(_ message: PeerMessage) -> Bool {
         let bytes = message.wireBytesMax
         guard bytes <= settings.frameBytesMax, queuedBytes + bytes <= settings.bulkQueueBytesMax else { return false }
@@ -37,10 +39,10 @@ final class BulkSender: @unchecked Sendable {
         return true
     }
 
-    /// Goes on where the connection has become ready.
+    /// Resumes sending.
     func connectionIsReady() { pump() }
 
-    /// Forgets the connection and everything queued: whoever sends snapshots starts over.
+    /// Drops the connection and the queue; snapshot transfers must restart.
     func connectionClosed() {
         connection = nil
         clear()
@@ -52,7 +54,7 @@ final class BulkSender: @unchecked Sendable {
         connectionClosed()
     }
 
-    /// Keeps the connection, or closes one that has had nothing to send for long.
+    /// Keeps the connection alive, or closes it if it has been idle for too long.
     func tick(now: NIODeadline) {
         guard let connection else { return }
         if queueHead == queue.count, !isWriting, now - lastUse > settings.bulkIdleTimeout.timeAmount {

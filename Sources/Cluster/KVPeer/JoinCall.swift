@@ -3,15 +3,14 @@ package import KVTransport
 package import NIOCore
 import NIOPosix
 
-/// Asks a member what a node must know that wants to join: one connection, one hello, one answer.
+/// A request to join a cluster: opens a connection to a member, sends a hello and reads one answer.
 package enum JoinCall {
     /// Why a member did not answer.
     package struct Failure: Error, Sendable, CustomStringConvertible {
-        /// One line for a person.
         package let description: String
     }
 
-    /// Asks the member at `address`; `hello` says who wants to join.
+    /// Sends the joining node's `hello` to the member at `address`.
     package static func ask(
         _ address: PeerAddress,
         _ hello: PeerHello,
@@ -38,7 +37,7 @@ package enum JoinCall {
     }
 }
 
-/// The asking end of a join.
+/// The client side of a join request.
 private final class JoinHandler: ChannelInboundHandler, @unchecked Sendable {
     // SENDABLE: every method runs on the channel's event loop.
     typealias InboundIn = ByteBuffer

@@ -5,16 +5,16 @@ package import Logging
 package import NIOCore
 import NIOPosix
 
-/// The node's connections to all others over TCP, on one event loop: the node's home loop.
+/// The node's TCP connections to all other nodes, run on the node's home event loop.
 ///
-/// Each node dials every other and sends on the connection that it dialled, so two streams stand between two nodes, and nobody
-/// has to decide who dials. Snapshot chunks take a third, dialled on demand. A lost link is dialled again after a growing wait,
-/// the address resolved anew each time.
+/// Each node dials every other node and sends only on the connection that it dialed, so the two need not agree on who
+/// dials. Snapshot chunks use a third connection, opened on demand. A lost link is redialed with backoff, and the
+/// address is resolved each time.
 ///
-/// It answers for bytes and connections only: who may talk to this node is the receiver's decision, and a message that was
-/// dropped is sent again by whoever needs it.
+/// The transport handles only bytes and connections. The receiver decides which peers to admit, and senders retry
+/// dropped messages.
 package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
-    // SENDABLE: all state is touched on `loop` only; `start` and `stop` hop to it, and the rest checks.
+    // SENDABLE: all state is confined to `loop`; `start` and `stop` hop to it, and other methods assert it.
     private let loop: any EventLoop
     private let settings: PeerSettings
     private let logger: Logger
@@ -24,19 +24,17 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
     private var server: (any Channel)?
     /// Accepted connections whose handshake is not done.
     private var unidentified: [ObjectIdentifier: PeerConnection] = [:]
-    /// Why the last of them was closed, and when that was logged.
+    /// The last logged reason for closing an unidentified connection, and when it was logged.
     private var lastRefusal = (reason: "", time: NIODeadline.uptimeNanoseconds(0))
     private var ticker: RepeatedTask?
     private var lastTick = NIODeadline.now()
 
-    /// How many accepted connections may be in their handshake; one more is closed.
+    /// The limit on accepted connections that are still in their handshake; further ones are closed.
     private static let unidentifiedMax = 256
-    /// With more peers, pings and their answers would be a third of an idle node's messages, so they become sparse.
+    /// Above this number of peers, pings are sent less often; they would be a third of an idle node's messages.
     private static let denseLinksMax = 4
 
-    /// A transport that is not started.
-    ///
-    /// `peers` may name this node too; it is skipped.
+    /// Creates a transport without starting it; this node's own entry in `peers` is ignored.
     package init(
         node: NodeID,
         peers: [NodeID: PeerAddress],
@@ -51,13 +49,11 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
         for (peer, address) in peers where peer != node { links[peer] = makeLink(peer, address) }
     }
 
-    // MARK: Life
+    // MARK: Starting and stopping
 
-    /// Listens, dials every peer and hands back the port.
+    /// Starts listening, dials every peer and returns the port; callable from any thread.
     ///
-    /// Any thread.
-    ///
-    /// The future fails where the address cannot be listened at; nothing was started then.
+    /// If listening fails, the future fails and nothing is started.
     package func start(listen: PeerAddress, receiver: any PeerReceiver) -> EventLoopFuture<Int> {
         loop.flatSubmit { [self] in
             self.receiver = receiver
@@ -83,9 +79,7 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
         }
     }
 
-    /// Says goodbye to every peer, closes everything and lets the receiver go; it hears nothing more.
-    ///
-    /// Any thread.
+    /// Says goodbye to every peer, closes all connections and releases the receiver; callable from any thread.
     package func stop() -> EventLoopFuture<Void> {
         loop.flatSubmit { [self] in
             receiver = nil
@@ -111,9 +105,7 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
 
     // MARK: Peers
 
-    /// Adds a node, or changes where it is dialled from the next attempt on.
-    ///
-    /// On the loop.
+    /// Adds a node, or changes the address for its next dial; call on the event loop.
     package func setPeer(_ node: NodeID, address: PeerAddress) {
         loop.preconditionInEventLoop()
         guard node != ownNode else { return }
@@ -138,9 +130,7 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
         return links.keys.ordered()
     }
 
-    /// Closes every connection to a node and forgets it.
-    ///
-    /// On the loop.
+    /// Closes all connections to a node and forgets it; call on the event loop.
     package func removePeer(_ node: NodeID) {
         loop.preconditionInEventLoop()
         guard let link = links.removeValue(forKey: node) else { return }
@@ -151,9 +141,7 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
         if wasUp { receiver?.peerDisconnected(node, closedByPeer: false) }
     }
 
-    /// Why the node cannot be reached, where it cannot: the last failure or refusal.
-    ///
-    /// On the loop.
+    /// The last failure or refusal of a node that is unreachable; call on the event loop.
     package func lastProblem(of node: NodeID) -> String? {
         loop.preconditionInEventLoop()
         guard let link = links[node], !link.isUp else { return nil }
@@ -181,11 +169,11 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
         return areQueued
     }
 
-    /// Encodes everything into one buffer, as few frames as the limit allows, and hands it to the channel at once.
+    /// Encodes the messages into as few frames as possible, and writes them to the channel as one buffer.
     private func send(_ messages: [PeerMessage], _ link: PeerLink, _ outgoing: PeerConnection) -> Bool {
         let sizes = messages.map(\.wireBytesMax)
         guard sizes.allSatisfy({ $0 <= settings.frameBytesMax }) else {
-            // Whoever makes messages keeps below that; the others of this turn are not to suffer.
+            // Senders should stay below the frame limit. Drop only the oversized messages.
             logger.error(
                 "a message of \(sizes.max() ?? 0) bytes to node \(link.node) was dropped because it exceeds the frame size limit"
             )
@@ -193,7 +181,7 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
             return !others.isEmpty && send(others, link, outgoing)
         }
         let total = sizes.reduce(0, +)
-        // One that is larger than the queue goes alone: it would never be sent, and nothing behind it.
+        // An empty queue accepts any size; otherwise a batch larger than the limit could never be sent.
         guard link.queuedBytes == 0 || link.queuedBytes + total <= settings.queueBytesMax else { return false }
         var buffer = ByteBufferAllocator().buffer(capacity: total)
         var start = 0
@@ -265,7 +253,7 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
 
     private func connect(_ link: PeerLink, purpose: WirePurpose) -> PeerConnection {
         let connection = PeerConnection(.dialing(link.node), purpose: purpose, owner: self, settings: settings)
-        // Snapshots go where the stream went: what else is known of the node may be wrong.
+        // Send snapshots to the address that the stream uses, since the node's other addresses may be stale.
         let target = purpose == .bulk ? link.dialled ?? link.target : link.target
         if purpose == .stream { link.dialled = target }
         ClientBootstrap(group: loop)
@@ -292,7 +280,7 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
         return connection
     }
 
-    // MARK: Keeping
+    // MARK: Keepalive
 
     private func startTicking() {
         let interval = TimeAmount.nanoseconds(max(1_000_000, settings.idleTimeout.timeAmount.nanoseconds / 4))
@@ -304,7 +292,7 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
 
     private func tick(_ interval: TimeAmount) {
         let now = NIODeadline.now()
-        // After a pause of the whole process nothing can have arrived: let what waits in the sockets be read first.
+        // If the process was paused, skip the idle check until the sockets have been read.
         let isLate = now - lastTick > interval * 2
         lastTick = now
         guard !isLate else { return }
@@ -325,7 +313,7 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
             )
         }
         link.lastProblem = closure.reason
-        // Where the process is gone nobody is there to hear a goodbye.
+        // Skip the goodbye if the peer's process is gone.
         link.closeAll(closure.closedByPeer ? nil : closure.reason)
         link.scheduleRedial(on: loop, settings) { [weak self] in self?.dial(link) }
         guard wasUp else { return }
@@ -346,7 +334,7 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
             return
         }
         guard hello.process == caller.hello?.process else {
-            // A copy of the node, or its last process: the one that answers where the node is said to be goes on.
+            // The caller is a copy of the node, or its previous process. Keep the process that answered our dial.
             link.incoming = nil
             caller.abandon("another process answers as node \(link.node) at \(link.target)")
             return
@@ -370,7 +358,7 @@ extension NIOPeerTransport: PeerConnectionOwner {
     ) {
         let isKnown = links[hello.node] != nil
         receiver?.admit(hello) { [ownNode] verdict in
-            // The receiver knows best why not.
+            // If the receiver refuses too, prefer its more specific reason.
             guard verdict == .admitted, !isKnown else { return completion(verdict) }
             completion(.refused("node \(hello.node) is not a peer of node \(ownNode): add it with kvctl member add"))
         }
@@ -420,7 +408,7 @@ extension NIOPeerTransport: PeerConnectionOwner {
             if link.outgoing == nil, let said = connection.hello?.addresses["peer"].flatMap({ PeerAddress($0) }) {
                 link.says(said)
             }
-            // It is reachable again: no need to wait for the next attempt.
+            // The peer is reachable again, so dial without waiting for the backoff.
             dial(link)
             bringUp(link)
         }
@@ -446,7 +434,7 @@ extension NIOPeerTransport: PeerConnectionOwner {
         guard let node, let link = links[node] else {
             // Load balancers connect and close to see whether the port is open.
             guard connection.hasHeard || !closure.closedByPeer else { return }
-            // Who is not let in comes again within a second.
+            // A refused caller retries every second, so log the same reason only once a minute.
             guard lastRefusal.reason != closure.reason || .now() > lastRefusal.time + .minutes(1) else { return }
             lastRefusal = (closure.reason, .now())
             logger.warning("a connection from an unidentified caller was closed: \(closure.reason)")
@@ -456,7 +444,7 @@ extension NIOPeerTransport: PeerConnectionOwner {
             takeDown(link, closure)
         } else if connection === link.dialing {
             link.dialing = nil
-            // Who refuses is the one that was meant.
+            // A refusal shows that the address is right, so do not switch to another.
             if !closure.isRefusal { link.attemptFailed() }
             if link.lastProblem != closure.reason {
                 logger.log(

@@ -7,21 +7,19 @@ import NIOCore
 struct PeerClosure {
     /// The peer's end was closed because its process died or stopped.
     let closedByPeer: Bool
-    /// For the log.
+    /// The text to log.
     let reason: String
-    /// Whether it was refused by one of the two sides, which trying again at once will not change.
+    /// Whether either side refused the other, so that an immediate retry would fail too.
     var isRefusal = false
 }
 
-/// Who keeps connections.
-///
-/// All calls come on the loop.
+/// The delegate of a `PeerConnection`; all calls are made on the event loop.
 protocol PeerConnectionOwner: AnyObject {
-    /// What this node says of itself, or nil where it has stopped.
+    /// This node's handshake message; nil once the node has stopped.
     var ownHello: PeerHello? { get }
     /// Whether the node at the other end may talk to us; `completion` is called on the loop.
     func admit(_ hello: PeerHello, on connection: PeerConnection, completion: @escaping @Sendable (PeerVerdict) -> Void)
-    /// What a node that wants to join must know; `completion` is called on the loop.
+    /// Answers a node that wants to join; `completion` is called on the loop.
     func join(_ hello: PeerHello, completion: @escaping @Sendable (JoinAnswer) -> Void)
     /// The peer says that this node was removed from the cluster.
     func peerSaysRemoved(_ connection: PeerConnection, reason: String)
@@ -38,18 +36,18 @@ protocol PeerConnectionOwner: AnyObject {
     func connection(_ connection: PeerConnection, clockShows reading: ClockReading, roundTripNanoseconds: UInt64)
     /// Messages arrived, in order.
     func connection(_ connection: PeerConnection, received messages: [PeerMessage])
-    /// It is over, for a reason that is not the owner's; called once, and never after `abandon`.
+    /// The connection ended without the owner closing it; called once, and never after `abandon`.
     func connectionClosed(_ connection: PeerConnection, _ closure: PeerClosure)
 }
 
-/// One TCP connection to another node, from its first byte to its last.
+/// One TCP connection to another node.
 ///
-/// 1. The dialling side sends magic and hello. The accepting side asks its owner for a verdict and answers with magic, its own
-///    hello and the verdict; where it refuses, it closes.
-/// 2. The dialling side asks its owner about the other's hello and sends its verdict. Both have admitted: the connection is
-///    ready. The dialling side knows first, so its messages always reach a connection that is ready.
-/// 3. Messages go from the dialling to the accepting side only; pings go there and their answers come back, with the time of the peer's clock.
-/// 4. Whoever closes on purpose says goodbye first, so that the end of a connection without one means that the process died.
+/// 1. The dialing side sends the magic and its hello. The accepting side asks its owner for a verdict, and answers with
+///    the magic, its own hello and the verdict. If it refuses, it closes the connection.
+/// 2. The dialing side asks its own owner and sends its verdict. If both sides admit, the connection is ready.
+///    The verdict precedes all messages, so they always reach a ready connection.
+/// 3. Messages and pings flow from the dialing side only. Answers to pings come back with the peer's clock reading.
+/// 4. A side that closes on purpose says goodbye first, so a close without one means that the process died.
 ///
 /// | stage | hello | verdict | ping | messages | goodbye |
 /// |---|---|---|---|---|---|
@@ -58,7 +56,7 @@ protocol PeerConnectionOwner: AnyObject {
 /// | awaitingVerdict (accepting side) | – | ready or closed | – | – | closed |
 /// | ready | – | – | answered | delivered (accepting side) | closed |
 ///
-/// "–" is a broken contract of the peer: goodbye and closed.
+/// "–" is a protocol violation: this side says goodbye and closes.
 final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
     // SENDABLE: every method runs on the channel's event loop; closures carry it only back to that loop.
     typealias InboundIn = ByteBuffer
@@ -83,14 +81,14 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
     private static let ticksPerSparsePing = 4
 
     let role: Role
-    /// What it is for; the accepting side learns it from the hello.
+    /// Whether this is a stream, bulk or join connection; the accepting side learns it from the hello.
     private(set) var purpose: WirePurpose
-    /// What the peer said of itself, once it has.
+    /// The peer's handshake message, once received.
     private(set) var hello: PeerHello?
     /// The node at the other end, as far as it is known.
     var peer: NodeID? { if case .dialing(let node) = role { node } else { hello?.node } }
     private(set) var channel: (any Channel)?
-    /// Whether the other side has said anything.
+    /// Whether any bytes have arrived from the peer.
     private(set) var hasHeard = false
     private weak var owner: (any PeerConnectionOwner)?
     private let settings: PeerSettings
@@ -115,25 +113,25 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
     /// Whether both sides admitted each other and neither closed.
     var isReady: Bool { stage == .ready }
 
-    // MARK: What the owner does
+    // MARK: Calls from the owner
 
-    /// Sends encoded frames; the future completes when the system has taken them.
+    /// Sends encoded frames; the future completes when they are written to the socket.
     func send(_ frames: ByteBuffer) -> EventLoopFuture<Void>? {
         guard stage == .ready, let channel else { return nil }
         hasSentSinceTick = true
         return write(frames, to: channel)
     }
 
-    /// Says goodbye and closes, or only closes where there is no reason to tell; the owner hears no more of it.
+    /// Closes the connection, with a goodbye if `reason` is given; the owner gets no further calls.
     func abandon(_ reason: String?, isStopping: Bool = false) {
         owner = nil
         close(saying: reason.map { .goodbye($0, isStopping: isStopping) })
     }
 
-    /// Sends a ping from the dialling side, and closes the connection where nothing arrived for too long.
+    /// Sends a ping if this side dialed, and closes the connection if nothing has arrived for too long.
     ///
-    /// With a `partner`, the connection from the same peer, the dialling side needs fewer answers: it also counts what arrives
-    /// there. If only this connection breaks, the peer notices the silence and closes both.
+    /// `partner` is the connection from the same peer. Its traffic also counts as a sign of life, so fewer pings need
+    /// answers. If only this connection breaks, the peer notices the silence and closes both.
     func tick(now: NIODeadline, partner: PeerConnection? = nil) {
         guard stage == .ready else { return }
         let silence = now - max(lastArrival, partner?.lastArrival ?? lastArrival)
@@ -244,7 +242,7 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
             return
         }
         let now = NIODeadline.now().uptimeNanoseconds
-        // Releases that compare no clocks repeat and show nothing.
+        // Older releases do not compare clocks, and leave these fields zero.
         guard ping.wallMilliseconds > 0, ping.askedAt > 0, ping.askedAt <= now else { return }
         owner?.connection(self, clockShows: ClockReading(ping), roundTripNanoseconds: now - ping.askedAt)
     }
@@ -286,7 +284,7 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
         }
     }
 
-    /// Tells a node that wants to join what it must know, and closes.
+    /// Answers a join request, then closes the connection.
     private func answerJoin(_ theirs: PeerHello) {
         stage = .admitting
         owner?.join(theirs) { [self] answer in
@@ -304,7 +302,7 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
         close(saying: envelope, withMagic: true, payload: bytes)
     }
 
-    /// Why the other's certificate is not that of the node that it says it is; nil where it is, or names no node.
+    /// The reason to refuse a peer whose certificate names a different node; nil if it matches or names no node.
     private func foreignCertificate(_ theirs: PeerHello) -> String? {
         guard let channel, let named = settings.certifiedNodes?(channel), !named.isEmpty, !named.contains(theirs.node)
         else { return nil }
@@ -312,7 +310,7 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
         return "node \(theirs.node) presented the certificate of node \(ids)"
     }
 
-    /// What no receiver need be asked about.
+    /// The reason to refuse a peer that can be determined without asking the receiver, if any.
     private func mismatch(_ own: PeerHello, _ theirs: PeerHello, wanted: UInt64) -> String? {
         if !own.protocolRange.overlaps(theirs.protocolRange) {
             return
@@ -352,7 +350,7 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
         }
     }
 
-    /// Whether the peer admits us; where not, this connection is over.
+    /// Returns whether the peer admitted this node, and closes the connection if not.
     private func isAdmitted(_ verdict: WireVerdict) throws(PeerFrameError) -> Bool {
         guard !verdict.isAdmitted else { return true }
         if verdict.isRemoved {
@@ -377,14 +375,14 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
         if case .dialing = role, stage == .ready { write(.ping(at: .now())) }
     }
 
-    // MARK: Ends
+    // MARK: Closing
 
     private func fail(_ reason: String) {
         finish(PeerClosure(closedByPeer: false, reason: reason))
         close(saying: .goodbye(reason, isStopping: false))
     }
 
-    /// Tells the owner, once.
+    /// Marks the connection as closed and notifies the owner, at most once.
     private func finish(_ closure: PeerClosure) {
         guard stage != .closed else { return }
         stage = .closed
@@ -399,7 +397,7 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
         handshakeTimer?.cancel()
         guard let channel else { return }
         guard let envelope, channel.isActive else { return channel.close(promise: nil) }
-        // Nobody waits for the last words: the connection goes away whether they arrive or not.
+        // The final frame is best effort: the connection closes whether or not it arrives.
         let written = write(envelope, withMagic: withMagic, payload: payload)
         guard let written else { return channel.close(promise: nil) }
         written.whenComplete { _ in channel.close(promise: nil) }
@@ -417,7 +415,7 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
         do {
             try PeerFrameEncoder.encode(envelope, payloads: [payload], into: &buffer)
         } catch {
-            // Only an envelope of 4 GiB cannot be encoded, and these hold a few bounded texts.
+            // Encoding fails only at 4 GiB, and these envelopes hold just a few short texts.
             preconditionFailure("\(error)")
         }
         return write(buffer, to: channel)

@@ -5,18 +5,18 @@ import SwiftProtobuf
 
 /// A frame whose checksum matched.
 struct PeerFrame {
-    /// Empty where the messages were read without it.
+    /// Empty if the fast path decoded `messages` directly.
     let envelope: WireEnvelope
     /// The bytes after the envelope.
     var payload: ByteBuffer
-    /// What it consists of, where the decoder read that at once.
+    /// The frame's messages, if the fast path decoded them.
     var messages: [PeerMessage]?
 }
 
 /// Writes frames into buffers.
 enum PeerFrameEncoder {
-    /// Appends one frame: envelope, then the payloads in order, each copied once.
-    /// - Throws: `invalid` where the envelope or the frame outgrows what its length fields hold.
+    /// Appends one frame: the envelope, then the payloads in order, each copied once.
+    /// - Throws: `invalid` if the envelope or the frame is too large for its length field.
     static func encode(
         _ envelope: WireEnvelope,
         payloads: [[UInt8]] = [],
@@ -42,7 +42,6 @@ enum PeerFrameEncoder {
         buffer.setInteger(checksum, at: start + 8, endianness: .little)
     }
 
-    /// Appends the magic.
     static func encodeMagic(into buffer: inout ByteBuffer) {
         buffer.writeBytes(PeerFrameFormat.magic)
     }
@@ -61,21 +60,19 @@ func frameChecksum(_ buffer: ByteBuffer, at start: Int, frameBytes: Int) -> UInt
     }
 }
 
-/// Cuts a stream of bytes into frames: first the magic, then one frame after another.
+/// Splits a byte stream into the magic and the frames that follow it.
 ///
-/// Nothing in the bytes traps.
+/// Invalid input throws and never traps.
 struct PeerFrameDecoder {
-    /// The greatest frame that is taken.
+    /// The largest frame accepted.
     var frameBytesMax = PeerFrameFormat.handshakeFrameBytesMax
-    /// Whether messages are read without the envelope's object, where they can be.
+    /// Whether to try the fast path, which decodes messages without building a `WireEnvelope`.
     var readsMessages = false
     private var hasMagic = false
 
-    /// The next frame, or nil where its bytes have not all arrived.
+    /// Consumes and returns the next frame, or returns nil if it is incomplete.
     ///
-    /// After an error the stream is of no use.
-    ///
-    /// Takes from `buffer` what it hands back, and makes room there for a frame whose length is known.
+    /// Reserves room in `buffer` once a frame's length is known. After an error the stream is unusable.
     mutating func next(_ buffer: inout ByteBuffer) throws(PeerFrameError) -> PeerFrame? {
         guard try takeMagic(&buffer) else { return nil }
         guard let length = buffer.getInteger(at: buffer.readerIndex, endianness: .little, as: UInt32.self) else {
@@ -117,7 +114,7 @@ struct PeerFrameDecoder {
         guard !hasMagic else { return true }
         let magic = PeerFrameFormat.magic
         let arrived = Array(buffer.readableBytesView.prefix(magic.count))
-        // What is wrong from its first byte on is refused at once, not when it is long enough.
+        // Reject a wrong prefix immediately, without waiting for the whole magic.
         guard magic.starts(with: arrived) else { throw .badMagic(found: arrived) }
         guard arrived.count == magic.count else { return false }
         buffer.moveReaderIndex(forwardBy: magic.count)

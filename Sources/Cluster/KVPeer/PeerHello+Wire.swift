@@ -3,7 +3,6 @@ import KVTransport
 import NIOCore
 
 extension PeerHello {
-    /// Its form in an envelope.
     func wire(purpose: WirePurpose, wanted: NodeID?) -> WireHello {
         var wire = WireHello()
         wire.clusterHigh = cluster.high
@@ -21,7 +20,7 @@ extension PeerHello {
         return wire
     }
 
-    /// What a hello says.
+    /// Decodes a hello.
     /// - Throws: `invalid`, with the field and its value.
     init(_ wire: WireHello) throws(PeerFrameError) {
         guard wire.protocolMin <= wire.protocolMax else {
@@ -42,7 +41,6 @@ extension PeerHello {
 }
 
 extension WireEnvelope {
-    /// An envelope with a verdict.
     static func verdict(_ verdict: PeerVerdict) -> WireEnvelope {
         var envelope = WireEnvelope()
         switch verdict {
@@ -58,7 +56,7 @@ extension WireEnvelope {
         return envelope
     }
 
-    /// An envelope that says that the sender closes.
+    /// An envelope that announces that the sender is closing the connection.
     static func goodbye(_ reason: String, isStopping: Bool) -> WireEnvelope {
         var envelope = WireEnvelope()
         envelope.goodbye.reason = bounded(reason)
@@ -66,21 +64,21 @@ extension WireEnvelope {
         return envelope
     }
 
-    /// An envelope that keeps a connection, and asks for the time.
+    /// A keepalive that also asks for the peer's time.
     static func ping(at now: NIODeadline) -> WireEnvelope {
         var envelope = WireEnvelope()
         envelope.ping.askedAt = now.uptimeNanoseconds
         return envelope
     }
 
-    /// An answer that nobody asked for, and that shows no clock; every release takes it silently.
+    /// An unsolicited ping answer without a clock reading, which every release accepts.
     static var signOfLife: WireEnvelope {
         var envelope = WireEnvelope()
         envelope.ping.isAnswer = true
         return envelope
     }
 
-    /// The answer to a ping: with the asker's own time, so that it knows how long it took, and with what this host's clock shows.
+    /// The answer to a ping: this host's clock reading, and the ping's timestamp for measuring the round trip.
     static func answer(to ping: WirePing, with reading: ClockReading?) -> WireEnvelope {
         var envelope = WireEnvelope()
         envelope.ping.isAnswer = true

@@ -4,12 +4,12 @@ import KVTransport
 import NIOCore
 
 extension PeerMessage {
-    /// Whether it goes over the bulk connection.
+    /// Whether the message uses the bulk connection.
     var isBulk: Bool {
         if case .snapshotChunk = self { true } else { false }
     }
 
-    /// What it takes in a frame at most, the frame's header included.
+    /// An upper bound on the encoded size, including a frame header.
     var wireBytesMax: Int {
         let overhead = PeerFrameFormat.messageOverheadBytes
         switch self {
@@ -30,7 +30,7 @@ extension PeerMessage {
         }
     }
 
-    /// Its part of an envelope; what follows the envelope is appended to `payloads`.
+    /// Returns the message's part of the envelope, and appends its raw bytes to `payloads`.
     func wire(payloads: inout [[UInt8]]) -> WireMessage {
         var wire = WireMessage()
         switch self {
@@ -65,7 +65,7 @@ extension PeerMessage {
         return wire
     }
 
-    /// The message that an envelope speaks of, with its bytes taken from the front of `payload`.
+    /// Decodes a message, consuming its raw bytes from the front of `payload`.
     /// - Throws: `invalid`, with the field and its value.
     init(_ wire: WireMessage, payload: inout ByteBuffer) throws(PeerFrameError) {
         switch wire.body {
@@ -104,8 +104,8 @@ extension PeerMessage {
         }
     }
 
-    /// All messages of a frame.
-    /// - Throws: `invalid`, also where payload bytes are left over.
+    /// Decodes all messages of a frame.
+    /// - Throws: `invalid` if a message is malformed or payload bytes are left over.
     static func decode(_ frame: PeerFrame) throws(PeerFrameError) -> [PeerMessage] {
         if let messages = frame.messages { return messages }
         var payload = frame.payload

@@ -1,20 +1,19 @@
 package import KVBase
 package import NIOCore
 
-/// Where a node is reached: a name or an address without brackets, and a port.
+/// A host name or IP address (without brackets), and a port.
 package struct PeerAddress: Hashable, Sendable, CustomStringConvertible {
-    /// The host, resolved anew at every connection.
+    /// Resolved again for every connection.
     package let host: String
-    /// The port; 0 where a listener lets the system choose.
+    /// A listener may pass 0 to let the system choose.
     package let port: Int
 
-    /// The address with these parts.
     package init(host: String, port: Int) {
         self.host = host
         self.port = port
     }
 
-    /// The address written as `host:port` or `[host]:port`; nil where `text` is neither.
+    /// Parses `host:port` or `[host]:port`.
     package init?(_ text: String) {
         guard let colon = text.lastIndex(of: ":"), let port = Int(text[text.index(after: colon)...]),
             (0...65_535).contains(port)
@@ -25,23 +24,23 @@ package struct PeerAddress: Hashable, Sendable, CustomStringConvertible {
         self.init(host: String(host), port: port)
     }
 
-    /// As people write it.
+    /// `host:port`, with an IPv6 host in brackets.
     package var description: String { host.utf8.contains(UInt8(ascii: ":")) ? "[\(host)]:\(port)" : "\(host):\(port)" }
 }
 
-/// How a node keeps its connections.
+/// Timeouts and limits of peer connections.
 package struct PeerSettings: Sendable {
     /// How long a connection may take to open, handshake included.
     package var connectTimeout = Duration.seconds(1)
-    /// A connection on which nothing arrived for this long is closed; pings go at a quarter of it.
+    /// A connection is closed after this long without input; the ping interval is a quarter of this.
     package var idleTimeout = Duration.seconds(2)
-    /// The wait before the first attempt to connect again; it doubles up to `backOffMax`, and each is drawn from half to all of it.
+    /// The first redial delay, which doubles up to `backOffMax`; jitter shortens each delay by up to half.
     package var backOffMin = Duration.milliseconds(50)
     /// The longest wait between attempts to connect.
     package var backOffMax = Duration.seconds(1)
     /// How many bytes may wait for one node before messages to it are dropped.
     package var queueBytesMax = 64 * 1024 * 1024
-    /// The greatest frame: one greatest batch, and 1 MiB for its envelope and what travels with it.
+    /// The frame size limit: the largest entry, plus 1 MiB for the envelope and accompanying messages.
     package var frameBytesMax = Limits.entryBytesMax + 1024 * 1024
     /// How fast the bulk connection to one node sends.
     package var bulkBytesPerSecond = 64 * 1024 * 1024
@@ -50,15 +49,14 @@ package struct PeerSettings: Sendable {
     /// A bulk connection that had nothing to send for this long is closed.
     package var bulkIdleTimeout = Duration.seconds(10)
 
-    /// Has a node that connects prove itself; nil where peers speak in the clear.
+    /// Sets up TLS on an accepted connection; nil if peers use plaintext.
     package var secureAccepted: (@Sendable (any Channel) throws -> Void)?
-    /// The same towards a node that is dialled under this host name or address.
+    /// Sets up TLS on a connection that was dialed with the given host name or address.
     package var secureDialed: (@Sendable (any Channel, String) throws -> Void)?
 
-    /// The nodes for which the other end's certificate was issued, on the loop; empty or nil where it names none.
+    /// Returns the nodes that the peer's certificate names, if any; called on the event loop.
     package var certifiedNodes: (@Sendable (any Channel) -> [NodeID]?)?
 
-    /// The defaults.
     package init() {}
 }
 

@@ -1,19 +1,16 @@
 package import KVBase
 
-/// What a link to another node did and holds.
+/// Counters for the link to one peer.
 package struct PeerStatistics: Sendable, Equatable {
-    /// Whether it is up.
     package var isConnected: Bool
-    /// Bytes that the system has not taken yet.
+    /// Bytes not yet written to the socket.
     package var queuedBytes: Int
-    /// Bytes sent since the node knows the peer, snapshots aside.
+    /// Bytes sent since the peer was added, excluding snapshots.
     package var sentBytes: UInt64
 }
 
 extension NIOPeerTransport {
-    /// The links' numbers now.
-    ///
-    /// On the transport's loop.
+    /// The current counters of each link; call on the transport's event loop.
     package var statistics: [NodeID: PeerStatistics] {
         links.mapValues {
             PeerStatistics(isConnected: $0.isUp, queuedBytes: $0.queuedBytes, sentBytes: $0.sentBytes)

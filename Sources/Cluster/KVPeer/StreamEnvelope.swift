@@ -3,16 +3,15 @@ import KVRaft
 import KVTransport
 import NIOCore
 
-/// The envelopes of Raft messages, requests and replies, written and read without the schema's objects: byte for byte what the code that is
-/// generated from the schema makes of them.
+/// A fast Protocol Buffers codec for Raft messages, requests and replies; its bytes match the generated code's.
 ///
-/// A write is some four such frames, and making objects of them took an eighth of a node's processor time. Whatever is not written here (other
-/// messages, unknown fields, other forms) is left to the generated code, so that both read the same. The numbers of the fields are those of
+/// A write takes about four such frames, and building the generated objects cost an eighth of a node's CPU time. Other
+/// messages, unknown fields and unusual encodings fall back to the generated code. The field numbers come from
 /// Protos/peer/v1/peer.proto.
 enum StreamEnvelope {
     /// Appends a frame with these messages.
     ///
-    /// Returns false, and writes nothing, where one of them is for the generated code.
+    /// Returns false, and writes nothing, if any message needs the generated code.
     static func encode(_ messages: ArraySlice<PeerMessage>, into buffer: inout ByteBuffer) -> Bool {
         guard messages.allSatisfy(\.isOfStream) else { return false }
         var counter = FieldWriter()
@@ -42,7 +41,7 @@ enum StreamEnvelope {
         return true
     }
 
-    /// The messages of a frame whose first `envelopeBytes` are the envelope; nil where the generated code is to look at it.
+    /// Decodes a frame whose first `envelopeBytes` are the envelope; nil if it needs the generated code.
     static func decode(_ frame: ByteBuffer, envelopeBytes: Int) -> [PeerMessage]? {
         guard envelopeBytes <= frame.readableBytes else { return nil }
         var payload = frame
@@ -72,7 +71,7 @@ extension PeerMessage {
         }
     }
 
-    /// What stands behind the envelope, in order.
+    /// Visits the payloads that follow the envelope, in order.
     fileprivate func forEachPayload(_ body: ([UInt8]) -> Void) {
         switch self {
         case .raft(_, let message):
@@ -204,7 +203,7 @@ extension Message {
         return (GroupID(group), Message(decoded, from: from, to: to, term: term))
     }
 
-    /// The entries, of which the columns come in the schema's order.
+    /// Decodes the entries, whose columns must appear in the schema's order.
     private static func entries(_ reader: inout FieldReader, payload: inout ByteBuffer) -> [Entry]? {
         guard reader.readTag() == FieldTag.nested(1), var indexes = reader.readNested(),
             reader.readTag() == FieldTag.nested(2), var terms = reader.readNested(),
@@ -237,19 +236,19 @@ extension ByteBuffer {
 
 // MARK: Fields
 
-/// What stands before a field: its number and form.
+/// Protocol Buffers tags, which combine a field's number and wire type.
 private enum FieldTag {
-    /// A field that is a number.
+    /// The tag of a varint field.
     @inline(__always)
     static func number(_ number: UInt64) -> UInt64 { number << 3 }
-    /// A field with a length: a message, or many numbers.
+    /// The tag of a length-delimited field: a message or packed numbers.
     @inline(__always)
     static func nested(_ number: UInt64) -> UInt64 { number << 3 | 2 }
 }
 
-/// Writes fields as Protocol Buffers have them; where it has no place to write to, it counts their bytes.
+/// Writes Protocol Buffers fields, or only counts their bytes if `destination` is nil.
 ///
-/// SAFETY: `destination` has room for what the same calls counted before.
+/// SAFETY: `destination` is sized by a counting pass that made the same calls.
 private struct FieldWriter {
     var destination: UnsafeMutableRawPointer?
     private(set) var count = 0
@@ -276,14 +275,14 @@ private struct FieldWriter {
         count += 4
     }
 
-    /// A number; zero is not written.
+    /// Writes a varint field, unless it is zero.
     mutating func field(_ field: UInt64, _ number: UInt64) {
         guard number != 0 else { return }
         put(FieldTag.number(field))
         put(number)
     }
 
-    /// What `body` writes, with its length before it.
+    /// Writes the output of `body` as a length-delimited field.
     @inline(__always)
     mutating func nested(_ field: UInt64, _ body: (inout FieldWriter) -> Void) {
         var counter = FieldWriter()
@@ -294,7 +293,7 @@ private struct FieldWriter {
     }
 }
 
-/// Reads fields; nil for anything that it cannot.
+/// Reads Protocol Buffers fields, returning nil for invalid or unsupported input.
 ///
 /// SAFETY: `bytes` is a view that is valid during `StreamEnvelope.decode`.
 private struct FieldReader {
@@ -336,7 +335,7 @@ private struct FieldReader {
         return FieldReader(UnsafeRawBufferPointer(rebasing: bytes[offset..<end]))
     }
 
-    /// The numbers of fields 1 to 3, of which none stands above `last`; zero where one is not there.
+    /// Reads the varint fields 1 through `last`, which is at most 3; absent fields are zero.
     mutating func readNumbers(through last: UInt64) -> (UInt64, UInt64, UInt64)? {
         var numbers: (UInt64, UInt64, UInt64) = (0, 0, 0)
         while !isAtEnd {
