@@ -142,7 +142,7 @@ extension ControllerCommand {
 
     /// Decodes all of `bytes`.
     ///
-    /// - Throws: `truncated`, `badVarint`, or `invalid` for what no encoder writes.
+    /// - Throws: `truncated`, `badVarint` or `invalid`.
     package init(_ bytes: UnsafeRawBufferPointer) throws(DecodingError) {
         var reader = ByteReader(bytes)
         let number = try reader.readByte()

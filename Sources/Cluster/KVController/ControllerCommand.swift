@@ -4,9 +4,8 @@ package import KVBase
 package enum ControllerCommand: Sendable, Equatable {
     /// The initial state of a cluster.
     package struct Plan: Sendable, Equatable {
-        /// The cluster's id.
         package var cluster: ClusterID
-        /// The newest formats and messages that it may use.
+        /// Determines the newest formats and messages that the cluster may use.
         package var featureLevel: UInt32
         /// The nodes and their addresses.
         package var nodes: [NodeID: [String: String]]
@@ -17,7 +16,6 @@ package enum ControllerCommand: Sendable, Equatable {
         /// The number of replicas of each group, if placement is on from the start.
         package var placedReplicas: Int?
 
-        /// A plan with these parts.
         package init(
             cluster: ClusterID,
             featureLevel: UInt32,
@@ -32,7 +30,7 @@ package enum ControllerCommand: Sendable, Equatable {
             self.shardMap = shardMap
         }
 
-        /// Why no cluster can start so; nil where one can.
+        /// Why the plan is invalid; nil if it is valid.
         package var fault: String? {
             if nodes.isEmpty { return "a cluster needs a node" }
             if let placedReplicas,
@@ -60,27 +58,27 @@ package enum ControllerCommand: Sendable, Equatable {
 
     /// Creates the cluster.
     case initialize(Plan)
-    /// A node started and says where it is.
+    /// A node started and reports its addresses.
     case nodeAnnounced(NodeID, Incarnation, addresses: [String: String])
     /// An administrator adds a node, which gets its replicas once it has announced itself.
     case nodeAdded(NodeID, isVoter: Bool, addresses: [String: String])
-    /// A learner is to be a voter.
+    /// Promotes a learner to voter.
     case nodePromoted(NodeID)
-    /// A node is to leave every group and then the cluster.
+    /// Removes a node from every group, and then from the cluster.
     case nodeRemoved(NodeID)
-    /// A node is to take another's place.
+    /// Replaces one node with another.
     case nodeReplaced(NodeID, by: NodeID, addresses: [String: String])
-    /// These replicas are in their group's configuration no more.
+    /// These replicas have left their groups' configurations.
     case replicasGone([Replica])
-    /// Every member supports this feature level, and nobody who does not is let in from now on.
+    /// Raises the feature level to one that all members support; nodes that lack it are refused from then on.
     case levelRaised(UInt32)
     /// Adds a group on the nodes of the first data group.
     case groupAdded(GroupID)
-    /// These shards are to go to other groups: all of them, or none where one cannot.
+    /// Plans moves of shards to other groups; if one move is refused, none is planned.
     case movesPlanned([PlannedMove])
-    /// The owner of a shard froze it under the move's epoch: it is the other group's.
+    /// Transfers ownership of a shard, after its old owner froze it under the move's epoch.
     case shardMoved(ShardID, Epoch, revision: UInt64, chainedHash: UInt64)
-    /// A move is over, and the shard stays where it is.
+    /// Aborts a move; the shard stays with its owner.
     case moveGivenUp(ShardID, Epoch)
     /// Sets how much history of changes is kept; two zeros turn the history off.
     case retentionSet(milliseconds: UInt64, bytes: UInt64, atMilliseconds: UInt64)
@@ -103,11 +101,11 @@ package enum ControllerCommand: Sendable, Equatable {
     case replicaAdded(GroupID, on: NodeID)
     /// A group gives up a surplus voter.
     case replicaDropped(GroupID, from: NodeID)
-    /// Takes back the voter that is arriving on a node; the replica that it was to replace stays.
+    /// Cancels the addition of a voter on a node; the replica that it would have replaced stays.
     case replicaMoveCancelled(GroupID, to: NodeID)
     /// A node's replica of group 0 becomes a voter or a learner.
     case voteChanged(NodeID, isVoter: Bool)
-    /// A group's sealed configuration gives the `ready` replicas their roles, and lacks the `gone` ones.
+    /// Reports that the `ready` replicas have their roles, and the `gone` ones have left the sealed configuration.
     case replicasConfirmed(ready: [Replica], gone: [Replica], reversals: UInt64)
     /// Adds an empty group on the nodes of another one.
     case colocatedGroupAdded(GroupID, like: GroupID, isManual: Bool)
@@ -115,7 +113,7 @@ package enum ControllerCommand: Sendable, Equatable {
     case groupRemoved(GroupID)
     /// Pins a group to its nodes, or unpins it.
     case groupPinned(GroupID, Bool)
-    /// A majority of a shard's owner has stored the shard that arrived under this epoch.
+    /// A majority of the new owner's replicas has stored the shard that moved under this epoch.
     case shardSettled(ShardID, Epoch)
     /// A group served a request over several slots at this time, in milliseconds since 1970.
     case multiSlotUsed(GroupID, atMilliseconds: UInt64)
@@ -140,14 +138,11 @@ package enum ControllerCommand: Sendable, Equatable {
         }
     }
 
-    /// A shard and the group that it is to go to.
+    /// A shard and its target group.
     package struct PlannedMove: Sendable, Equatable {
-        /// The shard.
         package var shard: ShardID
-        /// The group.
         package var target: GroupID
 
-        /// A shard that is to go to a group.
         package init(_ shard: ShardID, to target: GroupID) {
             self.shard = shard
             self.target = target
@@ -156,12 +151,9 @@ package enum ControllerCommand: Sendable, Equatable {
 
     /// A replica of a group.
     package struct Replica: Sendable, Equatable {
-        /// The group.
         package var group: GroupID
-        /// The replica in it.
         package var replica: ReplicaID
 
-        /// A replica of a group.
         package init(_ group: GroupID, _ replica: ReplicaID) {
             self.group = group
             self.replica = replica

@@ -13,12 +13,12 @@ package enum ControllerFormat {
     package static let unplacedReplicasMax = 64
     /// The greatest number of addresses of a node.
     package static let addressesMax = 16
-    /// The longest edge name or address in bytes.
+    /// The longest protocol name or address, in bytes.
     package static let textBytesMax = 512
 
-    /// The greatest number of ids whose nodes were removed: these are never forgotten.
+    /// The limit on ids of removed nodes, which are remembered forever.
     package static let removedNodesMax = 65_536
-    /// The most lives of one node that were removed.
+    /// The limit on removed incarnations of one node.
     package static let removedMax = 1024
 
     // Every replica must start the same moves, so changing these two limits requires a new feature level.

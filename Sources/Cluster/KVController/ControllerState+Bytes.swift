@@ -3,7 +3,7 @@ package import KVBase
 // The rows `controller` and `shards`. docs/formats/controller.md
 
 extension ControllerState {
-    /// The state's bytes but for those of `encodedShards` and `encodedPlacement`, equal for equal states.
+    /// The canonical encoding of the state, excluding `encodedShards` and `encodedPlacement`.
     package var encoded: [UInt8] {
         var bytes = [ControllerFormat.stateVersion]
         guard let cluster, let shardMap else { return bytes + [0] }
@@ -64,7 +64,7 @@ extension ControllerState {
 
     /// Decodes all of `bytes`.
     ///
-    /// - Throws: `truncated`, `badVarint`, or `invalid` for what no encoder writes.
+    /// - Throws: `truncated`, `badVarint` or `invalid`.
     package init(_ bytes: UnsafeRawBufferPointer) throws(DecodingError) {
         var reader = ByteReader(bytes)
         let version = try reader.readByte()
@@ -117,9 +117,9 @@ extension ControllerState {
         )
     }
 
-    /// Takes what `encodedShards` gave, into the state that `encoded` gave.
+    /// Adds the bytes of `encodedShards` to a state that was decoded from `encoded`.
     ///
-    /// - Throws: `truncated`, `badVarint`, or `invalid` for what no encoder writes.
+    /// - Throws: `truncated`, `badVarint` or `invalid`.
     package mutating func takeShards(_ bytes: UnsafeRawBufferPointer) throws(DecodingError) {
         var reader = ByteReader(bytes)
         let version = try reader.readByte()

@@ -1,20 +1,20 @@
 package import KVBase
 
-// Who belongs to the cluster: an aim that administrators set here and that the leaders of the groups pursue.
+// The desired membership. Administrators set it here, and each group's leader reconciles its group with it.
 //
-//     nodeAdded ─▶ nodeAnnounced ─▶ placed: a replica in each group, under an id that nobody had
-//     nodeRemoved ─▶ its replicas leave ─▶ replicasGone ─▶ forgotten; that life of the node is refused for ever
-//     nodeReplaced ─▶ nodeAnnounced ─▶ placed; the old one's replicas leave in the step that makes the new ones voters
+//     nodeAdded ─▶ nodeAnnounced ─▶ placed: a replica in each group, with a new id
+//     nodeRemoved ─▶ its replicas leave ─▶ replicasGone ─▶ forgotten; that incarnation is refused forever
+//     nodeReplaced ─▶ nodeAnnounced ─▶ placed; the old replicas leave as the new ones become voters
 //
 // If placement is on, ControllerState+PlacedMembers decides which replicas a node gets and when they leave.
 
 extension ControllerState {
-    /// Whether this life of a node was a member and is none any more.
+    /// Whether this incarnation of a node was removed from the cluster.
     package func isRemoved(_ node: NodeID, _ incarnation: Incarnation) -> Bool {
         removed[node]?.contains(incarnation) == true
     }
 
-    /// The replicas that this life of a node is to host, or nil where it is not placed.
+    /// The replicas assigned to this incarnation of a node; nil if it has none yet.
     package func replicas(of node: NodeID, _ incarnation: Incarnation) -> [GroupID: ReplicaID]? {
         var found: [GroupID: ReplicaID] = [:]
         for (group, replicas) in groups {
@@ -26,7 +26,7 @@ extension ControllerState {
         return found.isEmpty ? nil : found
     }
 
-    /// The nodes that are to vote, as far as the aim goes.
+    /// The nodes that vote in the desired membership.
     package var voters: [NodeID] {
         nodes.filter { $0.value.isVoter && !$0.value.isLeaving }.keys.ordered()
     }
@@ -82,7 +82,8 @@ extension ControllerState {
 
     mutating func replace(_ old: NodeID, by new: NodeID, _ addresses: [String: String]) -> Outcome {
         guard let known = nodes[old] else { return .refused("node \(old) is not a member") }
-        // A life that has come and is replaced again is lost as well: whoever orders it has looked.
+        // Repeating a replacement changes nothing, unless a node replaces itself and has announced itself since. Then
+        // the operator is declaring that its new incarnation is lost too.
         if let present = nodes[new], present.replaces == old, new != old || present.incarnation == nil {
             return .unchanged
         }
@@ -104,7 +105,7 @@ extension ControllerState {
         return .applied
     }
 
-    /// Reports replicas that left; a node without any that was to leave is forgotten.
+    /// Removes replicas that have left their groups, and leaving nodes that have no replicas left.
     mutating func forget(_ replicas: [ControllerCommand.Replica]) -> Outcome {
         var isChanged = false
         for gone in replicas where groups[gone.group]?[gone.replica]?.isLeaving == true {
@@ -120,7 +121,7 @@ extension ControllerState {
 
     // MARK: Helpers
 
-    /// A node is known by its life now: where it has no place yet it gets one in every group.
+    /// Records a node's incarnation, and assigns replicas to the node if it has none yet.
     mutating func settle(_ id: NodeID, _ incarnation: Incarnation) {
         var hasReplica = false
         for (group, replicas) in groups {
@@ -137,7 +138,7 @@ extension ControllerState {
             if let old = node.replaces {
                 let before = groups[group]?.first { $0.value.node == old && !$0.value.isLeaving }
                 if let before {
-                    // Lost before it could take the place of another, it leaves that to this one.
+                    // If the lost replica was itself still replacing another, the new one inherits that task.
                     placement.replaces = before.value.replaces ?? before.key
                     groups[group]?[before.key]?.replaces = nil
                     groups[group]?[before.key]?.isLeaving = true
@@ -148,9 +149,9 @@ extension ControllerState {
         if let old = node.replaces, old != id { nodes[old]?.isLeaving = true }
     }
 
-    /// Why no node more fits; nil where one does.
+    /// Why the cluster cannot take another node; nil if it can.
     private var fullness: String? {
-        // Each of the nodes that are there may be removed one day.
+        // Reserve room to record the removal of every current node.
         guard removed.count + nodes.count < ControllerFormat.removedNodesMax else {
             return "\(removed.count) node ids have been retired, which is the limit: reuse one of them"
         }
@@ -169,7 +170,7 @@ extension ControllerState {
         removed[id] = (removed[id] ?? []).suffix(ControllerFormat.removedMax - 1) + [incarnation]
     }
 
-    /// Who was to leave for a node that goes itself stays after all, unless it has left a group already.
+    /// Keeps the node that `id` was meant to replace, unless that node has already left a group.
     private mutating func keepReplaced(by id: NodeID) {
         guard let old = nodes[id]?.replaces, old != id, nodes[old]?.isLeaving == true else { return }
         var kept: [GroupID: ReplicaID] = [:]
@@ -200,7 +201,7 @@ extension ControllerState {
             nodes[id] = nil
             if let incarnation = node.incarnation { refuseForEver(id, incarnation) }
         }
-        // A replacement is over when nothing of the old one is left.
+        // A replacement is complete once the old node has no replicas left.
         for (id, node) in nodes where node.incarnation != nil {
             guard let old = node.replaces else { continue }
             let isOver = !groups.values.contains { replicas in

@@ -150,7 +150,7 @@ extension ControllerState {
         return true
     }
 
-    /// Turns a move around instead of erasing it, because the group may have carried it out already.
+    /// Reverses a move instead of erasing it, because the group may have carried it out already.
     mutating func reverse(_ new: ReplicaID, to old: ReplicaID, of group: GroupID) {
         markLeaving(new, of: group)
         groups[group]?[old]?.isLeaving = false

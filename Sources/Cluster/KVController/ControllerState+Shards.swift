@@ -2,40 +2,37 @@ package import KVBase
 
 // Plans and decides the moves of shards, which the groups' leaders carry out (ShardCourse).
 //
-//     movesPlanned ─▶ the owner freezes the shard under the attempt's epoch ─▶ shardMoved: the other group owns it under that epoch
-//                                                                           └▶ moveGivenUp: the owner keeps it, under the epoch after
+//     movesPlanned ─▶ the owner freezes the shard ─┬▶ shardMoved: the target owns it under the move's epoch
+//                     under the move's epoch      └▶ moveGivenUp: the owner keeps it under the next epoch
 //
-// Which of the two comes first in group 0's log decides, and each makes the other impossible: no shard ever has two owners.
+// The first of these two commands in group 0's log wins and invalidates the other, so a shard never has two owners.
 //
-// If placement is on, shards move only between twins. Both groups then keep their nodes until `shardSettled`.
+// If placement is on, shards move only between co-located groups, which then keep their nodes until `shardSettled`.
 
 extension ControllerState {
-    /// A shard that is to go to another group.
+    /// A planned move of a shard to another group.
     package struct Move: Sendable, Equatable {
-        /// Where it is to go.
         package var target: GroupID
-        /// The epoch of this attempt: one after that of the present ownership.
+        /// The epoch of this attempt, which is the current owner's epoch plus one.
         package var epoch: Epoch
 
-        /// A move with these parts.
         package init(to target: GroupID, epoch: Epoch) {
             self.target = target
             self.epoch = epoch
         }
     }
 
-    /// How a shard came to the group that owns it.
+    /// The record of a shard's latest completed move.
     package struct Arrival: Sendable, Equatable {
-        /// The group that had it before.
+        /// The previous owner.
         package var source: GroupID
-        /// The epoch under which it came.
+        /// The epoch of the move.
         package var epoch: Epoch
         /// The shard's revision when it was frozen.
         package var revision: UInt64
-        /// The chained hash of all its mutations then: what a replica must have to take the shard over.
+        /// The chained hash of the shard's mutations when it was frozen; a replica's copy must match to be adopted.
         package var chainedHash: UInt64
 
-        /// An arrival with these parts.
         package init(from source: GroupID, epoch: Epoch, revision: UInt64, chainedHash: UInt64) {
             self.source = source
             self.epoch = epoch
@@ -53,7 +50,7 @@ extension ControllerState {
     package var aimedMap: ShardMap? {
         guard var map = shardMap else { return nil }
         for (shard, move) in moves {
-            // Planned, it can be done.
+            // Cannot fail: the move was validated when it was planned.
             try? map.move(shard, to: move.target, epoch: move.epoch)
         }
         return map
@@ -93,7 +90,7 @@ extension ControllerState {
 
     // MARK: Commands
 
-    /// Writes down where shards are to go.
+    /// Records planned moves.
     mutating func plan(_ planned: [ControllerCommand.PlannedMove], _ plantedBugs: PlantedBugs) -> Outcome {
         var next = self
         for move in planned {
@@ -139,7 +136,7 @@ extension ControllerState {
         }
     }
 
-    /// The shard was frozen by its owner under the attempt's epoch, as a majority of that group has it: from here on it is the target's.
+    /// Gives the shard to the move's target, after the owner has committed the freeze under the move's epoch.
     mutating func finish(_ shard: ShardID, _ epoch: Epoch, revision: UInt64, chainedHash: UInt64) -> Outcome {
         guard let move = moves[shard], move.epoch == epoch, var map = shardMap else {
             return .refused("no move of shard \(shard) under epoch \(epoch) is under way")
@@ -163,7 +160,7 @@ extension ControllerState {
         arrivals[shard]?.epoch == epoch && unsettledShards.remove(shard) != nil ? .applied : .unchanged
     }
 
-    /// The attempt is over: the owner keeps the shard, under an epoch that is above the attempt's.
+    /// Aborts a move; the owner keeps the shard under an epoch above the move's.
     mutating func giveUp(_ shard: ShardID, _ epoch: Epoch) -> Outcome {
         guard let move = moves[shard], move.epoch == epoch, var map = shardMap else {
             return .refused("no move of shard \(shard) under epoch \(epoch) is under way")

@@ -1,39 +1,33 @@
 package import KVBase
 
-/// What group 0 knows: the cluster's id, its nodes and groups, the shard map and the feature level.
+/// The state of group 0: the cluster's id, nodes, groups, shard map and feature level.
 ///
-/// A pure state machine. The leader of group 0 proposes encoded commands; every replica applies them in log order:
+/// This is a pure state machine. The leader of group 0 proposes commands, and every replica applies them in log order.
+/// A refused command changes nothing, and every replica refuses it alike.
 ///
-/// | state            | initialize            | nodeAnnounced                                                   |
-/// |------------------|-----------------------|-----------------------------------------------------------------|
-/// | not initialized  | becomes initialized   | refused                                                         |
-/// | initialized      | unchanged if the same | known node: addresses replaced, incarnation kept or first noted |
-/// |                  | cluster, else refused | known node, another incarnation: refused; unknown node: refused |
-///
-/// The other commands change the desired state of members, groups, replicas and shards. The groups' leaders carry out
-/// each change and report when it is done. Each of these topics has an extension in a file of its own.
-///
-/// A refusal changes nothing, and it is the same refusal on every replica. Nodes join by an order of an administrator and never
-/// by turning up: a node that nobody named is refused here even where it passed the handshake.
+/// - `initialize` takes effect once. Repeating it is ignored for the same cluster and refused for another.
+/// - `nodeAnnounced` replaces a known node's addresses and records its first incarnation. It is refused for another
+///   incarnation, and for a node that no administrator added, even if that node passed the handshake.
+/// - The other commands change the desired members, groups, replicas and shards. The groups' leaders carry out each
+///   change and report when it is done. Each topic has its own extension file.
 package struct ControllerState: Sendable, Equatable {
     /// A host of the cluster.
     package struct Node: Sendable, Equatable {
-        /// The life of its data directory, once it has said so.
+        /// The incarnation of the node's data directory, once announced.
         package var incarnation: Incarnation?
-        /// Its addresses by edge (`resp`, `http`) and for peers (`peer`).
+        /// The node's addresses by protocol: `resp` and `http` for clients, `peer` for other nodes.
         package var addresses: [String: String]
-        /// Whether its replicas are to vote, once they have caught up.
+        /// Whether the node's replicas should vote once they have caught up.
         package var isVoter = true
-        /// Whether its replicas are to leave their groups, and it the cluster.
+        /// Whether the node is being removed from its groups and from the cluster.
         package var isLeaving = false
-        /// Whose place it takes; its own id where the host lost its data.
+        /// The node that this one replaces; its own id if it lost its data.
         package var replaces: NodeID?
         /// Its failure domain; empty if it has none or placement is off.
         package var zone = ""
         /// Whether the placement driver moves its data to other nodes, while it stays a member.
         package var isDraining = false
 
-        /// A node with these parts.
         package init(incarnation: Incarnation? = nil, addresses: [String: String]) {
             self.incarnation = incarnation
             self.addresses = addresses
@@ -42,25 +36,23 @@ package struct ControllerState: Sendable, Equatable {
 
     /// Where a replica lives.
     package struct Placement: Sendable, Equatable {
-        /// The host.
         package var node: NodeID
-        /// The life of the host's data directory that the replica belongs to; nil for one of the cluster's first until it said so.
+        /// The incarnation of the node's data directory; nil for a founding node that has not announced itself.
         package var incarnation: Incarnation?
-        /// Whether it is to leave the group.
+        /// Whether the replica is being removed from the group.
         package var isLeaving = false
-        /// The replica that leaves in the very step that makes this one a voter.
+        /// The replica that is removed in the same configuration change that makes this one a voter.
         package var replaces: ReplicaID?
-        /// Whether it should vote; while placement is off, this equals its node's `isVoter`.
+        /// Whether the replica should vote; while placement is off, this equals its node's `isVoter`.
         package var isVoter: Bool
-        /// Whether its group has yet to confirm that it has its role; always false while placement is off.
+        /// Whether the group has yet to confirm the replica's role; always false while placement is off.
         package var isArriving = false
 
-        /// Whether both are replicas of one life of one host.
+        /// Whether both replicas are on the same incarnation of the same node.
         package func isSameLife(as other: Placement) -> Bool {
             node == other.node && incarnation == other.incarnation
         }
 
-        /// A placement on this host.
         package init(node: NodeID, incarnation: Incarnation? = nil, isVoter: Bool = true) {
             self.isVoter = isVoter
             self.node = node
@@ -74,17 +66,17 @@ package struct ControllerState: Sendable, Equatable {
     package internal(set) var nodes: [NodeID: Node] = [:]
     /// Every group's replicas and where they live.
     package internal(set) var groups: [GroupID: [ReplicaID: Placement]] = [:]
-    /// The id of the next replica; none is given twice.
+    /// The id of the next replica; ids are never reused.
     package internal(set) var nextReplica: UInt64 = 1
-    /// The lives of nodes that were members and never are again.
+    /// The incarnations of removed nodes, which can never rejoin.
     package internal(set) var removed: [NodeID: [Incarnation]] = [:]
-    /// Who owns which shard, once initialized.
+    /// The owner of each shard; nil before initialization.
     package internal(set) var shardMap: ShardMap?
-    /// The first voters of the groups that were added later, and where they live: what a node opens such a group with.
+    /// The initial voters of each group added after initialization; nodes create the group with this configuration.
     package internal(set) var founders: [GroupID: [ReplicaID: NodeID]] = [:]
-    /// The shards that are to go to another group.
+    /// The planned shard moves.
     package internal(set) var moves: [ShardID: Move] = [:]
-    /// How the shards that ever moved came to where they are.
+    /// The latest completed move of each shard that has moved.
     package internal(set) var arrivals: [ShardID: Arrival] = [:]
     /// The newest formats and messages that the cluster may use.
     package private(set) var featureLevel: UInt32 = 0
@@ -116,7 +108,7 @@ package struct ControllerState: Sendable, Equatable {
     /// A state before initialization.
     package init() {}
 
-    /// A state with these parts, as a decoder read them.
+    /// Creates a state from decoded fields.
     init(
         cluster: ClusterID?,
         nodes: [NodeID: Node],
@@ -141,18 +133,15 @@ package struct ControllerState: Sendable, Equatable {
         self.featureLevel = featureLevel
     }
 
-    /// What became of a command.
     package enum Outcome: Sendable, Equatable {
         case applied
-        /// The state was already so.
+        /// The command was already in effect.
         case unchanged
-        /// Nothing changed; why.
+        /// Nothing changed; the text gives the reason.
         case refused(String)
     }
 
-    /// Applies one command.
-    ///
-    /// The same on every replica.
+    /// Applies one command, deterministically.
     package mutating func apply(_ command: ControllerCommand, plantedBugs: PlantedBugs = []) -> Outcome {
         guard placement != nil || !command.requiresPlacement else {
             return .refused("placement is off, so every group is on every node: run 'kvctl placement on' first")
@@ -219,9 +208,9 @@ package struct ControllerState: Sendable, Equatable {
         return .applied
     }
 
-    /// The order to raise the feature level to what every member supports; nil where one was not heard from or supports no more.
+    /// The command that raises the feature level to the highest that all members support, up to `levelMax`.
     ///
-    /// Not beyond `levelMax`.
+    /// Nil if a member's level is unknown, or if the level would not rise.
     package func rise(supported levels: [NodeID: UInt32], atMost levelMax: UInt32 = .max) -> ControllerCommand? {
         guard cluster != nil, nodes.keys.allSatisfy({ levels[$0] != nil }),
             let common = nodes.keys.compactMap({ levels[$0] }).min().map({ min($0, levelMax) }), common > featureLevel
@@ -253,7 +242,7 @@ package struct ControllerState: Sendable, Equatable {
         var node = known
         node.incarnation = incarnation
         node.addresses = addresses
-        // Where peers reach it is known even where it does not say so itself.
+        // Keep the known peer address if the announcement has none.
         node.addresses["peer"] = addresses["peer"] ?? known.addresses["peer"]
         guard node != known else { return .unchanged }
         nodes[id] = node

@@ -12,7 +12,6 @@ package struct PlacementPolicy: Sendable, Equatable {
     /// Whether the operator agreed to divide groups that served requests over several slots.
     package var mayDivide = false
 
-    /// A policy with this number of replicas.
     package init(replicas: Int) { self.replicas = replicas }
 
     /// The number of voters that group 0 should have if `count` nodes may vote.

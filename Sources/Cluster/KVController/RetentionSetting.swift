@@ -5,7 +5,7 @@ package struct RetentionSetting: Sendable, Equatable {
     /// Higher limits would overflow the arithmetic of trims.
     package static let limitMax: UInt64 = 1 << 60
 
-    /// Grows with every order, so that shards can tell a leader with an outdated view; 0 until the first order.
+    /// Increases with every change, so that shards can detect a leader with an outdated setting; 0 if never set.
     package internal(set) var generation: UInt64 = 0
     /// Both limits are 0 while no history is kept.
     package internal(set) var milliseconds: UInt64 = 0
@@ -15,7 +15,7 @@ package struct RetentionSetting: Sendable, Equatable {
 
     package var isOn: Bool { milliseconds > 0 }
 
-    /// The row `changes`; nil until the first order.
+    /// The row `changes`; nil if retention was never set.
     package var encoded: [UInt8]? {
         guard generation > 0 else { return nil }
         var row = [ControllerFormat.changesVersion]
@@ -25,7 +25,9 @@ package struct RetentionSetting: Sendable, Equatable {
 }
 
 extension ControllerState {
-    /// The generation is at least the order's time, so it also passes those of orders that a recovery of group 0 has lost.
+    /// Sets the limits and advances the generation to at least `time`.
+    ///
+    /// Using the time keeps the generation above any that were lost in a recovery of group 0.
     mutating func setRetention(milliseconds: UInt64, bytes: UInt64, at time: UInt64) -> Outcome {
         guard featureLevel >= FeatureLevel.changes else {
             return .refused(
@@ -40,9 +42,9 @@ extension ControllerState {
         return .applied
     }
 
-    /// Takes what `RetentionSetting.encoded` gave.
+    /// Decodes the bytes of `RetentionSetting.encoded`.
     ///
-    /// - Throws: `truncated`, `badVarint`, or `invalid` for what no encoder writes.
+    /// - Throws: `truncated`, `badVarint` or `invalid`.
     package mutating func takeRetention(_ row: UnsafeRawBufferPointer) throws(DecodingError) {
         var reader = ByteReader(row)
         let version = try reader.readByte()

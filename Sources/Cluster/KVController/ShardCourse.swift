@@ -1,15 +1,14 @@
 package import KVBase
 
-/// What a group's replica holds of a shard.
+/// The state of a shard on one replica.
 package struct ShardHolding: Sendable, Equatable {
     /// The epoch of its tablet.
     package var epoch: Epoch
-    /// Whether it serves nobody, since the shard leaves or has left.
+    /// Whether the tablet refuses requests because the shard is moving or has moved away.
     package var isFrozen: Bool
-    /// Whether its data was let go after that.
+    /// Whether the frozen tablet's data has been deleted.
     package var isReleased: Bool
 
-    /// A holding with these parts.
     package init(epoch: Epoch, isFrozen: Bool = false, isReleased: Bool = false) {
         self.epoch = epoch
         self.isFrozen = isFrozen
@@ -17,37 +16,31 @@ package struct ShardHolding: Sendable, Equatable {
     }
 }
 
-/// What the leader of a group logs next about a shard, so that the group comes nearer to what group 0 says.
+/// The next command that a group's leader logs to bring a shard in line with group 0.
 ///
-/// | group 0 says the shard is | and the group's tablet                   | next                                   |
-/// |---------------------------|------------------------------------------|----------------------------------------|
-/// | this group's              | is of before the shard came              | take it over                           |
-/// | this group's              | is of an epoch before the present one    | serve it under the present one         |
-/// | this group's, and to move | serves it                                | freeze it under the attempt's epoch    |
-/// | another's                 | is frozen and has data                   | let the data go, once that one is safe |
+/// - The group owns the shard, and its tablet predates the shard's arrival: `adopt`.
+/// - The group owns the shard, and its tablet has an older epoch: `resume`.
+/// - The group serves the shard, and a move has started: `freeze`.
+/// - Another group owns the shard and has stored it, and the frozen tablet still has data: `release`.
 ///
-/// Nothing is remembered between two looks, so any leader goes on where the last one stopped. A leader whose view of group 0 is old does no
-/// harm: every order names its epoch, and a tablet whose own epoch is as high takes no notice.
+/// The decision is stateless, so a new leader continues where the last one stopped. A stale view of group 0 is
+/// harmless: every command names its epoch, and tablets ignore outdated commands.
 package enum ShardCourse: Sendable, Equatable {
     /// Take the shard over from the group that had it.
     case adopt(ControllerState.Arrival)
-    /// Serve it under this epoch; the group has had it since that of `since`.
+    /// Serve the shard under this epoch; the group has owned it since the epoch `since`.
     case resume(Epoch, since: Epoch)
-    /// Serve it no more.
+    /// Stop serving the shard.
     case freeze(Epoch)
-    /// Let the data of this epoch go: a majority of the owner's replicas has it.
+    /// Delete the data of this epoch, which a majority of the new owner's replicas has stored.
     case release(Epoch)
 }
 
 extension ControllerState {
-    /// What the leader of `group` does next about a shard.
+    /// The next step for a shard by the leader of `group`; nil if there is nothing to do.
     ///
-    /// - Parameters:
-    ///   - shard: The shard.
-    ///   - group: A group that owns shards.
-    ///   - holding: What the group's applied state has of the shard; nil where it never had it.
-    ///   - isSafe: Whether a majority of the owner's replicas is known to have taken the shard over.
-    /// - Returns: the next order; nil where there is nothing to do.
+    /// `holding` is the shard's state in the group, or nil if the group never had it. `isSafe` says whether a majority
+    /// of the owner's replicas is known to have adopted the shard.
     package func course(
         of shard: ShardID,
         in group: GroupID,
@@ -57,7 +50,7 @@ extension ControllerState {
         guard let shardMap, shard.rawValue < shardMap.shardCount else { return nil }
         let owner = shardMap.owner(of: shard)
         guard owner.group == group else {
-            // A view that is older than the freeze says nothing of whose the shard is now.
+            // A view of group 0 that predates the freeze cannot tell who owns the shard now.
             guard let holding, holding.isFrozen, !holding.isReleased, holding.epoch <= owner.epoch, isSafe else {
                 return nil
             }

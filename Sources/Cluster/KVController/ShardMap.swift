@@ -1,19 +1,17 @@
 package import KVBase
 
-/// Which group owns each shard, and under which epoch.
+/// The group that owns each shard, and the epoch of that ownership.
 ///
-/// The number of shards is fixed when the cluster is created: shard s of n owns the slots from s·16,384/n up to, and without,
-/// (s+1)·16,384/n, rounded down, so that ranges are contiguous, cover every slot once, and differ by at most one in length. What
-/// changes over a cluster's life is only the owner: a move gives a shard another group and a higher epoch.
+/// The number of shards is fixed when the cluster is created. Shard s of n has the slots `s * 16384 / n ..< (s + 1) *
+/// 16384 / n`, so the ranges are contiguous and differ in length by at most one. Only owners change: a move gives a
+/// shard another group and a higher epoch.
 package struct ShardMap: Sendable, Equatable {
-    /// Who owns a shard.
     package struct Owner: Sendable, Equatable {
         /// The group; never the controller.
         package var group: GroupID
-        /// The ownership count, from 1.
+        /// Starts at 1 and increases with every attempted move.
         package var epoch: Epoch
 
-        /// An owner with these parts.
         package init(group: GroupID, epoch: Epoch) {
             self.group = group
             self.epoch = epoch
@@ -23,9 +21,7 @@ package struct ShardMap: Sendable, Equatable {
     /// The owner of each shard, by the shard's number; never empty.
     package private(set) var owners: [Owner]
 
-    /// A map with these owners.
-    ///
-    /// - Throws: why they cannot be a map.
+    /// Validates the owners and creates a map.
     package init(owners: [Owner]) throws(ShardMapError) {
         guard (1...ShardMapFormat.shardsMax).contains(owners.count) else { throw .badShardCount(owners.count) }
         for (shard, owner) in owners.enumerated() {
@@ -35,15 +31,12 @@ package struct ShardMap: Sendable, Equatable {
         self.owners = owners
     }
 
-    /// A new cluster's map: every shard belongs to one group under epoch 1.
-    ///
-    /// - Throws: why there cannot be such a map.
+    /// A new cluster's map, in which one group owns every shard under epoch 1.
     package init(shardCount: Int, group: GroupID) throws(ShardMapError) {
         guard (1...ShardMapFormat.shardsMax).contains(shardCount) else { throw .badShardCount(shardCount) }
         try self.init(owners: Array(repeating: Owner(group: group, epoch: Epoch(1)), count: shardCount))
     }
 
-    /// How many shards there are.
     package var shardCount: Int { owners.count }
 
     /// Which shard a slot belongs to.
@@ -53,7 +46,7 @@ package struct ShardMap: Sendable, Equatable {
         ShardID(UInt32(((Int(slot.rawValue) + 1) * owners.count - 1) / Slot.count))
     }
 
-    /// Who owns a shard.
+    /// The owner of a shard.
     ///
     /// - Precondition: `shard` is below `shardCount`.
     package func owner(of shard: ShardID) -> Owner {
@@ -79,7 +72,7 @@ package struct ShardMap: Sendable, Equatable {
 
     /// Gives a shard to a group.
     ///
-    /// - Throws: where the shard is unknown, the group the controller, or the epoch not above the present one.
+    /// - Throws: if the shard is unknown, the group is the controller, or the epoch does not increase.
     package mutating func move(_ shard: ShardID, to group: GroupID, epoch: Epoch) throws(ShardMapError) {
         guard shard.rawValue < owners.count else { throw .unknownShard(shard) }
         guard group != .controller else { throw .ownedByController(shard) }
@@ -88,7 +81,7 @@ package struct ShardMap: Sendable, Equatable {
     }
 }
 
-/// Why something cannot be a shard map.
+/// The reason why a shard map or a move is invalid.
 package enum ShardMapError: Error, Equatable, Sendable {
     /// Not between 1 and the greatest number of shards.
     case badShardCount(Int)
@@ -96,6 +89,5 @@ package enum ShardMapError: Error, Equatable, Sendable {
     case ownedByController(ShardID)
     /// The epoch is zero, or not above the present one.
     case staleEpoch(ShardID, Epoch)
-    /// There is no such shard.
     case unknownShard(ShardID)
 }

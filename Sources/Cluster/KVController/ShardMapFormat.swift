@@ -4,7 +4,6 @@ package import KVBase
 //
 //   varint shard count · per shard: varint group · varint epoch
 
-/// The numbers of the format.
 package enum ShardMapFormat {
     /// The greatest number of shards that a cluster can be created with.
     package static let shardsMax = 4096
@@ -20,9 +19,9 @@ extension ShardMap {
         }
     }
 
-    /// Reads a map and leaves the reader behind it.
+    /// Reads a map and advances the reader past it.
     ///
-    /// - Throws: `truncated`, `badVarint`, or `invalid` for what cannot be a map.
+    /// - Throws: `truncated`, `badVarint` or `invalid`.
     package init(_ reader: inout ByteReader) throws(DecodingError) {
         let start = reader.offset
         let count = try reader.readCount(atMost: ShardMapFormat.shardsMax, "shards")
@@ -40,7 +39,7 @@ extension ShardMap {
 }
 
 extension ByteReader {
-    /// A varint that counts what follows.
+    /// Reads a varint element count of at most `limit`.
     mutating func readCount(atMost limit: Int, _ what: String) throws(DecodingError) -> Int {
         let start = offset
         let count = try readVarint()
@@ -48,7 +47,6 @@ extension ByteReader {
         return Int(count)
     }
 
-    /// A group's number.
     mutating func readGroup() throws(DecodingError) -> GroupID {
         let start = offset
         let number = try readVarint()

@@ -1,17 +1,13 @@
 package import KVBase
 
-/// Which shards go where so that groups own equally many, with as few moves as there can be.
+/// Balances the number of shards over groups with the fewest possible moves.
 package enum ShardPlacement {
-    /// A shard and where it is to go.
+    /// The move of one shard.
     package struct Step: Sendable, Equatable {
-        /// The shard.
         package var shard: ShardID
-        /// The group that owns it.
         package var source: GroupID
-        /// The group that is to own it.
         package var target: GroupID
 
-        /// A step with these parts.
         package init(_ shard: ShardID, from source: GroupID, to target: GroupID) {
             self.shard = shard
             self.source = source
@@ -19,21 +15,20 @@ package enum ShardPlacement {
         }
     }
 
-    /// The moves after which `groups`, and no others, own the shards, the largest at most one more than the smallest.
+    /// The moves that spread the shards over `groups`, so that their counts differ by at most one.
     ///
-    /// Groups that own most may keep the odd ones, so that no shard moves that need not. The same for equal arguments.
-    ///
-    /// The shards of the groups in `ignored` stay where they are and do not count.
+    /// The largest groups keep the remainder, which avoids needless moves. The result is deterministic. Shards of the
+    /// `ignored` groups neither move nor count.
     ///
     /// - Complexity: O(shards × groups).
-    /// - Precondition: `groups` is not empty and has no controller.
+    /// - Precondition: `groups` is not empty and excludes the controller.
     package static func steps(_ map: ShardMap, over groups: Set<GroupID>, ignoring ignored: Set<GroupID> = []) -> [Step]
     {
         precondition(!groups.isEmpty && !groups.contains(.controller), "shards over groups \(groups)")
         var owned = Dictionary(uniqueKeysWithValues: groups.map { ($0, map.shards(of: $0)) })
         let count = map.owners.count { !ignored.contains($0.group) }
         let (least, odd) = count.quotientAndRemainder(dividingBy: groups.count)
-        // The odd shards stay with those that own most.
+        // The remainder stays with the groups that own the most shards.
         let bySize = groups.ordered { ((owned[$1]?.count ?? 0), $0) < ((owned[$0]?.count ?? 0), $1) }
         var room: [GroupID: Int] = [:]
         for (index, group) in bySize.enumerated() { room[group] = least + (index < odd ? 1 : 0) }
