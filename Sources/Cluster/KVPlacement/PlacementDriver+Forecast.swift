@@ -7,7 +7,7 @@ package import KVService
 extension PlacementDriver {
     private static let roundsMax = 1_000
 
-    /// All steps until the driver is at rest, after group 0 has accepted some commands.
+    /// All steps that the driver would take after group 0 accepts `commands`.
     ///
     /// The forecast ignores a pause, and assumes that unreachable nodes stay unreachable.
     package func forecast(_ present: Situation, after commands: [ControllerCommand] = []) -> PlacementPlan {

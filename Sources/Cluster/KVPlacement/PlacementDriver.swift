@@ -23,7 +23,6 @@ package struct PlacementDriver: Sendable {
         /// For how long each unmet goal has had no new step.
         package var unmetNanoseconds: [PlacementGoal: UInt64] = [:]
 
-        /// A decision to do nothing.
         package init() {}
     }
 
@@ -38,7 +37,6 @@ package struct PlacementDriver: Sendable {
 
     var memory = DriverMemory()
 
-    /// A driver that remembers nothing.
     package init() {}
 
     /// Chooses the next steps; the caller must carry them out.

@@ -92,7 +92,7 @@ extension Situation {
         guard state.placement != nil, let host = layout.hostIndexes[node] else { return nil }
         let held = "\(Words.size(layout.hosts[host].bytes)) in \(Words.count(layout.hosts[host].groups.count, "group"))"
         let staying = Set(state.voters).intersection(state.nodes(of: .controller))
-        // The nodes that are being emptied already have the first claim to the room.
+        // Nodes that were already being emptied get the free space first.
         for source in layout.hosts.indices.filter({ layout.hosts[$0].isEmptying && $0 != host }) + [host] {
             for index in layout.hosts[source].groups.ordered(by: { layout.groups[$0].bytes > layout.groups[$1].bytes })
             {

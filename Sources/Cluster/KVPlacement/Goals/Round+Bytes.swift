@@ -6,7 +6,7 @@ import KVService
 extension Round {
     private typealias Move = (group: Int, source: Int, target: Int)
 
-    /// The smallest gap that counts while some weights are only a first impression, as a part of the share.
+    /// The tolerated imbalance, as a fraction of a node's share, while some shard weights are unconfirmed.
     private static let unsettledTolerance = 0.5
     /// Shares are computed by bisection, so they are not exact.
     private static let slack = 1e-6
@@ -29,9 +29,9 @@ extension Round {
         if !pendingGoals.contains(.bytes) { explainImbalance() }
     }
 
-    /// Takes other moves while the best one waits.
+    /// Starts other moves while the best move has to wait.
     ///
-    /// A second choice might have to be undone, unless it is as good or leaves both nodes on their side of the share.
+    /// To avoid undoing it later, a move must be as good as the best, or take neither node past its share.
     private mutating func takeAlternatives(to best: Move) {
         let bestGap = gap(of: best)
         func qualifies(_ move: Move) -> Bool {
@@ -59,7 +59,7 @@ extension Round {
         "node \(hosts[host].id) has \(Words.percent(hosts[host].load, of: hosts[host].share)) of its share"
     }
 
-    /// Among the useful moves that pass a test, the one of the largest group from the fullest node to the emptiest.
+    /// The best useful move that `passes` accepts: the largest group, from the fullest node to the emptiest.
     private func bestMove(to targets: [Int]? = nil, where passes: (Move) -> Bool) -> Move? {
         let tolerance = situation.observations.sizes.isSettled ? Shares.tolerance : Self.unsettledTolerance
         let ascending = liveHoldersByLoad
@@ -108,7 +108,7 @@ extension Round {
             ?? (groups[move.group].isHealthy ? nil : "not all its replicas have caught up")
     }
 
-    /// Says why the nodes stay as uneven as they are.
+    /// Explains why the remaining imbalance is not corrected.
     private mutating func explainImbalance() {
         func deviation(_ host: Int) -> Double { abs(hosts[host].load - hosts[host].share) / hosts[host].share }
         if let move = bestMove(where: keepsZones) {

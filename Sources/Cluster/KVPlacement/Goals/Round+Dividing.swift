@@ -2,7 +2,8 @@ import KVBase
 import KVController
 import KVService
 
-// Divides the groups that are too large to be balanced. One round adds empty twins, and a later round moves shards into them.
+// Divides groups that are too large to be balanced. One round adds empty co-located groups, and a later round moves
+// shards into them.
 
 extension Round {
     /// How far the groups are from the size that balance needs.
@@ -41,7 +42,7 @@ extension Round {
             }
         }
         guard division == .done, !isPaused else { return }
-        // An interrupted division can leave empty twins behind.
+        // An interrupted division can leave empty groups behind.
         for (index, group) in groups.enumerated() where group.shards.isEmpty && isOwn(group) {
             if propose(.groupRemoved(group.id)) == nil { layout.groups[index].isBusy = true }
         }
@@ -96,7 +97,7 @@ extension Round {
         for colocated in involved { layout.groups[colocated].isBusy = true }
     }
 
-    /// Assigns the shards that a group cannot keep to its twins, and counts the twins that are lacking.
+    /// Assigns a group's excess shards to co-located groups, and counts how many more such groups are needed.
     private func distribute(
         _ index: Int,
         _ bound: Bound,
@@ -136,7 +137,7 @@ extension Round {
             ? "its logged time is in the future, because a clock was wrong. Wait until real time has caught up" : nil
     }
 
-    /// A shard's keys would expire at the wrong time if it moved from or to such a group.
+    /// Whether a group's log time is ahead of the clock; moving a shard from or to it would shift key expiry.
     private func isAheadOfTime(_ group: Layout.Group) -> Bool {
         situation.observations.groups[group.id]?.logTime ?? 0
             > situation.wallMilliseconds + situation.clockToleranceMilliseconds

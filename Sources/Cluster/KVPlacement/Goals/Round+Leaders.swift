@@ -59,7 +59,7 @@ extension Round {
         return host.isHolder && !host.isLogFull && !wasRelieved && !situation.wrongClocks.contains(host.id)
     }
 
-    /// A new leader would start the snapshot again.
+    /// Whether the group's leader is sending a snapshot, which a new leader would have to restart.
     private func isSendingSnapshot(_ group: GroupID) -> Bool {
         situation.observations.groups[group]?.replicas.contains { $0.needsSnapshot && !$0.isSilent } == true
     }

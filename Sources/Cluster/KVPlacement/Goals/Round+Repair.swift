@@ -18,7 +18,7 @@ extension Round {
         failureAge(group, on: host).map { $0 >= situation.settings.repairAfterNanoseconds } ?? false
     }
 
-    /// The hosts on which a voter of a group is arriving and will not arrive, with the reasons.
+    /// The nodes on which adding a voter to a group has failed, with the reasons.
     ///
     /// A replica that already votes is left to finish, and is repaired like any other.
     func failedArrivals(of group: GroupID) -> [(node: NodeID, reason: String)] {

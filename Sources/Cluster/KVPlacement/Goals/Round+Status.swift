@@ -86,7 +86,7 @@ extension Round {
         let lacking = groups.map(\.id).filter { id in
             let placements = situation.state.groups[id] ?? [:]
             let live = placements.count { replica, placement in
-                // A dropped replica cannot be kept after all, so it does not make up for a failed one.
+                // A drop cannot be reversed, so a dropped replica does not make up for a failed one.
                 if placement.isLeaving, !placements.values.contains(where: { $0.replaces == replica }) { return false }
                 let since = situation.observations.failingSince(id, on: placement.node)
                 let hasData = !placement.isArriving || situation.observations.groups[id]?.isFit(replica) == true

@@ -6,7 +6,7 @@ import KVService
 ///
 /// This file has the ways to take a step or to explain its absence. Each goal is an extension in a file of its own.
 struct Round {
-    /// How many waits of one goal are spelled out.
+    /// The limit on waiting steps that the status lists for one goal.
     static let waitsPerGoalMax = 6
     /// How many commands one round proposes, which keeps group 0 free for operators.
     private static let commandsMax = 256

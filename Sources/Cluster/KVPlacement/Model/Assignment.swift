@@ -18,9 +18,9 @@ struct Assignment {
 
     private typealias Link = (item: Int, source: Int, target: Int)
 
-    /// By how many times its weight two loads must differ before an item changes sides.
+    /// An item moves only if the two loads differ by this multiple of its weight.
     ///
-    /// Above 1, every change lowers the sum of the squared loads, so changes end and are never reversed.
+    /// Above 1, every move lowers the sum of the squared loads, so leveling terminates and never reverses a move.
     static let gapMin = 1.25
 
     var items: [Item] = []

@@ -17,21 +17,21 @@ struct DriverMemory: Sendable {
 
     /// The goal and the reason of each group's step that is under way.
     var causes: [GroupID: (goal: PlacementGoal, reason: String)] = [:]
-    /// The nodes on which a new replica of a group did not come about.
+    /// The nodes on which adding a replica of each group failed.
     var failedTargets: [GroupID: [NodeID]] = [:]
-    /// The leadership transfers that count as done until a time.
+    /// Requested leadership transfers, which are assumed to have succeeded until their deadline.
     var handovers: [GroupID: (target: NodeID, until: UInt64)] = [:]
     /// Since when each goal has been unmet without a new step.
     var unmetSince: [PlacementGoal: UInt64] = [:]
     /// Since when each group has had no leader.
     var leaderlessSince: [GroupID: UInt64] = [:]
-    /// The groups that moved since the driver was last at rest.
+    /// The groups that moved since the driver was last idle.
     var moved: Set<GroupID> = []
     private(set) var restingSince: [GroupID: UInt64] = [:]
     private var attempts: [Attempt: (count: Int, retryAt: UInt64)] = [:]
     private var liveHolders: [NodeID] = []
 
-    /// Forgets expired entries; a change of the live nodes ends all rests and delays.
+    /// Removes expired entries; a change of the live nodes ends all cooldowns and retry delays.
     mutating func beginRound(liveHolders: [NodeID], restNanoseconds: UInt64, now: UInt64) {
         if liveHolders != self.liveHolders { endRests() }
         self.liveHolders = liveHolders
@@ -40,9 +40,9 @@ struct DriverMemory: Sendable {
         handovers = handovers.filter { now < $0.value.until }
     }
 
-    /// Starts the rest of the groups that moved.
+    /// Starts the cooldown of the groups that moved.
     ///
-    /// The rest does not start with the move, because one change of the cluster may need several moves of one group.
+    /// It does not start with each move, because one change of the cluster may need several moves of one group.
     mutating func cameToRest(now: UInt64) {
         for group in moved { restingSince[group] = now }
         (moved, failedTargets) = ([], [:])

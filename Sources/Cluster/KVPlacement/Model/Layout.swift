@@ -12,27 +12,27 @@ struct Layout {
         let zoneName: String
         /// Equal for the hosts of one zone; a host without a zone is alone in its own.
         let zone: Int
-        /// Whether it answers and is not shutting down.
+        /// Whether the node answers and is not shutting down.
         let isUp: Bool
-        /// Whether it has been unreachable for `placement.repair_after`.
+        /// Whether the node has been unreachable for `placement.repair_after`.
         let isLost: Bool
-        /// Whether it is being drained or removed.
+        /// Whether the node is being drained or removed.
         let isEmptying: Bool
-        /// Whether it should hold a share of the data.
+        /// Whether the node should hold a share of the data.
         let isHolder: Bool
         let isLogFull: Bool
         /// 0 if unknown.
         let capacityBytes: UInt64
-        /// The groups in which it votes.
+        /// The groups in which the node votes.
         var groups: [Int] = []
-        /// The weight of those groups.
+        /// The total weight of `groups`.
         var load = 0.0
-        /// The load that it should have.
+        /// The target value of `load`.
         var share = 0.0
         var bytes: UInt64 = 0
-        /// The size of the replicas that it will lose but still has.
+        /// The size of the replicas that are leaving the node but are not deleted yet.
         var leavingBytes: UInt64 = 0
-        /// The cost of the transfers that it receives and sends.
+        /// The cost of the node's incoming and outgoing transfers.
         var incoming = 0
         var outgoing = 0
 
@@ -69,11 +69,11 @@ struct Layout {
         var transferCost: Int { isSmall ? 1 : Layout.transferCost }
     }
 
-    /// Balancing fills a node only up to this part of its capacity.
+    /// Balancing fills a node only up to this fraction of its capacity.
     static let fillMax = 0.8
-    /// Above this part a node gives groups away; repairs and drains fill a node up to it.
+    /// Above this fraction of its capacity a node gives groups away; repairs and drains may fill a node this far.
     static let urgentFillMax = 0.88
-    /// The cost of a transfer, in units of a small one.
+    /// The cost of a normal transfer; that of a small group costs 1.
     static let transferCost = 4
     private static let smallBytesMax: UInt64 = 8 << 20
 

@@ -1,6 +1,6 @@
 /// Computes which part of the data each node should hold, and how small the groups must be for that.
 enum Shares {
-    /// How far a node may be from its share, as a part of the share.
+    /// How far a node's load may be from its share, as a fraction of the share.
     static let tolerance = 0.1
 
     /// The part of all groups that one node of each zone should hold, from 0 to 1.

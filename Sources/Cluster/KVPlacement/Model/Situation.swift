@@ -23,7 +23,6 @@ package struct Situation: Sendable {
 
     private static let weekMilliseconds: UInt64 = 7 * 24 * 3_600_000
 
-    /// A situation at time 0.
     package init(state: ControllerState, observations: Observations, settings: PlacementSettings) {
         self.state = state
         self.observations = observations
@@ -40,9 +39,9 @@ package struct Situation: Sendable {
         }
     }
 
-    /// The age in milliseconds of the last request that a division could make fail; nil if it is over a week.
+    /// The age in milliseconds of the last multi-slot request that a division could break; nil if over a week.
     ///
-    /// Only the first division takes something from clients. With several groups, such requests are already limited to one group.
+    /// Only the first division matters: with several groups, such requests are already limited to one group.
     var multiSlotAge: UInt64? {
         guard !state.hasFurtherGroups,
             let last = [reportedMultiSlotUse, state.lastMultiSlotUse.values.max()].compactMap(\.self).max()

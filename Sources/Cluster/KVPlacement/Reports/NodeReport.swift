@@ -39,19 +39,16 @@ package struct GroupReport: Sendable, Equatable {
 
     /// A replica in the applied configuration.
     package struct Replica: Sendable, Equatable {
-        /// The replica's id.
         package var id: ReplicaID
-        /// Its node.
         package var node: NodeID
-        /// Its role.
         package var role: Role
-        /// How many entries it is behind the leader.
+        /// The number of entries by which the replica trails the leader.
         package var lag: UInt64 = 0
-        /// Whether it answers and is close enough to the leader to take over.
+        /// Whether the replica responds and is close enough to the leader to take over.
         package var isCaughtUp = true
-        /// Whether the leader does not hear from it.
+        /// Whether the replica has stopped responding to the leader.
         package var isSilent = false
-        /// Whether the leader's log no longer has the entries that it lacks.
+        /// Whether the replica needs entries that the leader's log no longer has.
         package var needsSnapshot = false
         /// How much of its snapshot has arrived.
         package var arrivedBytes: UInt64 = 0
@@ -64,9 +61,8 @@ package struct GroupReport: Sendable, Equatable {
         }
     }
 
-    /// The group.
     package var id: GroupID
-    /// The node that leads it and made this report.
+    /// The group's leader, which made this report.
     package var leader: NodeID
     /// The leader's term.
     package var term: Term

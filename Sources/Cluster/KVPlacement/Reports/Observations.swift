@@ -17,7 +17,6 @@ package struct Observations: Sendable {
     private(set) var silentSince: [NodeID: UInt64] = [:]
     private var failingSince: [Place: UInt64] = [:]
 
-    /// No reports.
     package init() {}
 
     /// Takes one round of reports; the members without a report did not answer.
@@ -31,7 +30,7 @@ package struct Observations: Sendable {
                 continue
             }
             failing += report.stoppedGroups.map { Place(group: $0, node: node) }
-            // A deposed leader may not know it yet.
+            // A deposed leader may still report the group, so the highest term wins.
             for group in report.groups where group.term >= groups[group.id]?.term ?? 0 { groups[group.id] = group }
         }
         for group in groups.values.ordered(by: { $0.id < $1.id }) {

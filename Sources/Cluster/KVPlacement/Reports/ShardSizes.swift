@@ -28,7 +28,7 @@ struct ShardSizes: Sendable {
 
     private var shards: [ShardID: Shard] = [:]
 
-    /// Whether no weight rests on a first impression.
+    /// Whether all weights have been confirmed by later reports.
     var isSettled: Bool { shards.values.allSatisfy { $0.guessedAt == nil } }
 
     func bytes(of shard: ShardID) -> UInt64 { shards[shard]?.bytes ?? 0 }
