@@ -1,0 +1,26 @@
+"""The measurements, by section. Their names are unique across all sections."""
+
+from benchmark.sections import (
+    changes,
+    cluster,
+    collection_types,
+    engine,
+    failures,
+    messaging,
+    operations,
+    overview,
+    protocols,
+    scale,
+)
+
+OVERVIEW = overview.MEASUREMENTS
+SECTIONS = {
+    "cluster": cluster.MEASUREMENTS,
+    "types": collection_types.MEASUREMENTS + messaging.MEASUREMENTS,
+    "changes": changes.MEASUREMENTS,
+    "scale": scale.MEASUREMENTS,
+    "protocols": protocols.MEASUREMENTS,
+    "engine": engine.MEASUREMENTS,
+    "failures": failures.MEASUREMENTS,
+    "operations": operations.MEASUREMENTS,
+}
