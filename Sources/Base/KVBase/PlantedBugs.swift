@@ -17,7 +17,7 @@ package struct PlantedBugs: OptionSet, Sendable {
     package static let commitOldTermByCounting = PlantedBugs(rawValue: 1 << 2)
     /// A follower does not compare the entry before an append.
     package static let skipPreviousEntryCheck = PlantedBugs(rawValue: 1 << 3)
-    /// A report that entries are durable counts for entries that were rewritten since.
+    /// A stale durability report is accepted for entries that have since been overwritten.
     package static let stalePersistedAckAccepted = PlantedBugs(rawValue: 1 << 4)
     /// Entries are acknowledged, and the leader counts itself, before they are durable.
     package static let acknowledgeBeforeSync = PlantedBugs(rawValue: 1 << 5)

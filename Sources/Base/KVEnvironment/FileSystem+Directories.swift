@@ -10,7 +10,7 @@ extension FileSystem {
             missing.append(present)
             present = parentDirectory(of: present)
         }
-        if missing.isEmpty { try createDirectory(path) }  // Says where it is a file.
+        if missing.isEmpty { try createDirectory(path) }  // Throws if `path` is a file.
         if !Self.isTop(present) {
             do throws(FileError) {
                 try synchronizeDirectory(parentDirectory(of: present))

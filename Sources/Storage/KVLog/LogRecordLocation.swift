@@ -4,7 +4,7 @@ package struct LogRecordLocation: Equatable, Sendable {
     package var number: UInt32
     /// The offset in the file at or before the record's first chunk.
     package var offset: UInt64
-    /// The position of that byte over the whole log.
+    /// The same location as `offset`, counted from the start of the whole log.
     package var position: UInt64
 
     package init(number: UInt32, offset: UInt64, position: UInt64) {
