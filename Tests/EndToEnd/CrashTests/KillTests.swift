@@ -6,7 +6,7 @@ import Testing
 struct KillTests {
     private static let root = Project.root
 
-    /// Where this test program was built; the others stand beside it.
+    /// The program is built into the same folder as this test executable.
     private static let program: String = {
         let own = URL(filePath: "/proc/self/exe").resolvingSymlinksInPath().deletingLastPathComponent()
         let beside = own.appending(path: "kvcrash").path

@@ -3,7 +3,7 @@ import Testing
 
 extension EndToEnd {
     @Suite struct `addresses that change` {
-        /// Gives a node that does not run another peer address, in these nodes' configurations; returns it.
+        /// Gives a stopped node a new peer address in the configurations of `readers`, and returns it.
         private func move(_ id: Int, from old: [String], in readers: [Int], _ cluster: TestCluster) throws -> String {
             let new = "127.0.0.1:\(try TakenPort.free(1)[0])"
             for reader in readers {
@@ -63,7 +63,7 @@ extension EndToEnd {
                         cluster
                     )
                 }
-                // The flag was needed once, and is still taken.
+                // The flag is needed only once, but is still accepted later.
                 try startOnce([1: ["--moved"], 2: [], 3: []], cluster)
                 try cluster.script("start")
                 try expectListed(all, cluster)

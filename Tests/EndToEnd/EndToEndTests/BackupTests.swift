@@ -59,7 +59,7 @@ extension EndToEnd {
                 try succeed(cluster.kvctl("group", "add"))
                 try succeed(cluster.kvctl("shard", "join", "2", "--wait"))
                 try succeed(cluster.kvctl("snapshot", "save", repository.file("r").path, "--name", "one"))
-                // Nothing was written since: the end is where the backup is.
+                // Nothing was written after the backup, so the saved log ends at the backup's index.
                 try succeed(cluster.kvctl("snapshot", "log", backup))
                 try succeed(cluster.kvctl("snapshot", "verify", backup))
                 try put(cluster, 100..<300)

@@ -119,7 +119,7 @@ extension EndToEnd {
                     let pairs = (first..<first + 3).flatMap { [Array("long\($0)".utf8), value] }
                     #expect(try cluster.askUntilServed(follower, bytes: [Array("MSET".utf8)] + pairs) == .ok)
                 }
-                // More than one message between nodes takes.
+                // The reply is too large for a single peer message.
                 let answer = RESPConnection.Answer.list(Array(repeating: .bulk(value), count: 15))
                 #expect(try cluster.askUntilServed(follower, bytes: words("MGET", 15, nil)) == answer)
                 #expect(try cluster.askUntilServed(follower, ["GET", "k\(leader)"]) == .bulk([UInt8(ascii: "v")]))
@@ -149,7 +149,7 @@ extension EndToEnd {
                 #expect(try HTTPExchange.send("PUT", "/v1/kv/k?ttl=soon", port: port, body: [1]).status == 400)
                 #expect(try HTTPExchange.send("GET", "/v1/kv/k?consistency=perhaps", port: port).status == 400)
                 for length in ["-5", "many"] {
-                    // A wrong length is refused, or the connection is closed at once.
+                    // A wrong length is refused, or the connection is closed immediately.
                     let answer = try? HTTPExchange.send(
                         "PUT",
                         "/v1/kv/wrong",
@@ -180,10 +180,10 @@ extension EndToEnd {
                 }
                 let put = "PUT /v1/kv/smuggled HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nx"
                 let host = "HTTP/1.1\r\nHost: x\r\n"
-                // More than announced: the rest is no request.
+                // Bytes beyond Content-Length must not be served as a request.
                 let longer = try answer(to: "PUT /v1/kv/longer \(host)Content-Length: 2\r\n\r\nvalue and more")
                 #expect(longer.components(separatedBy: "HTTP/1.1 ").dropFirst(2).allSatisfy { $0.hasPrefix("400") })
-                // Two lengths, or a length and chunks: whoever stands in between may see another end than we do.
+                // With two lengths, or a length and chunks, a proxy could disagree about where the request ends.
                 let unclear = [
                     "PUT /v1/kv/unclear \(host)Content-Length: 0\r\nContent-Length: \(put.utf8.count)\r\n\r\n\(put)",
                     "PUT /v1/kv/unclear \(host)Transfer-Encoding: chunked\r\nContent-Length: 4\r\n\r\n0\r\n\r\n\(put)",
@@ -212,7 +212,7 @@ extension EndToEnd {
                         let socket = try Socket(port: node.peer)
                         try? socket.send(bytes)
                         socket.finishSending()
-                        // It closes, with or without a last word; a reset is a close too.
+                        // The node must close or reset the connection, with or without a reply.
                         _ = try? socket.readToEnd()
                     }
                 }

@@ -16,7 +16,7 @@ extension EndToEnd {
                 return String(decoding: line, as: UTF8.self).contains(" flags=b ")
             }
             try #require(isBlocked)
-            // This read follows the client's order to the leader.
+            // This read reaches the leader after the blocking command.
             _ = try observer.ask("EXISTS", "none")
             return client
         }
@@ -27,7 +27,7 @@ extension EndToEnd {
                 #expect(try writer.ask("SET", "ready", "1") == .simple("OK"))
                 let gone = try block(at: cluster.node(2), "BLPOP", "jobs", "0")
                 do {
-                    // This client's end comes behind more commands than a socket buffers.
+                    // This client disconnects after sending more commands than the socket can buffer.
                     let closing = try block(at: cluster.node(2), "BLPOP", "jobs", "0")
                     for _ in 0..<50 { try closing.send([Array("ECHO".utf8), Array(repeating: 0x78, count: 10_000)]) }
                 }

@@ -64,7 +64,7 @@ extension EndToEnd {
 
                 try cluster.signal(leader.id, SIGKILL)
                 try write(late)
-                // A write that was sent again is told again.
+                // A retried write may be reported twice.
                 #expect(Set(try lasting.keys(10)) == Set(late))
                 #expect(Set(try EventSource(query, port: second.http, lastID: doomed.lastID).keys(10)) == Set(late))
                 #expect(Set(keys(in: try blocked.answer())) == [late[0]])

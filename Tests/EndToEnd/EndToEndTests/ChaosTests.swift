@@ -3,7 +3,7 @@ import KVTestSupport
 import Testing
 
 extension EndToEnd {
-    /// The scripts that stand for long runs, each for a bounded time.
+    /// Runs each soak-test script for a short time.
     @Suite struct `long runs in short` {
         private static let programs = [
             "KVNODE": Programs.kvnode, "KVCTL": Programs.kvctl,

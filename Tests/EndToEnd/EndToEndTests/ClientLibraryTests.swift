@@ -3,7 +3,7 @@ import KVTestSupport
 import Testing
 
 extension EndToEnd {
-    /// The client library as its users meet it: by its example, and by its reference.
+    /// Checks the client library's example and reference documentation.
     @Suite struct `the client library` {
         private static let expected =
             "hello\ncounted to 10\nquickstart/count 2 bytes\nquickstart/greeting 5 bytes\nquickstart/once 1 bytes\n"

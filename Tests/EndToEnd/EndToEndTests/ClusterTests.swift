@@ -86,7 +86,7 @@ extension EndToEnd {
         @Test(.thorough) func `a graceful stop ends every node and a start goes on with the data`() throws {
             try TestCluster.run { cluster in
                 try Self.write(cluster, "kept")
-                // Stops with 0 only where every node ended by itself in time.
+                // The script succeeds only if every node exits cleanly in time.
                 try cluster.script("stop")
                 #expect(try cluster.tryScript("status").code != 0)
                 try cluster.script("start")

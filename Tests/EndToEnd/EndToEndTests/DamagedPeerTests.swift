@@ -39,7 +39,7 @@ extension EndToEnd {
             try Self.survive(.damagedEntry(every: 4))
         }
 
-        /// Beginnings of a connection that no node makes; the magic is right, what follows is not.
+        /// Malformed openings of a peer connection, each with a valid magic number.
         static var wrongFrames: [(what: String, bytes: [UInt8])] {
             let magic = PeerFrameFormat.magic
             func little(_ number: UInt32) -> [UInt8] { (0..<4).map { UInt8(truncatingIfNeeded: number >> ($0 * 8)) } }
@@ -62,7 +62,7 @@ extension EndToEnd {
                         // The node may close while we still send.
                         try? socket.send(bytes)
                         socket.finishSending()
-                        // A reset is a close too; a time-out would be none.
+                        // A reset counts as a close, but a timeout does not.
                         do { _ = try socket.readToEnd() } catch {
                             #expect(!"\(error)".contains("temporarily"), "\(what): the connection stays open")
                         }

@@ -39,9 +39,7 @@ extension EndToEnd {
             }
         }
 
-        /// Writes until the node says that the disk is full.
-        ///
-        /// Those that were under way at that moment may hear that their outcome is unknown.
+        /// Writes until the node reports a full disk; writes in flight may get an unknown outcome.
         static func writeUntilFull(_ acknowledged: inout Acknowledged, _ port: Int) throws {
             var last = RESPConnection.Answer.none
             let connection = try RESPConnection(port: port, within: 30)
@@ -87,7 +85,7 @@ extension EndToEnd {
                 let node = cluster.nodes[0]
                 var acknowledged = Acknowledged()
                 let ballast = try SmallDisk.fill(node.data)
-                // Some room, for tables too: flushes and compactions meet the end as well.
+                // Free some space, so that flushes and compactions also run into the full disk.
                 truncate(ballast.path, off_t(8 << 20))
                 try Self.writeUntilFull(&acknowledged, node.resp)
                 cluster.killAll()
@@ -105,7 +103,7 @@ extension EndToEnd {
             try TestCluster.run(nodes: 1, settings: Self.settings, diskBytes: Self.diskBytes) { cluster in
                 let node = cluster.nodes[0]
                 let writers = (0..<8).map { Writer(port: node.resp, prefix: "w\($0)") }
-                // Each goes on until it was refused by name.
+                // Each writer continues until it gets an explicit refusal.
                 let areRefused = Poll.until(90) { writers.allSatisfy { $0.refusals > 0 } }
                 #expect(areRefused, "\(writers.map(\.last))")
                 #expect(try Self.alarms(node).contains("disk is full"))
@@ -169,7 +167,7 @@ extension EndToEnd {
                     let answer = try acknowledged.write(connection)
                     if answer != .ok { refusals.append(answer) }
                 }
-                // Those that were under way at that moment may not know.
+                // Writes in flight when the disk filled may have an unknown outcome.
                 #expect(refusals.count <= 1, "\(refusals)")
                 let newLeader = try cluster.leader()
                 #expect(newLeader != leader)
@@ -271,14 +269,14 @@ private final class Writer: Sendable {
                     state.last = "\(answer)"
                     switch answer {
                     case .ok: state.acknowledged[key] = seed
-                    // Those that were under way at that moment may not know.
+                    // Writes in flight when the disk filled may have an unknown outcome.
                     case .error(let text) where text.hasPrefix("DISKFULL ") || text.hasPrefix("UNKNOWN "):
                         state.refusals += 1
                     case .error(let text) where text.hasPrefix("OVERLOADED ") || text.hasPrefix("TRYAGAIN "): break
                     default: state.wrong.append("\(key): \(answer)")
                     }
                 }
-                // One that is refused asks again a little later, as clients do.
+                // Back off after a refusal, as real clients do.
                 if answer != .ok { usleep(20_000) }
             }
         } catch {

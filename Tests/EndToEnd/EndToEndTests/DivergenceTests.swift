@@ -97,7 +97,7 @@ extension EndToEnd {
                 try requireAlarm("cluster_diverged:", at: [2, 3], cluster)
                 for id in [2, 3] { #expect(try cluster.askUntilServed(id, ["SET", "key", "value"]) == .ok) }
 
-                // Nor does it if the operator adds its host before wiping it.
+                // The copy must not stop the cluster even if the operator adds its host before wiping it.
                 try succeed(cluster.kvctl("member", "add", "4", "127.0.0.2:\(node.peer)", "--learner", node: 2))
                 #expect(!Poll.until(3) { status(of: 2, cluster).contains("superseded:") })
                 #expect(try cluster.askUntilServed(2, ["SET", "key", "later"]) == .ok)

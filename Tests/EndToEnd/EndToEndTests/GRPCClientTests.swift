@@ -3,7 +3,7 @@ import KVTestSupport
 import Testing
 
 extension EndToEnd {
-    /// Clients of others for gRPC, and those that mean harm, against real processes.
+    /// Third-party and misbehaving gRPC clients against real nodes.
     @Suite struct `grpc clients` {
         private static func script(_ name: String) -> String {
             Programs.root.appending(path: "scripts/lib/\(name)").path
@@ -107,7 +107,7 @@ extension EndToEnd {
                 let output = Pipe()
                 writer.standardOutput = output
                 try writer.run()
-                // Its first line says that it writes.
+                // The script's first line announces that it has started writing.
                 #expect(try output.fileHandleForReading.read(upToCount: 8) == Data("writing\n".utf8))
                 _ = try cluster.killLeader()
                 writer.waitUntilExit()

@@ -5,7 +5,7 @@ import Testing
 extension EndToEnd {
     /// Every command's output, byte for byte, for nodes that answer the same every time: Tests/Fixtures/kvctl.txt.
     ///
-    /// KV_WRITE_FIXTURES=1 writes the file anew; read the difference before it is committed.
+    /// KV_WRITE_FIXTURES=1 writes the file again; read the difference before it is committed.
     @Suite struct `what kvctl prints` {
         private static let file = Programs.root.appending(path: "Tests/Fixtures/kvctl.txt")
 
@@ -59,7 +59,7 @@ extension EndToEnd {
                 text += "exit \(ran.code)\n\n"
             }
             for (found, name) in names { text = text.replacing(found, with: name) }
-            // How long an answer took is not the same twice.
+            // Mask durations, which vary between runs.
             text = text.replacing(#/"?milliseconds"?: ?[0-9.e-]+/#, with: "milliseconds: N")
 
             if ProcessInfo.processInfo.environment["KV_WRITE_FIXTURES"] != nil {
@@ -71,7 +71,7 @@ extension EndToEnd {
             for (one, other) in zip(found, wanted) { #expect(one == other) }
         }
 
-        /// A node behind a context that is the current one.
+        /// Runs `body` with a fake node that kvctl's current context points to.
         private func inProduction(_ body: (FakeNode, [String: String]) throws -> Void) throws {
             let folder = try TemporaryFolder()
             defer { folder.remove() }
@@ -163,7 +163,7 @@ extension EndToEnd {
     }
 }
 
-/// What is typed, and what nodes answer.
+/// The commands to run, and the fake node's replies.
 private enum Script {
     static let files = [
         "right.yaml": "node: {id: 1, data_dir: data}\n",
@@ -178,7 +178,7 @@ private enum Script {
         "node.log": "level=info password=hunter22 ok\nAuthorization: Basic YTpi\ntoken kv1.00.11 used\n",
     ]
 
-    /// Commands and what stands on their standard input.
+    /// Each command with its standard input.
     static let commands: [(String, String)] = [
         ("get greeting", ""), ("get greeting -o json", ""), ("get greeting -o yaml", ""), ("get nothing", ""),
         ("get nothing -o json", ""), ("get nothing -o yaml", ""), ("get denied", ""), ("get denied -o json", ""),

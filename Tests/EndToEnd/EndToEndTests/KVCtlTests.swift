@@ -2,7 +2,7 @@ import Foundation
 import Testing
 
 extension EndToEnd {
-    /// kvctl beside what it prints: files that it keeps, and what it asks of a real cluster.
+    /// The effects of kvctl on its own files and on a real cluster.
     @Suite struct `what kvctl does` {
         private func kvctl(_ folder: TemporaryFolder, _ arguments: [String], input: String = "") throws -> Command {
             try Command.run(
@@ -34,7 +34,7 @@ extension EndToEnd {
                 let file = folder.file("config.json")
                 let mode = try FileManager.default.attributesOfItem(atPath: file.path)[.posixPermissions] as? Int
                 #expect(mode == 0o600)
-                // The first one is the current one.
+                // The first context becomes the current one.
                 #expect(try kvctl(folder, ["put", "k", "v"]).code == 0)
                 #expect(
                     try kvctl(folder, ["get", "k", "--context", "here", "-o", "json"]).text.contains("\"utf8\":\"v\"")
@@ -45,7 +45,7 @@ extension EndToEnd {
                 #expect(open.code == 2 && open.errors.contains("chmod 600"), "\(open.everything)")
                 try setMode(0o600, file)
 
-                // So is the file of a password.
+                // A password file that others can read is refused too.
                 let password = folder.file("password")
                 try Data("secret-1\n".utf8).write(to: password)
                 try setMode(0o640, password)
@@ -57,7 +57,7 @@ extension EndToEnd {
                     refused.code == 2 && refused.errors.contains("accessible to other users"),
                     "\(refused.everything)"
                 )
-                // A context's password is for its own nodes: other addresses leave it aside.
+                // A context's password must not be sent to other endpoints.
                 let others = try kvctl(folder, ["get", "k", "--endpoints", "127.0.0.1:\(node.resp)"])
                 #expect(others.code == 0 && others.text == "v", "\(others.everything)")
             }
@@ -70,7 +70,8 @@ extension EndToEnd {
                 #expect(try cluster.kvctl("log-level").text.contains("debug"))
                 #expect(try cluster.kvctl("config", "show", "logging.level").text.contains("(changed while running)"))
                 #expect(try cluster.kvctl("config", "set", "logging.level", "loud").code == 2)
-                // What `log-level` changed stays when another setting changes, and goes when this one is set, to what it was too.
+                // The effect of `log-level` survives changes to other settings. Setting `logging.level` ends it, even
+                // to the same value.
                 #expect(try cluster.kvctl("log-level", "warning").code == 0)
                 #expect(try cluster.kvctl("config", "set", "limits.connections", "200").code == 0)
                 #expect(try cluster.kvctl("log-level").text.contains("warning"))
@@ -93,7 +94,7 @@ extension EndToEnd {
                 #expect(try cluster.kvctl("get", "k3").text == "199")
 
                 let perf = try cluster.kvctl("check", "perf", "--load", "s", "--duration", "2s", "-o", "json")
-                // A machine that others use may be too slow; then it says so.
+                // On a busy machine, the check may report that the cluster is too slow.
                 #expect([0, 6].contains(perf.code) && perf.text.contains("throughput"), "\(perf.everything)")
                 #expect(try cluster.kvctl("scan", "kvctl-check").text.isEmpty)
                 let disk = try cluster.kvctl("check", "disk", "--dir", cluster.folder.url.path)

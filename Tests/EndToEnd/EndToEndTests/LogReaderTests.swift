@@ -17,7 +17,7 @@ extension EndToEnd {
                 defer { if process.isRunning { process.terminate() } }
                 #expect(try cluster.askUntilServed(1, ["SET", "k", "v"]) == .ok)
 
-                // Far more than a pipe holds, and than waits.
+                // Produce far more log lines than the pipe and the node's queue can hold.
                 let request = "GET /v1/kv/k HTTP/1.1\r\nHost: x\r\n"
                 let batch = Array(
                     (String(repeating: request + "\r\n", count: 199) + request + "Connection: close\r\n\r\n").utf8

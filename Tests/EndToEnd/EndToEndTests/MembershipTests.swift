@@ -59,7 +59,7 @@ extension EndToEnd {
                 // The driver may be giving nodes 4 and 5 their votes in group 0.
                 #expect(try Poll.until(30) { try voters(cluster) == ["1", "2", "3", "4", "5"] })
                 load.move(to: try ports([2, 3, 5]))
-                // The first of all, which leads or did.
+                // This includes node 1, the current or a former leader.
                 for id in [1, 4] {
                     let removed = try cluster.kvctl("member", "remove", "\(id)", "--wait", "--wait-timeout", "50s")
                     try #require(removed.code == 0, "\(removed.everything)")
@@ -70,7 +70,7 @@ extension EndToEnd {
                 #expect(load.failures == [])
                 #expect(load.requests > 500)
 
-                // Who was removed and still runs, the first of the endpoints, says so at once and is passed over.
+                // A removed node that still runs refuses immediately, so clients move on to the next endpoint.
                 let gone = try RESPConnection(port: cluster.node(1).resp)
                 for words in [["GET", "a"], ["SET", "a", "b"]] {
                     guard case .error(let text) = try gone.ask(words.map { Array($0.utf8) }) else {
@@ -90,12 +90,12 @@ extension EndToEnd {
                 )
                 try expect(written, at: [2, 3, 5], cluster)
 
-                // Who was removed stays away and says why.
+                // A removed node refuses to restart, and says why.
                 try cluster.script("kill", "4")
                 let again = try cluster.tryScript("start", "4")
                 #expect(again.code != 0)
                 #expect(again.everything.contains("removed"), "\(again.everything)")
-                // A start of all goes on without those that were removed.
+                // Starting the whole cluster skips the removed nodes.
                 let all = try cluster.tryScript("start")
                 #expect(all.code == 0, "\(all.everything)")
                 for id in [1, 4] {
@@ -105,7 +105,7 @@ extension EndToEnd {
                     all.text.components(separatedBy: "\n").filter { $0.hasPrefix("node") }.count == 3,
                     "\(all.text)"
                 )
-                // Its endpoint is nobody's now.
+                // The removed node's endpoint no longer belongs to a member.
                 let without = try cluster.kvctl("status")
                 #expect(
                     without.code == 0 && without.text.contains("is not a member's address"),
@@ -128,7 +128,7 @@ extension EndToEnd {
                 try cluster.script("kill", "3")
                 let data = URL(filePath: node.data)
                 try FileManager.default.removeItem(at: data)
-                // So does a container whose volume is a new one.
+                // Start without data or flags, like a container with a new volume.
                 let alone = try cluster.launch(3, [])
                 let log = data.appending(path: "log").path
                 let hasBegun = Poll.until(20) {
@@ -145,7 +145,7 @@ extension EndToEnd {
                 }
                 let address = "127.0.0.1:\(node.peer)"
                 var last = ""
-                // Until the node asks.
+                // Retry until the node has asked to join.
                 let isReplaced = Poll.until(40) {
                     let tried = try? cluster.kvctl("member", "replace", "3", "3", address, "--wait")
                     last = tried?.everything ?? last
@@ -172,12 +172,12 @@ extension EndToEnd {
 
                 try cluster.script("kill", "2")
                 let same = try cluster.join(2)
-                // It waits to be let in, rather than to vote as if it had its log.
+                // The wiped node must wait to be admitted, instead of voting as if it had its log.
                 #expect(Poll.until(20) { cluster.log(2, bytes: 100_000).contains("waiting to join") })
                 let itself = try cluster.kvctl("member", "replace", "2", "2", same, "--wait", "--wait-timeout", "50s")
                 try #require(itself.code == 0, "\(itself.everything)\n\(cluster.log(2))")
                 #expect(try voters(cluster) == ["1", "2", "4"])
-                // Given again it throws nobody out, neither while the new life runs nor while it is started anew.
+                // Repeating the command must not evict the new incarnation, whether it is running or restarting.
                 let twice = try cluster.kvctl("member", "replace", "2", "2", "--wait")
                 #expect(twice.code == 0 && twice.text.contains("already done"), "\(twice.everything)")
                 try cluster.script("kill", "2")
@@ -191,11 +191,11 @@ extension EndToEnd {
                 let written = load.stop()
                 try expect(written, at: [1, 2, 4], cluster)
 
-                // The new ones carry the cluster without the last of the old.
+                // The new members keep serving without the last original node.
                 try cluster.script("kill", "1")
                 #expect(try cluster.askUntilServed(4, ["SET", "after", "all"]) == .ok)
                 #expect(try cluster.askUntilServed(2, ["GET", "after"]) == .text("all"))
-                // A restart of one that joined needs nothing but its data.
+                // A node that has joined needs only its data to restart.
                 try cluster.script("kill", "4")
                 try cluster.script("start", "4")
                 #expect(try cluster.askUntilServed(2, ["GET", "after"]) == .text("all"))
@@ -248,17 +248,17 @@ extension EndToEnd {
                 try cluster.script("start", "1")
                 for key in keys { #expect(try cluster.askUntilServed(1, ["GET", key]) == .text("of \(key)")) }
 
-                // What is left of the others is of another cluster now.
+                // After the recovery, the other nodes' data belongs to a different cluster.
                 let left = try cluster.tryScript("start", "2", "--timeout", "3")
                 #expect(left.code != 0)
-                // A process that is left of the old cluster would tell a new host of that one.
+                // A leftover process would direct a new host to the old cluster.
                 try cluster.script("kill", "2")
                 #expect(try cluster.askUntilServed(1, ["SET", "alone", "yes"]) == .ok)
                 for id in [2, 3] {
                     let removed = try cluster.kvctl("member", "remove", "\(id)", "--wait", "--wait-timeout", "30s")
                     try #require(removed.code == 0, "\(removed.everything)")
                 }
-                // A host that was thought dead comes back: it has no claim to the one that went on.
+                // A host that was presumed dead returns, and must not disturb the recovered cluster.
                 _ = try cluster.tryScript("start", "2", "--timeout", "3")
                 #expect(
                     Poll.until(10) { cluster.log(2).contains("belongs to the cluster from which node 1 was recovered") }
@@ -301,7 +301,7 @@ extension EndToEnd {
                 try cluster.script("kill", "3")
                 #expect(
                     Poll.until(20) {
-                        // It takes a moment until the others know that it is gone.
+                        // The other nodes need a moment to notice the failure.
                         (try? cluster.kvctl("member", "remove", "2", "-o", "json"))?.everything.contains(
                             "a majority is 2"
                         )
@@ -309,7 +309,7 @@ extension EndToEnd {
                     }
                 )
                 #expect(try voters(cluster) == ["1", "2", "3"])
-                // The dead one may go.
+                // Removing the dead node is allowed.
                 let dead = try cluster.kvctl("member", "remove", "3", "--wait")
                 #expect(dead.code == 0, "\(dead.everything)")
                 let two = try cluster.kvctl("member", "stop", "2")
@@ -317,7 +317,7 @@ extension EndToEnd {
                 #expect(two.everything.contains("a majority is 2"), "\(two.everything)")
                 #expect(try voters(cluster) == ["1", "2"])
 
-                // Without a majority everybody says so.
+                // The loss of the majority must be reported.
                 let leader = try cluster.killLeader()
                 #expect(
                     Poll.until(20) {

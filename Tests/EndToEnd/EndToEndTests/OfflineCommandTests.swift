@@ -3,13 +3,14 @@ import KVTestSupport
 import Testing
 
 extension EndToEnd.`the offline tools` {
-    /// What a tool is asked, and what it has to answer.
+    /// A tool's command line and its expected result.
     struct Question: CustomStringConvertible {
         let tool: String
-        /// `D` stands for the data directory, `T` for a tablet, `S` for a table, `L` for a segment, `N` for a new directory.
+        /// `D` stands for the data directory, `T` for a tablet, `S` for a table, `L` for a segment, `N` for a new
+        /// directory.
         let words: String
         let code: Int32
-        /// What the output has somewhere.
+        /// A text that the output must contain.
         var has = ""
 
         var description: String { "\(tool) \(words)" }
@@ -92,7 +93,7 @@ extension EndToEnd.`the offline tools` {
         }
     }
 
-    /// What may be wrong with a file, by what is done to it.
+    /// Ways to damage a file.
     static let damages: [(name: String, make: @Sendable (inout Data) -> Void)] = [
         ("empty", { $0 = Data() }),
         ("cut", { $0 = $0.prefix($0.count * 2 / 3) }),
@@ -124,14 +125,14 @@ extension EndToEnd.`the offline tools` {
                     if changed == whole { changed = other }
                     try changed.write(to: URL(filePath: file))
                     defer { try? whole.write(to: URL(filePath: file)) }
-                    // Of a group's manifest that is cut nothing tells that there was more: it looks as after a crash.
+                    // A truncated group manifest is indistinguishable from one that a crash has torn.
                     let looksTorn = damage.name == "cut" && file.hasSuffix("/MANIFEST")
                     for tool in [Programs.walreplay, Programs.sstdump] {
                         let verify = try Command.run(tool, ["verify", data])
                         #expect(verify.code == 9 || looksTorn, "\(tool), \(damage.name) \(file): \(verify.everything)")
                         #expect(verify.text.contains(file), "\(tool), \(damage.name) \(file): \(verify.everything)")
                     }
-                    // Whatever another command can still say, it ends with a code that it knows.
+                    // Every other command must exit with a documented code.
                     let (tool, words) = commands[number % commands.count]
                     number += 1
                     let new = cluster.folder.file("new-\(number)").path
@@ -208,7 +209,7 @@ extension EndToEnd.`the offline tools` {
         var found: [String: Data] = [:]
         let names = FileManager.default.enumerator(atPath: folder)
         while let name = names?.nextObject() as? String {
-            // A directory has no bytes; the reserve's say nothing.
+            // Skip directories, and the reserve's placeholder files.
             guard !name.hasPrefix("reserve"), let bytes = FileManager.default.contents(atPath: folder + "/" + name)
             else {
                 continue

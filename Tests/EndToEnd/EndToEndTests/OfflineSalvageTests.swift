@@ -54,7 +54,7 @@ extension EndToEnd.`the offline tools` {
         // The sweeper takes a shard a second, and this slot's is one of the last.
         try TestCluster.run(nodes: 1, settings: ["cluster.shards=32"]) { cluster in
             let connection = try RESPConnection(port: cluster.nodes[0].resp, within: 30)
-            // Both in one slot: the second write tells the first key's tablet how late it is.
+            // Both keys share a slot, so the second write advances the logged time of the first key's tablet.
             #expect(try connection.ask("SET", "{a}gone", "1", "PX", "1") == .ok)
             usleep(20_000)
             #expect(try connection.ask("SET", "{a}kept", "2") == .ok)

@@ -16,7 +16,7 @@ extension EndToEnd {
             let value: [UInt8]
         }
 
-        /// What `kvctl export` says that the cluster holds.
+        /// The cluster's rows according to `kvctl export`.
         static func exported(_ cluster: TestCluster) throws -> Set<Row> {
             let command = try cluster.kvctl("export")
             try #require(command.code == 0, "\(command.everything)")
@@ -33,7 +33,7 @@ extension EndToEnd {
             )
         }
 
-        /// What a reader of these tablets would see, by `sstdump`.
+        /// The visible rows of these tablets according to `sstdump`.
         static func seen(_ tablets: String) throws -> Set<Row> {
             let command = try Command.run(
                 Programs.sstdump,
@@ -47,7 +47,7 @@ extension EndToEnd {
             return Set(
                 try command.text.split(separator: "\n").compactMap { line in
                     let row = try Self.object(line)
-                    // What the system keeps for itself is no user's.
+                    // Skip internal rows.
                     guard row["type"] as? String == "entry", row["system"] == nil else { return nil }
                     return Row(key: try bytes(row["key"]), value: try bytes(row["value"]))
                 }
@@ -59,7 +59,8 @@ extension EndToEnd {
             return try #require(object as? [String: Any])
         }
 
-        /// Writes through every node: new keys, old ones again, deletions, bytes of every kind, values that do not compress.
+        /// Writes through every node: new keys, old ones again, deletions, bytes of every kind, values that do not
+        /// compress.
         static func fill(_ cluster: TestCluster, from first: Int = 0, keys: Int = 600) throws {
             let connections = try cluster.nodes.map { try RESPConnection(port: $0.resp, within: 30) }
             for number in first..<(first + keys) {
@@ -101,7 +102,7 @@ extension EndToEnd {
                 for node in cluster.nodes {
                     let tablets = cluster.folder.file("stopped-\(node.id)").path
                     #expect(try Self.replayed(node.data, into: tablets) == expected, "node \(node.id)")
-                    // Line by line what kvctl writes, so that it can be compared and imported.
+                    // The export must match kvctl's line by line, so that it can be compared and imported.
                     let export = try Command.run(Programs.sstdump, ["export", tablets])
                     #expect(
                         export.code == 0 && export.errors.hasPrefix("OK: \(expected.count) keys"),

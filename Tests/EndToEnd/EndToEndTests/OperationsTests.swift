@@ -9,7 +9,7 @@ extension EndToEnd {
             try TestCluster.run(settings: ["logging.slow_request=1ms", "logging.format=json"]) { cluster in
                 let leader = try #require(try cluster.leader())
                 let node = try cluster.node(leader)
-                // A write of this size takes over a millisecond on any machine; a few are sent where one would be lucky.
+                // A write of this size should take over a millisecond on any machine; retry if one is faster.
                 let value = [UInt8](repeating: 7, count: 4 << 20)
                 let isKept = Poll.until(30) {
                     _ = try? HTTPExchange.send("PUT", "/v1/kv/large", port: node.http, body: value)
@@ -36,7 +36,7 @@ extension EndToEnd {
             throws
         {
             try TestCluster.run(settings: ["raft.leases=true"]) { cluster in
-                /// Asks again while nobody leads, as any client would; an old value is an answer.
+                /// Retries while there is no leader, but not after a stale value.
                 func ask(
                     _ method: String,
                     _ path: String,
@@ -119,7 +119,7 @@ extension EndToEnd {
         func `what is more than a leader takes on is refused at once by name, and taken when there is room`()
             throws
         {
-            // The followers stand still for less time than their leader believes that it has a majority.
+            // The followers are paused for less than the election timeout, so the leader stays in office.
             let settings = ["raft.uncommitted_bytes_max=1MiB", "limits.value_bytes=512KiB", "raft.election_timeout=5s"]
             try TestCluster.run(settings: settings) { cluster in
                 let leader = try cluster.node(#require(try cluster.leader()))
@@ -154,7 +154,7 @@ extension EndToEnd {
         @Test(.thorough) func `a storm of scrapes is answered, and keeps nobody from writing`() throws {
             try TestCluster.run(nodes: 1, settings: ["cluster.shards=64"]) { cluster in
                 let node = try cluster.node(1)
-                // What a node says of itself is up to a second old.
+                // A node's metrics can be up to a second old.
                 #expect(Poll.until(20) { metric("raft_node_health", of: node) == 1 })
                 let storm = ScrapeStorm(port: node.http, clients: 32)
                 #expect(Poll.until(30) { storm.answered > 100 })
@@ -166,13 +166,13 @@ extension EndToEnd {
         }
 
         @Test(.thorough) func `file descriptors that run short raise an alarm, which clears itself`() throws {
-            // With half of them open there is room for those who ask.
+            // A threshold of 50 % leaves enough descriptors for the test's own requests.
             try TestCluster.run(nodes: 1, settings: ["alarms.descriptors_percent=50"]) { cluster in
                 let node = try cluster.node(1)
                 let alarm = { metric("kv_alarm{alarm=\"descriptors_low\"}", of: node) }
                 let open = { metric("process_open_fds", of: node) ?? 0 }
                 #expect(Poll.until(20) { alarm() == 0 && open() > 0 })
-                // A node that has just begun opens more, or fewer: the newest number counts.
+                // The number of open descriptors varies just after startup, so measure it for each attempt.
                 let isRaised = try Poll.until(20) {
                     try cluster.limitDescriptors(1, to: max(64, Int(open() * 1.6)))
                     return alarm() == 1
@@ -199,7 +199,7 @@ extension EndToEnd {
                 #expect(Poll.until(20) { alarm() == 1 })
                 #expect(try HTTPExchange.send("GET", "/readyz", port: node.http).text.contains("on the data disk"))
                 #expect(try cluster.kvctl("alarm").code == 6)
-                // The bound changes while the node runs: below it the alarm is gone, and back again with the old one.
+                // Lowering the threshold at run time clears the alarm, and restoring it raises the alarm again.
                 #expect(try cluster.kvctl("config", "set", "alarms.disk_free", "0B").code == 0)
                 let cleared = try cluster.kvctl("alarm", "clear", "--timeout", "30s")
                 #expect(cleared.code == 0, "\(cleared.everything)")

@@ -66,7 +66,7 @@ extension EndToEnd {
                 let export = try cluster.kvctl("export", file.path)
                 #expect(export.code == 0, "\(export.everything)")
                 #expect(try connection.ask("DEL", "mortal", "immortal") == .number(2))
-                // One that expired on its way does not come back.
+                // A key that expired before the import must not reappear.
                 let late = Data("{\"key\":\"late\",\"value\":\"v\",\"expiresAt\":1}\n".utf8)
                 try (Data(contentsOf: file) + late).write(to: file)
                 let result = try cluster.kvctl("import", file.path)

@@ -3,7 +3,7 @@ import KVTestSupport
 import Testing
 
 extension EndToEnd {
-    /// Programs of others against a real cluster, as users run them.
+    /// Third-party Redis clients against a real cluster.
     @Suite struct `redis clients` {
         @Test(
             .enabled(if: ForeignClients.python != nil, "no .build/python; scripts/python-environment makes it")

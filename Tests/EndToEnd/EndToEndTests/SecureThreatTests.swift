@@ -3,7 +3,8 @@ import KVTestSupport
 import Testing
 
 extension EndToEnd {
-    /// The rows of docs/operations/threat-model.md that need a closed cluster: config/secure, with certificates of scripts/certificates.
+    /// The rows of docs/operations/threat-model.md that need a secured cluster: config/secure, with certificates of
+    /// scripts/certificates.
     @Suite(.needs("openssl", "curl", "redis-cli"))
     struct `a closed cluster against its own users and strangers` {
         @Test(.thorough) func `no way around a user's rights: transactions, listings, batches, sessions, other nodes`()
@@ -26,7 +27,7 @@ extension EndToEnd {
                 }
                 #expect(try cluster.redis(1, user: name, password: password, ["SET", "app/secret", "hidden"]) == "OK")
 
-                // Every node is asked: two of three send the request on, where the right must have been looked at already.
+                // Ask every node: two of the three forward the request, and must check the permission first.
                 for node in cluster.nodes {
                     let lines = [
                         "GET app/secret", "MGET spy/a app/secret", "MSET spy/a 1 app/secret 2",
@@ -47,7 +48,7 @@ extension EndToEnd {
                         )
                         #expect(!answer.contains("hidden"), "node \(node.id), \(line)")
                     }
-                    // What shows keys shows the user's own.
+                    // Commands that list keys show only those that the user may read.
                     for line in ["KEYS *", "SCAN 0 COUNT 1000", "RANDOMKEY", "CLUSTER GETKEYSINSLOT 5319 100"] {
                         let answer = try session(cluster, node.id, "spy", [line]).joined(separator: "\n")
                         #expect(!answer.contains("app/"), "node \(node.id), \(line): \(answer)")
@@ -93,12 +94,12 @@ extension EndToEnd {
                         #expect(!answer.text.contains("YXBw"), "\(path): \(answer)")
                     }
                 }
-                // The answer to another's request under its key of idempotency.
+                // Reusing another user's idempotency key must not reveal that user's reply.
                 let once = ["-X", "PUT", "-H", "Idempotency-Key: once", "-d", "v"]
                 let path = "/v1/kv/app%2Fonce?return=previous"
                 #expect(try cluster.page(1, ["-u", "app:app-password"] + once, path).status.hasPrefix("20"))
                 #expect(try cluster.page(2, ["-u", "spy:spy-password"] + once, path).status == "403")
-                // The same key of idempotency is another one for another user, also in the same shard.
+                // Idempotency keys are separate for each user, even in the same shard.
                 let own = ["app": "/v1/kv/app%2F%7Bt%7D", "spy": "/v1/kv/spy%2F%7Bt%7D"]
                 for (user, path) in own {
                     let answer = try cluster.page(1, ["-u", "\(user):\(user)-password"] + once, path)
@@ -148,7 +149,7 @@ extension EndToEnd {
                 let (name, password) = try cluster.administrator
                 let node = cluster.nodes[0]
                 let before = try cluster.reading(1)
-                // The first bytes of a handshake on every other one.
+                // Every second connection sends the start of a TLS handshake.
                 let hello: [UInt8] = [0x16, 0x03, 0x01, 0x02, 0x00, 0x01, 0x00, 0x01, 0xfc, 0x03, 0x03]
                 let crowd = ConnectionCrowd(9_000, port: node.resp) { $0.isMultiple(of: 2) ? hello : [] }
                 #expect(crowd.count == 9_000)
@@ -215,7 +216,7 @@ extension EndToEnd {
                 try Data("admin:not-the-password\n".utf8).write(to: wrong)
                 let nobody = try Command.run(Programs.kvnode, config + ["--probe-credentials", wrong.path])
                 #expect(nobody.code == 1 && nobody.errors.contains("401"), "\(nobody.everything)")
-                // The file of the first administrator is what it takes by itself.
+                // By default, the probe uses the credentials in the first administrator's file.
                 let first = try Command.run(Programs.kvnode, config)
                 #expect(first.code == 0, "\(first.everything)")
                 let right = cluster.folder.file("certs/administrator").path
@@ -224,7 +225,7 @@ extension EndToEnd {
             }
         }
 
-        /// What redis-cli prints for several commands of one connection, an answer each.
+        /// Runs commands on one redis-cli connection, and returns the output of each.
         private func session(_ cluster: SecureCluster, _ id: Int, _ user: String, _ lines: [String]) throws -> [String]
         {
             let command = try Command.run(

@@ -17,7 +17,7 @@ extension EndToEnd {
                 let clear = try Command.run("/usr/bin/curl", ["-sS", inTheClear])
                 #expect(clear.text.contains("this port speaks TLS"), "\(clear.everything)")
 
-                // Health checks of containers find their way.
+                // Container health probes still work.
                 let probe = ["--config", cluster.folder.file("n1.yaml").path, "--probe", "readyz"]
                 #expect(try Command.run(Programs.kvnode, probe).code == 0)
 
@@ -47,7 +47,7 @@ extension EndToEnd {
                 let keys = try cluster.redis(3, user: "app", password: "app-password", ["KEYS", "*"])
                 #expect(keys.split(separator: "\n").sorted() == ["app/1", "app/2", "app/3"])
 
-                // kvctl, as the user and as nobody.
+                // Run kvctl as the user, and without credentials.
                 let got = try cluster.kvctl(["get", "app/1"], user: ("app", "app-password"))
                 #expect(got.code == 0 && got.text.contains("v"), "\(got.everything)")
                 #expect(try cluster.kvctl(["get", "other"], user: ("app", "app-password")).code == 8)
@@ -68,7 +68,7 @@ extension EndToEnd {
                 #expect(isKnown)
                 #expect(try cluster.redis(1, user: "app", password: token, ["GET", "app/1"]) == "v")
 
-                // A context, and who goes before it.
+                // A context's credentials, and the options that override them.
                 let contexts = cluster.folder.file("contexts.json")
                 try cluster.writeContext(to: contexts)
                 func asked(_ words: [String], _ more: [String: String] = [:]) throws -> Command {
@@ -84,7 +84,7 @@ extension EndToEnd {
                     "\(nobody.everything)"
                 )
 
-                // What is taken is gone.
+                // A removed user loses access.
                 #expect(try cluster.kvctl(["user", "remove", "app"]).code == 0)
                 let isGone = try Poll.until(10) {
                     try cluster.redis(3, user: "app", password: "app-password", ["PING"]).contains("WRONGPASS")
@@ -106,11 +106,11 @@ extension EndToEnd {
         {
             try SecureCluster.run { cluster in
                 let peer = "127.0.0.1:\(cluster.nodes[0].peer)"
-                // In the clear: the handshake of nodes is no TLS, and is answered by nothing but the end.
+                // A plaintext peer handshake only gets the connection closed.
                 let socket = try Socket(port: cluster.nodes[0].peer)
                 try socket.send(Array("KVPEER\u{1}\u{0}".utf8) + Array(repeating: 0, count: 64))
                 #expect(!String(decoding: try socket.readToEnd(), as: UTF8.self).contains("kv"))
-                // TLS without a certificate: after the server's, ours is asked for.
+                // TLS without a client certificate, which the server requires.
                 let bare = try Command.run(
                     "/usr/bin/openssl",
                     ["s_client", "-connect", peer, "-CAfile", cluster.authority, "-tls1_2"],
@@ -132,7 +132,7 @@ extension EndToEnd {
                 let ends = try #require(metrics.firstMatch(of: /\nkv_certificate_expiry_timestamp_seconds (\d\S*)/)).1
                 #expect(Double(ends).map { Date(timeIntervalSince1970: $0) > .now } == true, "\(ends)")
 
-                // The password is lost: a file on the nodes gives another.
+                // A recovery file on the nodes resets a lost password.
                 try Data("\(name):found-again\n".utf8).write(to: cluster.folder.file("way-back"))
                 for node in cluster.nodes {
                     cluster.stop(node.id)

@@ -49,7 +49,7 @@ extension EndToEnd {
                     }
                 }
                 #expect(try cluster.kvctl("status").code == 0)
-                // What is so already is said to be, and what makes no sense is refused by name.
+                // A command without effect says so, and an invalid one is refused with the reason.
                 #expect(try cluster.change("shard", "rebalance").contains("no shard needs to move"))
                 let refused = try cluster.kvctl("shard", "move", "99", "--to", "2")
                 #expect(refused.code == 5, "\(refused.everything)")
@@ -79,7 +79,8 @@ extension EndToEnd {
                 let connections = try ports.mapValues { try RESPConnection(port: $0) }
                 let apart: Set = [try #require(ports[1]), try #require(ports[2])]
                 let areApart = Poll.until(60) {
-                    // Refused where a node leads its group already, or is not level yet: what the nodes say counts.
+                    // A transfer is refused if the target already leads or lags, so ignore errors and check the nodes'
+                    // state.
                     for id in ["1", "2"] {
                         _ = try? cluster.kvctl("member", "transfer-leader", "--group", id, "--to", id)
                     }

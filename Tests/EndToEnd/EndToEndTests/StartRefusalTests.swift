@@ -252,17 +252,17 @@ extension EndToEnd {
                 #expect(isRefused, "\(cluster.log(3))")
                 // Two of three serve, and the wiped one is not among them.
                 #expect(try connection.ask("SET", "key-0", "again") == .ok)
-                // It says what to do.
+                // The wiped node must tell the operator what to do.
                 var ready: HTTPExchange?
                 let isTold = Poll.until(30) {
                     ready = try? HTTPExchange.send("GET", "/readyz", port: cluster.node(3).http, within: 3)
                     return ready?.text.contains("run 'kvctl member replace 3 3 HOST:PORT'") == true
                 }
                 #expect(isTold && ready?.status == 503, "\(ready?.text ?? "no answer")")
-                // With another one gone there is no majority that knows everything: unavailable, never wrong.
+                // With a second node down, the intact nodes have no majority, so the cluster must be unavailable.
                 try cluster.script("kill", "2")
                 let alone = try RESPConnection(port: cluster.node(1).resp, within: 20)
-                // On a key of its own: its outcome is unknown, and it may take effect once there is a majority again.
+                // Use a separate key, because this write may still take effect when the majority returns.
                 guard case .error = try alone.ask("SET", "unknown", "x") else {
                     Issue.record("a write was accepted with the help of a node that lost its data")
                     return

@@ -4,7 +4,7 @@ import KVTestSupport
 import Testing
 
 extension EndToEnd {
-    /// What a release stored, every later one opens whole.
+    /// Every release must open all data that earlier releases stored.
     struct `the data of earlier releases` {
         static let archives = StoredArchive.all(in: "stored")
         static let needsArchives = StoredArchive.needed(in: "stored")

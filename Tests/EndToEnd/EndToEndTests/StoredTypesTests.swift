@@ -40,7 +40,8 @@ extension EndToEnd {
 
 /// A line of answers.jsonl: `[database, command, reply]`.
 private struct StoredAnswer {
-    /// The error codes of a cluster that is electing a leader or is short of time; every stored command can be repeated.
+    /// The error codes of a cluster that is electing a leader or is short of time; every stored command can be
+    /// repeated.
     private static let transientCodes = ["CLUSTERDOWN", "TRYAGAIN", "OVERLOADED", "LOADING", "UNKNOWN"]
 
     private let database: StoredValue

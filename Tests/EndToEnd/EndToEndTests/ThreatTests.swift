@@ -5,10 +5,10 @@ import Testing
 @testable import KVPeer
 
 extension EndToEnd {
-    /// The rows of docs/operations/threat-model.md that need a whole node: what an attacker may cost it in memory and descriptors, and that it
-    /// serves others meanwhile.
+    /// Tests the rows of docs/operations/threat-model.md that need a whole node.
     ///
-    /// Bounds are for a debug build, several times what was measured, and far below what no bound at all would give.
+    /// Under attack, a node must limit its memory and descriptors, and keep serving other clients. The limits are
+    /// several times the usage of a debug build, and far below unbounded growth.
     @Suite struct `who means harm` {
         private static let quick = [
             "resp.idle_timeout=4s", "resp.command_timeout=2s", "resp.write_timeout=2s", "http.idle_timeout=4s",
@@ -16,7 +16,7 @@ extension EndToEnd {
             "grpc.write_timeout=2s",
         ]
 
-        /// Waits until the node has let go of all but a few descriptors more than before.
+        /// Waits until the node's descriptor count is almost back to `before`.
         private func expectLetGo(_ cluster: TestCluster, _ before: ProcessReading, within seconds: Double) throws {
             let isFree = try Poll.until(seconds) { try cluster.reading(1).descriptors <= before.descriptors + 10 }
             let now = try cluster.reading(1)
@@ -25,7 +25,7 @@ extension EndToEnd {
 
         @Test(.long)
         func `ten thousand connections that say nothing or half a word hold little and are let go`() throws {
-            // Long enough for all to be there at once, on a machine that others use.
+            // The timeouts are long enough for all connections to be open together, even on a busy machine.
             let limits = ["resp.idle_timeout", "resp.command_timeout", "http.idle_timeout", "grpc.idle_timeout"]
             let settings =
                 limits.map { "\($0)=\($0.hasPrefix("grpc") ? 30 : 12)s" } + ["limits.connections=10000"]
@@ -41,12 +41,12 @@ extension EndToEnd {
                     let before = try cluster.reading(1)
                     let crowd = ConnectionCrowd(10_000, port: port) { $0.isMultiple(of: 2) ? Array(half.utf8) : [] }
                     #expect(crowd.count == 10_000, "\(name)")
-                    // All that are within the bound were taken; the rest was told so, or waits in the listen queue.
+                    // Connections up to the limit are accepted; the rest are refused or wait in the listen queue.
                     _ = try Poll.until(10) { try cluster.reading(1).descriptors > before.descriptors + 9_000 }
                     let during = try cluster.reading(1)
                     #expect(during.descriptors <= before.descriptors + 10_050, "\(name): \(during)")
                     #expect(during.residentBytes - before.residentBytes < bound, "\(name): \(before), then \(during)")
-                    // Who was there before is served.
+                    // An existing client is still served.
                     #expect(try reconnected(friend, port: node.resp).ask("PING") == .simple("PONG"))
                     print("\(name): \(before), with \(crowd.count) connections \(during)")
                     try expectLetGo(cluster, before, within: 90)
@@ -75,7 +75,7 @@ extension EndToEnd {
                 }
                 let before = try cluster.reading(1).processorSeconds
                 Thread.sleep(forTimeInterval: 2)
-                // Trying again at once, it would be two seconds.
+                // A busy accept loop would use two seconds of CPU time.
                 #expect(try cluster.reading(1).processorSeconds - before < 1)
                 #expect(cluster.log(1, bytes: 1 << 20).split(separator: "accepting connections is paused").count <= 5)
                 withExtendedLifetime(crowds) {}
@@ -96,7 +96,7 @@ extension EndToEnd {
                     }
                 )
                 #expect(crowd.answeredCount == 0)
-                // Nobody here is a node: half of a greeting, or none.
+                // Unauthenticated connections that send part of the peer greeting, or nothing.
                 let strangers = ConnectionCrowd(2_000, port: node.peer) {
                     $0.isMultiple(of: 2) ? Array(PeerFrameFormat.magic.prefix(3)) : []
                 }
@@ -131,7 +131,7 @@ extension EndToEnd {
                     ),
                     ("peer", node.peer, PeerFrameFormat.magic + [UInt8](repeating: 1, count: 4_000)),
                 ]
-                // All at the same time, each a byte every 50 ms: 200 s for the whole.
+                // All sockets send one byte every 50 ms, so a whole request would take 200 s.
                 let sockets = try slow.map { try Socket(port: $0.1, within: 1) }
                 var closedAt: [Int: ContinuousClock.Instant] = [:]
                 let start = ContinuousClock.now
@@ -240,7 +240,7 @@ extension EndToEnd {
                 for (name, port, request) in asked {
                     let sockets = try (0..<4).map { _ in try Socket(port: port, within: 1) }
                     let burst = Array(String(repeating: request, count: 2_000).utf8)
-                    // 500 MB of answers are asked for by each, until it cannot send any more.
+                    // Each client requests 500 MB of replies, or as much as it can send.
                     for socket in sockets { try? socket.send(burst) }
                     var most = try cluster.reading(1).residentBytes
                     let isOver = try Poll.until(20) {
@@ -259,7 +259,7 @@ extension EndToEnd {
     }
 }
 
-/// The connection, or another where it was idle for too long meanwhile.
+/// Returns the connection, or a new one if it has timed out.
 private func reconnected(_ friend: RESPConnection, port: Int) throws -> RESPConnection {
     if (try? friend.ask("PING")) == .simple("PONG") { return friend }
     return try RESPConnection(port: port, within: 20)

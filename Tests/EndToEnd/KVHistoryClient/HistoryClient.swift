@@ -2,20 +2,17 @@ import Glibc
 package import KVLinearizability
 import Synchronization
 
-/// A client that runs in its caller's thread until told to stop: one random operation after the other, through one node after the
-/// other, each noted in a history.
+/// Runs random operations against the nodes in turn, on the caller's thread, and records them in a history.
 package final class HistoryClient: Sendable {
-    /// Where clients note what they do.
     package typealias Recorder = HistoryRecorder<KeyValueModel.Call, KeyValueModel.Result>
 
-    /// What clients share: which nodes there are, which keys they work on, and when to stop.
+    /// The nodes, keys and stop flag that all clients share.
     package final class Shared: Sendable {
         private let ports: Mutex<[Int]>
         private let era = Atomic<Int>(0)
         private let isStopped = Atomic<Bool>(false)
         /// How long a client rests after an operation, in microseconds.
         let pauseMicroseconds: UInt32
-        /// Where everything is noted.
         package let recorder = Recorder()
 
         /// Clients of the nodes that listen on these ports.
@@ -24,7 +21,7 @@ package final class HistoryClient: Sendable {
             self.pauseMicroseconds = pauseMicroseconds
         }
 
-        /// From now on these are the nodes.
+        /// Switches the clients to these ports.
         package func move(to new: [Int]) { ports.withLock { $0 = new } }
 
         /// From now on the clients work on other keys, so that no key's history gets too long to judge.
@@ -104,7 +101,7 @@ package final class HistoryClient: Sendable {
         case open
     }
 
-    /// The codes that promise that nothing happened: the checker holds the node to it.
+    /// The error codes that guarantee that a request had no effect; the checker verifies this.
     private static let refusals = ["CLUSTERDOWN", "TRYAGAIN", "OVERLOADED", "DISKFULL", "LOADING"]
 
     private static func outcome(of call: KeyValueModel.Call, _ answer: RESPConnection.Answer) -> Outcome {

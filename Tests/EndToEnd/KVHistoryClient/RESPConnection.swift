@@ -1,21 +1,14 @@
-/// A Redis client that does one thing after another.
+/// A blocking Redis client.
 package struct RESPConnection {
-    /// What a node answered.
+    /// A RESP reply.
     package enum Answer: Hashable, CustomStringConvertible {
-        /// A word, as `OK`.
         case simple(String)
-        /// An error's text.
         case error(String)
-        /// A number.
         case number(Int64)
-        /// Bytes.
         case bulk([UInt8])
-        /// Nothing.
         case none
-        /// Several.
         case list([Answer])
 
-        /// As text for a message.
         package var description: String {
             switch self {
             case .simple(let text): text
@@ -28,14 +21,11 @@ package struct RESPConnection {
             }
         }
 
-        /// What most writes are answered.
         package static let ok = Answer.simple("OK")
 
-        /// A value that is text.
         package static func text(_ text: String) -> Answer { .bulk(Array(text.utf8)) }
     }
 
-    /// What it talks through.
     package let socket: Socket
 
     /// Connects to a port of this machine; an answer that takes longer than `seconds` is a failure.

@@ -3,12 +3,9 @@ package import Glibc
 /// A blocking TCP connection to this machine, with a time limit on each wait.
 // SENDABLE: a relay sends from one thread and receives on another, which a socket allows; nothing else is shared.
 package final class Socket: @unchecked Sendable {
-    /// What went wrong.
     package struct Failure: Error, CustomStringConvertible {
-        /// In words.
         package let description: String
 
-        /// A failure that is described so.
         package init(description: String) { self.description = description }
     }
 
@@ -32,13 +29,13 @@ package final class Socket: @unchecked Sendable {
                 connect(descriptor, $0, socklen_t(MemoryLayout<sockaddr_in>.size))
             }
         }
-        // All is set by now, so the descriptor is closed by `deinit`.
+        // All properties are initialized, so `deinit` closes the descriptor if this throws.
         guard code == 0 else {
             throw Failure(description: "connect to port \(port): \(String(cString: strerror(errno)))")
         }
     }
 
-    /// A connection that was accepted; waits for as long as it takes.
+    /// Wraps an accepted connection, without timeouts.
     package init(accepted: Int32) { descriptor = accepted }
 
     deinit { close(descriptor) }
@@ -52,7 +49,6 @@ package final class Socket: @unchecked Sendable {
         return address
     }
 
-    /// Sends all of this.
     package func send(_ bytes: [UInt8]) throws {
         var sent = 0
         while sent < bytes.count {
@@ -64,7 +60,7 @@ package final class Socket: @unchecked Sendable {
         }
     }
 
-    /// What has arrived, or nothing at the end; for who never asks for lines.
+    /// Returns the next bytes, or none at the end of the stream; do not mix it with the buffered reads.
     package func receive() throws -> [UInt8] {
         var piece = [UInt8](repeating: 0, count: 1 << 16)
         let count = piece.withUnsafeMutableBytes { recv(descriptor, $0.baseAddress, $0.count, 0) }
@@ -72,7 +68,7 @@ package final class Socket: @unchecked Sendable {
         return Array(piece[..<count])
     }
 
-    /// Whether the other end has closed the connection, after whatever it said.
+    /// Whether the peer has closed the connection; discards any pending data.
     package var isClosedByOther: Bool {
         var piece = [UInt8](repeating: 0, count: 4_096)
         while true {
@@ -82,7 +78,7 @@ package final class Socket: @unchecked Sendable {
         }
     }
 
-    /// Ends both directions; who waits for more hears of it.
+    /// Shuts down both directions, which wakes blocked readers.
     package func finish() { shutdown(descriptor, Int32(SHUT_RDWR)) }
 
     /// Says that nothing more will be sent.

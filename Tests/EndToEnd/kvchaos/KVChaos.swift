@@ -3,7 +3,7 @@ import Foundation
 import KVHistoryClient
 import KVLinearizability
 
-/// Clients of a real cluster, their recorded history, and the judgement of it: what `scripts/chaos` starts beside what it breaks.
+/// Runs clients against a real cluster and checks their history, while `scripts/chaos` injects faults.
 @main
 struct KVChaos: ParsableCommand {
     static let configuration = CommandConfiguration(

@@ -3,12 +3,12 @@ import KVPosix
 import KVStandalone
 import KVStorage
 
-/// What `scripts/kill-loop` kills.
+/// The process that `scripts/kill-loop` kills.
 ///
-///     kvcrash write DIRECTORY MODE SEED   opens the tablet, made if absent, and writes batches for ever; on the output, one a
-///                                         line: `kept W N` (writer W's batches up to N must be there after a kill)
-///     kvcrash check DIRECTORY MODE SEED   opens it, holds its content against the workload and says `holds N…`, a number for
-///                                         each writer; exits 1 where it is not exactly what their first N batches make
+///     kvcrash write DIRECTORY MODE SEED   opens or creates the tablet and writes batches forever; each output line
+///                                         `kept W N` promises that the first N batches of writer W survive a kill
+///     kvcrash check DIRECTORY MODE SEED   prints `holds N…`, with the number of batches of each writer; exits 1 if
+///                                         the content is not exactly the result of those batches
 @main
 struct KVCrash {
     let mode: Mode
@@ -59,7 +59,7 @@ struct KVCrash {
                 for index in (count + 1)... {
                     workload.fill(&batch, index)
                     do throws(StorageError) { try queue.write(batch) } catch {
-                        // Its end is what the script sees, and an error here is none that it expects.
+                        // The script expects this process to be killed, so it treats an exit as a failure.
                         say("failed \(error)")
                         exit(1)
                     }
@@ -135,7 +135,7 @@ struct KVCrash {
     }
 }
 
-/// Writes a line at once and whole: what was said was said, whatever comes next.
+/// Writes a whole line unbuffered, so that it survives a kill.
 private func say(_ line: String) {
     FileHandle.standardOutput.write(Data((line + "\n").utf8))
 }

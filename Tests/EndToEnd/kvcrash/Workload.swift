@@ -4,10 +4,10 @@ import KVPosix
 import KVStandalone
 import KVStorage
 
-/// Batches that follow from a seed and their number alone, so that whoever knows the number knows what a tablet must hold.
+/// Batches that depend only on a seed and their number, so that a tablet's expected content can be recomputed.
 struct Workload: Sendable {
     let seed: UInt64
-    /// Whose it is: each writer has keys of its own.
+    /// Each writer has its own keys.
     let writer: Int
     static let keyCount = 1500
 
@@ -60,7 +60,7 @@ struct Workload: Sendable {
         }
     }
 
-    /// What a tablet holds after batch `index`.
+    /// The expected content after batch `index`.
     func model(_ index: UInt64) -> [Int: [UInt8]] {
         var model: [Int: [UInt8]] = [:]
         for number in stride(from: UInt64(1), through: index, by: 1) {
@@ -81,17 +81,17 @@ struct Workload: Sendable {
     }
 }
 
-/// How what is written becomes durable.
+/// How writes become durable.
 enum Mode: String, CaseIterable {
     /// The tablet's own log, synced at every write.
     case synced
     /// The tablet's own log, written at every write.
     case written
-    /// The same, by several threads at once through a commit queue.
+    /// The tablet's own log, used by several threads through a commit queue.
     case queued
-    /// No log: what is flushed to tables is kept.
+    /// No log; only flushed writes survive.
     case external
-    /// A liar, for the test of the test: says that a write is kept before it is written.
+    /// Acknowledges writes before making them, to prove that the check detects losses.
     case lying
 
     var writerCount: Int { self == .queued ? 4 : 1 }

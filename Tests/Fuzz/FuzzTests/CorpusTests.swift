@@ -30,7 +30,7 @@ struct CorpusTests {
         #expect(!seeds.isEmpty && seeds.allSatisfy { !$0.isEmpty })
         for seed in seeds {
             seed.withUnsafeBytes { target.run($0) }
-            // About 120 changes of each, at places spread over it.
+            // About 120 mutations of each input, spread over its length.
             for change in 0..<120 {
                 var input = seed
                 let place = change * 7919 % seed.count

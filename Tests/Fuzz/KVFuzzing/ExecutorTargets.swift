@@ -4,7 +4,7 @@ import KVRequests
 
 @testable import KVShard
 
-/// Requests that hold other requests for the lane or for a claim, and the rows that the lane logs.
+/// Nested requests for the leader executor or for a claim, and the rows that the leader executor logs.
 enum ExecutorTargets {
     static let all = [
         FuzzTarget(name: "lane-requests", seeds: { requestSeeds() + rowSeeds() + [partsSeed] }, run: read)

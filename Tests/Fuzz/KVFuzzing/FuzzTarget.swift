@@ -1,34 +1,32 @@
-/// Something that reads bytes from outside and must not trap, whatever they are.
+/// A decoder of untrusted bytes, which must never trap.
 ///
-/// `scripts/fuzz` gives it inputs that libFuzzer makes; `FuzzTests` those of `Tests/Fuzz/corpus` and the seeds.
+/// `scripts/fuzz` feeds it inputs from libFuzzer, and `FuzzTests` feeds it the seeds and `Tests/Fuzz/corpus`.
 package struct FuzzTarget: Sendable {
-    /// What it is called on a command line, and its folder in the corpus.
+    /// The name on the command line, and of its corpus folder.
     package let name: String
-    /// Inputs that are right, or nearly: where the fuzzer starts.
+    /// Valid or nearly valid inputs from which the fuzzer starts.
     package let seeds: @Sendable () -> [[UInt8]]
     /// Reads one input.
     package let run: @Sendable (UnsafeRawBufferPointer) -> Void
 
-    /// Every target.
     package static let all: [FuzzTarget] =
         StorageTargets.all + LogTargets.all + RecordTargets.all + NetworkTargets.all + HTTPTargets.all
         + SessionTargets.all + ScriptTargets.all + CallTargets.all + RedisFormatTargets.all + CollectionTargets.all
         + ExecutorTargets.all + ChangeFeedTargets.all + HistoryTargets.all
 
-    /// The target of this name.
     package static func named(_ name: String) -> FuzzTarget? { all.first { $0.name == name } }
 }
 
-/// Takes what a decoder made, so that no decoder is optimized away.
+/// Keeps the optimizer from removing the code that computed `value`.
 @inline(never)
 func consume<T>(_ value: T) {}
 
-/// Stops the process: what must hold for every input did not.
+/// Traps if an invariant does not hold.
 func require(_ condition: Bool, _ what: @autoclosure () -> String) {
     if !condition { preconditionFailure(what()) }
 }
 
-/// Takes an input apart: numbers and pieces, never past its end.
+/// Splits an input into numbers and byte strings, without reading past its end.
 struct FuzzInput {
     private var rest: UnsafeRawBufferPointer.SubSequence
 
@@ -42,7 +40,7 @@ struct FuzzInput {
     /// Two bytes, little-endian.
     mutating func number() -> Int { Int(byte()) | Int(byte()) << 8 }
 
-    /// A piece that says its own length; what is left where that is less.
+    /// A length-prefixed byte string, truncated at the end of the input.
     mutating func piece() -> [UInt8] { take(number()) }
 
     /// All that is left.

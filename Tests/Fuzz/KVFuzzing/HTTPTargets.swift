@@ -3,14 +3,14 @@ import KVService
 
 @testable import KVHTTP
 
-/// What comes over HTTP that this project reads by itself: targets, queries, cursors, JSON.
+/// The HTTP input that kv parses itself: request targets, queries, cursors and JSON.
 enum HTTPTargets {
     static let all = [
         FuzzTarget(name: "http-body", seeds: bodies) { readBody($0) },
         FuzzTarget(name: "http-target", seeds: targets) { readTarget($0) },
     ]
 
-    /// JSON is read or refused with the place, and reads the same with space around it.
+    /// Surrounding whitespace must not change how JSON is parsed.
     static func readBody(_ bytes: UnsafeRawBufferPointer) {
         let plain = try? JSONValue(Array(bytes))
         let spaced = try? JSONValue([0x20, 0x0a] + Array(bytes) + [0x09, 0x0d])
@@ -20,7 +20,7 @@ enum HTTPTargets {
         require(plain == spaced, "\(String(describing: plain)) plain, \(String(describing: spaced)) with space around")
     }
 
-    /// A target is read or refused; a cursor that is taken is the one that is written for its place.
+    /// Parses a request target; an accepted cursor must encode to the same text again.
     static func readTarget(_ bytes: UnsafeRawBufferPointer) {
         guard let target = try? Target(String(decoding: bytes, as: UTF8.self)) else { return }
         _ = percentDecoded(target.path.utf8)

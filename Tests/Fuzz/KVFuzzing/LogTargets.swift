@@ -28,7 +28,7 @@ enum LogTargets {
             require(record.sequence > lastSequence, "record \(record.sequence) after \(lastSequence)")
             lastSequence = record.sequence
         }
-        // What can be read can be gone on with, and reads the same after.
+        // A readable log must reopen for writing, and then still read the same.
         guard let contents, contents.verdict.isUsable else { return }
         guard
             let writer = try? LogWriter.open(disk, directory: "log", identity: [], segmentBytes: 8192, after: contents)

@@ -7,7 +7,7 @@ import NIOCore
 @testable import KVPeer
 @testable import KVRESP
 
-/// What comes over sockets, and the configuration file.
+/// Network input and the configuration file.
 enum NetworkTargets {
     static let all = [
         FuzzTarget(name: "resp", seeds: NetworkSeeds.requests) { readRequests($0) },
@@ -57,7 +57,7 @@ enum NetworkTargets {
         var problem: String?
     }
 
-    /// A stream reads the same whole and cut; the first byte says where it is cut.
+    /// A stream must parse the same whole and in pieces; the first byte chooses the split.
     static func readRequests(_ bytes: UnsafeRawBufferPointer) {
         guard let first = bytes.first else { return }
         let stream = Array(bytes[1...])
@@ -144,7 +144,7 @@ enum NetworkTargets {
         decoder.frameBytesMax = 1 << 20
         guard let frame = try? decoder.next(&buffer) else { return }
         guard let messages = try? PeerMessage.decode(frame) else { return }
-        // What was understood is sent on as what it was.
+        // Decoded messages must survive being encoded again.
         var again = WireEnvelope()
         var payloads: [[UInt8]] = []
         for message in messages { again.messages.append(message.wire(payloads: &payloads)) }

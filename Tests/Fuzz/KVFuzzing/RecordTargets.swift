@@ -7,7 +7,7 @@ import KVService
 @testable import KVShard
 @testable import KVStorage
 
-/// Payloads inside records, entries, rows and messages: a byte says which decoder, the rest is its.
+/// Payloads of records, entries, rows and messages; the first byte selects the decoder.
 enum RecordTargets {
     static let all = [FuzzTarget(name: "records", seeds: RecordSeeds.all) { read($0) }]
 
@@ -50,7 +50,7 @@ enum RecordTargets {
         }
     }
 
-    /// Users: a command with its number, or the state behind it.
+    /// Decodes a command on users, or their stored state.
     private static func readAccess(_ bytes: UnsafeRawBufferPointer, _ rest: UnsafeRawBufferPointer) {
         if let command = try? AccessCommand(bytes) {
             let again = try? command.encoded.withUnsafeBytes { try AccessCommand($0) }

@@ -3,7 +3,7 @@ import KVScript
 
 @testable import KVRESP
 
-/// Scripts of strangers, which are compiled and run within bounds, and the data that scripts decode.
+/// Untrusted scripts, which are compiled and run within limits, and the data that scripts decode.
 enum ScriptTargets {
     static let all = [
         FuzzTarget(name: "script", seeds: { scripts }, run: runScript),

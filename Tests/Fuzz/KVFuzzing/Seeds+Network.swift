@@ -5,7 +5,7 @@ import NIOCore
 
 @testable import KVPeer
 
-/// Streams and files as they come.
+/// Valid network streams and configuration files.
 enum NetworkSeeds {
     @Sendable static func requests() -> [[UInt8]] {
         [

@@ -10,7 +10,7 @@ import KVSimulation
 @testable import KVShard
 @testable import KVStorage
 
-/// Logs as they are written.
+/// Valid log files and records.
 enum LogSeeds {
     @Sendable static func files() -> [[UInt8]] {
         [true, false].map { isClosed in

@@ -23,7 +23,7 @@ enum StorageSeeds {
             }
             var seed: [UInt8] = []
             seed.append(piece: Array("key7".utf8))
-            // The bytes are the builder's.
+            // The builder owns the returned bytes.
             return withExtendedLifetime(builder) { seed + builder.finish().array }
         }
     }
@@ -44,7 +44,7 @@ enum StorageSeeds {
         }
     }
 
-    /// Filter, index, ranges, properties and data, as `SSTableOfParts` puts them together; offsets then differ, which is as good.
+    /// Splits a table into the input format of `SSTableOfParts`; the changed offsets do not matter.
     private static func parts(_ file: [UInt8]) -> [UInt8]? {
         var byType: [UInt8: [[UInt8]]] = [:]
         var offset = SSTableFormat.headerSize

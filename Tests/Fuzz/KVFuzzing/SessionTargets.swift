@@ -8,7 +8,7 @@ import NIOEmbedded
 
 @testable import KVRESP
 
-/// Whole conversations: what a client says to a node, and everything a configuration is put together from.
+/// Whole client sessions, and configurations from all their sources.
 enum SessionTargets {
     static let all = [
         FuzzTarget(name: "resp-session", seeds: sessions) { converse($0) },
@@ -33,9 +33,9 @@ enum SessionTargets {
             channel.embeddedEventLoop.run()
             while let part = try channel.readOutbound(as: ByteBuffer.self) { consume(part) }
         } catch {
-            // The channel was closed under us, as a refused client's is.
+            // The server closed the channel, as it does to refuse a client.
         }
-        // What is left is let go as when a client goes.
+        // Clean up as if the client had disconnected.
         _ = try? channel.finish(acceptAlreadyClosed: true)
     }
 

@@ -107,7 +107,7 @@ enum StorageTargets {
         } catch { consume(error.description) }
     }
 
-    /// The input is a table's blocks without their checksums, which are made to fit: what is behind them is read too.
+    /// The input is a table's blocks; valid checksums are added, so that mutations reach the decoders.
     static func readTableOfParts(_ bytes: UnsafeRawBufferPointer) {
         var input = FuzzInput(bytes)
         readTable(SSTableOfParts.make(&input))
@@ -125,7 +125,7 @@ enum StorageTargets {
         consume(try? ManifestStore.load(disk, "t"))
     }
 
-    /// The input is edits, framed as records that read well.
+    /// The input is manifest edits, which are framed as valid records.
     static func readEdits(_ bytes: UnsafeRawBufferPointer) {
         let disk = SimulatedFileSystem()
         var input = FuzzInput(bytes)
@@ -243,7 +243,7 @@ enum SSTableOfParts {
         ]
         var block: [UInt8] = [part < types.count ? types[part] : SSTableFormat.BlockType.data, codec, 0, 0]
         block.append(littleEndian: UInt32(payload.count))
-        // A raw block whose length is not its payload's is refused at once: most are what they say.
+        // Give uncompressed blocks their true length, or they would be rejected before decoding.
         block.append(littleEndian: codec == SSTableFormat.Codec.raw ? UInt32(payload.count) : rawLength)
         let offset = UInt64(file.count)
         let checksum = block.withView { head in

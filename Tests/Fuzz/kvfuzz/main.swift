@@ -28,7 +28,7 @@ if CommandLine.arguments.count == 3, CommandLine.arguments[1] == "--seeds" {
     exit(0)
 }
 
-/// What libFuzzer's callback, which may capture nothing, calls.
+/// The target is global, because libFuzzer's C callback cannot capture it.
 enum Chosen {
     static let run = FuzzTarget.named(ProcessInfo.processInfo.environment["KV_FUZZ_TARGET"] ?? "")?.run
 }

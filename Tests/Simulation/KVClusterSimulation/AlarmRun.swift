@@ -2,11 +2,11 @@ import KVBase
 package import KVNode
 import KVSimulation
 
-/// A cluster with something that an operator must hear of.
+/// Causes a problem that must raise an alarm.
 package enum AlarmRun {
-    /// What is wrong for a while.
+    /// The temporary fault to inject.
     package enum Trouble: Sendable {
-        /// The leader is answered by all, but its entries arrive nowhere.
+        /// Followers answer the leader's heartbeats, but all its entries are lost.
         case lostEntries
         /// One host's clock is an hour behind.
         case slowClock
@@ -14,8 +14,7 @@ package enum AlarmRun {
         case lostMajority
     }
 
-    /// Runs it; returns the alarms of all nodes before the trouble, after 15 s of it, and after its end.
-    /// - Throws: `SimulationViolation` where the cluster does not come up.
+    /// Returns the alarms of all nodes before the fault, 15 s into it, and after it ends.
     package static func run(seed: UInt64, _ trouble: Trouble) throws -> [[NodeAlarm]] {
         let calm = CalmCluster(seed: seed)
         defer { calm.end() }

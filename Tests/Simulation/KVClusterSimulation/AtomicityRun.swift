@@ -4,8 +4,7 @@ import KVRequests
 import KVService
 import KVSimulation
 
-/// Brings requests that consist of several parts to the limits at which one part could fail, or be seen, without the others.
-///
+/// Pushes multi-part requests to limits at which one part could fail, or become visible, without the others.
 // SENDABLE: the simulator runs in one thread.
 package final class AtomicityRun: @unchecked Sendable {
     /// The seeds take these in turn.

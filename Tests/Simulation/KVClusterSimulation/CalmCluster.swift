@@ -2,14 +2,13 @@ import KVBase
 import KVNode
 import KVSimulation
 
-/// A cluster to which nothing happens by chance: for runs in which one thing goes wrong, which they do themselves.
+/// A cluster without random faults, for runs that inject one specific fault.
 struct CalmCluster {
     let world: SimulatedWorld
     let cluster: SimulatedCluster
-    /// What clients did.
+    /// The history of the clients' operations.
     let recorder = SimulatedClient.Recorder()
     private let watch = Watch()
-    /// What must hold whatever happens.
     var invariants: Invariants { watch.invariants }
 
     // SENDABLE: the simulator runs in one thread.
@@ -29,17 +28,17 @@ struct CalmCluster {
         world.run(for: .seconds(5))
     }
 
-    /// Leaves nothing of it in memory.
+    /// Frees the cluster's memory.
     func end() { cluster.end() }
 
-    /// Who leads a group.
-    /// - Throws: `SimulationViolation` where nobody does.
+    /// The leader of a group.
+    /// - Throws: `SimulationViolation` if there is none.
     func leader(of group: GroupID) throws -> (host: SimulatedCluster.Host, node: Node) {
         try find("nobody leads group \(group)") { $0.reigns.contains { $0.group == group } }
     }
 
     /// A node that leads no group.
-    /// - Throws: `SimulationViolation` where there is none.
+    /// - Throws: `SimulationViolation` if there is none.
     func follower() throws -> (host: SimulatedCluster.Host, node: Node) {
         try find("no node follows") { $0.reigns.isEmpty }
     }
@@ -51,7 +50,7 @@ struct CalmCluster {
         throw SimulationViolation("liveness", "\(trouble): \(cluster.hosts.map { $0.node?.summary })")
     }
 
-    /// - Throws: `SimulationViolation` where a node did not come up.
+    /// - Throws: `SimulationViolation` if a node did not come up.
     func requireReady() throws {
         guard cluster.hosts.allSatisfy({ !$0.isWanted || $0.node?.isReady == true }) else {
             let states = cluster.hosts.map { $0.refusal ?? $0.node?.summary ?? "down" }
@@ -59,7 +58,7 @@ struct CalmCluster {
         }
     }
 
-    /// Clients that begin now and go on until they are stopped.
+    /// Starts clients that run until they are stopped.
     func clients(_ count: Int) -> [SimulatedClient] {
         let shared = SimulatedClient.Shared(
             world: world,
@@ -76,7 +75,7 @@ struct CalmCluster {
 
 extension SimulatedCluster.Host {
     /// The data group's tables on the disk.
-    /// - Throws: `SimulationViolation` where there is none.
+    /// - Throws: `SimulationViolation` if there is none.
     func tables() throws -> [String] {
         let tables = disk.allFiles().filter { $0.contains("groups/1/") && $0.hasSuffix(".sst") }
         if tables.isEmpty { throw SimulationViolation("coverage", "no table was written: \(disk.allFiles())") }

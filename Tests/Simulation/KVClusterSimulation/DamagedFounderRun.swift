@@ -3,22 +3,22 @@ import KVNode
 import KVRequests
 import KVSimulation
 
-/// A node alone, whose tables lost a bit each, is joined by another: the newcomer needs a snapshot, and nobody else could lead.
+/// A second node joins a single node whose tables each have a flipped bit.
+///
+/// The newcomer needs a snapshot, and only the damaged node can lead.
 package enum DamagedFounderRun {
-    /// What the founder did.
     package struct Outcome: Sendable {
         /// How many requests it served before the newcomer was added, and after.
         package var served: [Int] = []
-        /// Why a group of it is rebuilt.
+        /// The reasons for which the founder quarantined a group.
         package var quarantines: [String] = []
-        /// What its alarms said once the newcomer was there.
+        /// The founder's alarms after the newcomer joined.
         package var alarms: Set<String> = []
     }
 
-    /// Runs it.
-    /// - Throws: `SimulationViolation` where the founder does not come up, or writes no table.
+    /// - Throws: `SimulationViolation` if the founder does not come up, or writes no table.
     package static func run(seed: UInt64) throws -> Outcome {
-        // The hosts that may join are there; nobody drives them here.
+        // The spare hosts exist, but no `MemberDriver` adds them.
         let calm = CalmCluster(seed: seed) {
             $0.nodes = 1
             $0.faults = [.membership]
@@ -30,7 +30,7 @@ package enum DamagedFounderRun {
         world.run(for: .seconds(20))
         var outcome = Outcome()
         outcome.served.append(client.ok)
-        // In the header, which no read of a key looks at; in all of them, as compactions take some away at any moment.
+        // Damage the header, which key lookups do not read. Do so in every table, because compactions may remove some.
         for table in try founder.tables() { founder.disk.flipBit(8 * 20, of: table) }
         let newcomer = cluster.hosts[1]
         founder.home?.execute {

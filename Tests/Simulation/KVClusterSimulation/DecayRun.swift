@@ -2,18 +2,16 @@ import KVBase
 import KVNode
 import KVSimulation
 
-/// A bit of a follower's table turns over that nobody reads.
+/// Flips a bit in a follower's table that no client reads.
 package enum DecayRun {
-    /// What became of it.
     package struct Outcome: Sendable {
-        /// How often the follower's state was fetched anew.
+        /// How often the follower was rebuilt from a peer.
         package var rebuilds = 0
-        /// What its alarms say in the end.
+        /// The follower's alarms at the end.
         package var alarms: [String] = []
     }
 
-    /// Runs it until the tables were looked at once.
-    /// - Throws: `SimulationViolation` where the cluster does not come up, or writes no table.
+    /// Runs until the background check has verified every table once.
     package static func run(seed: UInt64) throws -> Outcome {
         let calm = CalmCluster(seed: seed)
         defer { calm.end() }

@@ -1,8 +1,7 @@
 import KVBase
 import KVSimulation
 
-/// Makes disks fail, fill up and decay, and starts nodes anew that stopped for it, as a supervisor does.
-///
+/// Injects disk errors, full disks and bit flips, and restarts stopped nodes as a supervisor would.
 // SENDABLE: the simulator runs in one thread.
 final class DiskFaultDriver: @unchecked Sendable {
     private let world: SimulatedWorld
@@ -11,7 +10,7 @@ final class DiskFaultDriver: @unchecked Sendable {
     private let randomness: SeededRandomness
     private var isStopped = false
     private var ended: UInt64 = 0
-    /// Whose bits may turn over: a minority, the same for the whole run, or there may be nobody left who has the data.
+    /// The hosts that may get bit flips: a fixed minority, so that intact copies remain.
     private let decaying: [SimulatedCluster.Host]
     private(set) var restarts = 0
 
@@ -30,7 +29,7 @@ final class DiskFaultDriver: @unchecked Sendable {
         supervise()
     }
 
-    /// Disks are well from now on, but for the bits that turned over.
+    /// Ends all disk faults; flipped bits remain.
     func end() {
         isStopped = true
         ended = world.now
@@ -58,7 +57,7 @@ final class DiskFaultDriver: @unchecked Sendable {
         }
     }
 
-    /// What a node keeps of a disk as large as these.
+    /// The size of a node's disk reserve on these disks.
     private static let reserveBytes = 64 << 20
 
     private func heal(_ disk: SimulatedFileSystem) {
@@ -77,7 +76,7 @@ final class DiskFaultDriver: @unchecked Sendable {
         world.after(20_000_000 + UInt64(randomness.below(400_000_000))) { [self] in heal(disk) }
     }
 
-    /// There is a little room left, and then none, until someone makes some; half of the time even the node's reserve is of no use.
+    /// Leaves little free space for a while; in half of the cases, even the node's reserve does not help.
     private func fill(_ disk: SimulatedFileSystem) {
         guard disk.faults.capacityBytes == nil else { return }
         let missing = randomness.chance(0.5) ? Self.reserveBytes : 0
@@ -85,14 +84,14 @@ final class DiskFaultDriver: @unchecked Sendable {
         world.after(200_000_000 + UInt64(randomness.below(1_500_000_000))) { [self] in heal(disk) }
     }
 
-    /// A bit turns over in what is not written any more.
+    /// Flips a bit in a file that is no longer written.
     private func decay() {
         guard !decaying.isEmpty else { return }
         let host = decaying[randomness.below(decaying.count)]
         let files = host.disk.allFiles()
         let newestSegment = files.last { $0.hasSuffix(".log") }
         let cold = files.filter { path in
-            // Tables are met sooner or later; a segment of the log only by who starts anew or needs old entries.
+            // Tables are read sooner or later, but log segments only at a restart or for a lagging follower.
             path.hasSuffix(".sst") || (path.hasSuffix(".log") && path != newestSegment && randomness.below(8) == 0)
         }
         guard !cold.isEmpty else { return }
@@ -109,20 +108,21 @@ final class DiskFaultDriver: @unchecked Sendable {
         }
     }
 
-    /// A node that stopped or refused to start is started anew after a while.
+    /// A node that stopped or refused to start is restarted after a while.
     private func supervise() {
         world.after(200_000_000 + UInt64(randomness.below(500_000_000))) { [self] in
-            // After the last fault once, and again for what was under way: who still stops then does so for another reason.
+            // Keep restarting for three seconds after the last fault. A node that stops later has another problem.
             guard !isStopped || world.now < ended + 3_000_000_000 else { return }
             for host in cluster.hosts where host.domain?.isPaused != true {
                 let isRefused = host.isWanted && host.node == nil && host.domain == nil && host.refusal != nil
                 guard isRefused || host.node?.stops.isEmpty == false else { continue }
                 if !isRefused { restarts += 1 }
-                // Often the machine is switched off and on for it.
+                // Half of the restarts are power cycles.
                 let isPowerLost = randomness.chance(0.5)
                 if isPowerLost { cluster.crash(host, .random) }
                 cluster.restart(host)
-                // Or a little later: what a failed sync did not bring to the disk is in memory for the new process to read, and then nowhere.
+                // Or lose power just after the restart, when the new process has read cached data that a failed sync
+                // never stored.
                 if !isPowerLost, !isStopped, randomness.chance(0.5) { losePower(host) }
             }
             supervise()

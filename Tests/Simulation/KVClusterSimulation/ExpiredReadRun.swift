@@ -3,7 +3,7 @@ import KVNode
 package import KVRequests
 import KVSimulation
 
-/// A leader reads a key from the disk that has just expired, which the log does not say yet; it may lead no more when the disk answers.
+/// A leader reads from disk a key whose expiry is not yet logged, and may lose leadership during the read.
 package enum ExpiredReadRun {
     /// Keeps the answers to requests.
     // SENDABLE: the simulator runs in one thread.
@@ -13,11 +13,9 @@ package enum ExpiredReadRun {
         func complete(_ tag: UInt64, _ reply: borrowing Reply) { outcomes[tag] = reply.outcome }
     }
 
-    /// Runs it.
-    /// - Returns: what the read was answered; nil where it never was.
-    /// - Throws: `SimulationViolation` where the cluster does not come up, or takes no write.
+    /// Returns the outcome of the read, or nil if it got no reply.
     package static func run(seed: UInt64, staysLeader: Bool) throws -> Reply.Outcome? {
-        // Who leads has nobody to wait for.
+        // A node that stays leader must not need to wait for one.
         let calm = CalmCluster(seed: seed) { if staysLeader { $0.leaderWaitNanoseconds = 0 } }
         defer { calm.end() }
         let world = calm.world
@@ -31,7 +29,7 @@ package enum ExpiredReadRun {
         }
         let key = Array("{shard}key".utf8)
         let value = [UInt8](repeating: 120, count: 500)
-        // What follows in the same shard brings it to the disk.
+        // Further writes to the same shard force the key to be flushed.
         for number in UInt64(0)..<100 {
             let name = number == 0 ? key : Array("{shard}\(number)".utf8)
             submit { batch in
@@ -60,7 +58,7 @@ package enum ExpiredReadRun {
 
 /// Keys expire in a cluster that has nothing else to do, and nobody logs the time.
 package enum ExpiredScanRun {
-    /// What a node still lists and counts.
+    /// The results of scanning and counting at one node.
     package struct Seen: Equatable {
         package var keys: Int?
         package var count: UInt64?
@@ -77,7 +75,7 @@ package enum ExpiredScanRun {
     }
 
     /// Writes keys of which one lives for a second, and asks every node a moment after that.
-    /// - Throws: `SimulationViolation` where the cluster does not come up, or takes no write.
+    /// - Throws: `SimulationViolation` if the cluster does not come up, or accepts no write.
     package static func run(seed: UInt64) throws -> [Seen] {
         let calm = CalmCluster(seed: seed)
         defer { calm.end() }

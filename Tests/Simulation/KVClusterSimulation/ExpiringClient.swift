@@ -2,9 +2,9 @@ import KVBase
 import KVRequests
 import KVSimulation
 
-/// A client with a key of its own that expires again and again, under clocks that jump: what it was told is gone must not come back.
+/// Checks that an expired key never reappears, even if clocks jump.
 ///
-/// Nobody else writes the key, and it waits for each answer, so it knows what may be there.
+/// The client is its key's only writer and waits for each reply, so it knows the possible values.
 // SENDABLE: the simulator runs in one thread.
 final class ExpiringClient: ReplySink, @unchecked Sendable {
     private let world: SimulatedWorld

@@ -1,8 +1,7 @@
 import KVBase
 import KVSimulation
 
-/// Makes things go wrong at random moments, and right again after a while.
-///
+/// Injects faults at random times, and repairs them after a while.
 // SENDABLE: the simulator runs in one thread.
 final class FaultDriver: @unchecked Sendable {
     private let world: SimulatedWorld
@@ -105,7 +104,7 @@ final class FaultDriver: @unchecked Sendable {
         world.after(300_000_000 + UInt64(randomness.below(2_000_000_000))) { [self] in cluster.network.heal() }
     }
 
-    /// A node hears everything late for a while, and then nobody hears it: answers that it counts on tell of long ago.
+    /// Delays a node's incoming messages and then drops its outgoing ones, so that it relies on stale replies.
     private func lag(_ host: SimulatedCluster.Host) {
         totals.lags += 1
         cluster.network.lag[host.id] = 100_000_000 + UInt64(randomness.below(300_000_000))
@@ -121,7 +120,7 @@ final class FaultDriver: @unchecked Sendable {
         totals.crashes += 1
         cluster.crash(host, [.loseAll, .keepAll, .random, .random][randomness.below(4)])
         restart(host)
-        // At times everything goes at once.
+        // Sometimes all nodes crash together.
         guard randomness.below(6) == 0 else { return }
         for other in cluster.live where !other.isSpared {
             totals.crashes += 1
@@ -130,7 +129,7 @@ final class FaultDriver: @unchecked Sendable {
         }
     }
 
-    /// The power goes while disks write, at one node or at all.
+    /// Cuts the power during disk writes, at one node or at all nodes.
     private func losePower(_ host: SimulatedCluster.Host) {
         for struck in randomness.below(3) == 0 ? cluster.live : [host] where struck.node != nil && !struck.isSpared {
             cluster.losePower(struck, inOperation: 1 + randomness.below(6)) { [self] in
@@ -184,7 +183,8 @@ final class FaultDriver: @unchecked Sendable {
         world.after(3_000_000_000) { host.logNanosecondsMax = 400_000 }
     }
 
-    /// One host loses its data and comes back empty, then another goes down: the cluster may be unavailable, never wrong.
+    /// One host loses its data and comes back empty, then another goes down: the cluster may be unavailable, never
+    /// wrong.
     private func wipe(_ host: SimulatedCluster.Host) {
         guard wiped.isEmpty, host.node != nil, cluster.hosts.count > 2 else { return }
         totals.wipes += 1
@@ -196,7 +196,7 @@ final class FaultDriver: @unchecked Sendable {
         crash(others[randomness.below(others.count)])
     }
 
-    /// How the members stood last, for a failed run.
+    /// The last observed membership, for failure reports.
     var memberSummary: String { options.faults.contains(.membership) ? members.lastSeen : "" }
 
     /// Whether every change of members that was accepted is carried out.
@@ -205,10 +205,10 @@ final class FaultDriver: @unchecked Sendable {
             && (!options.faults.contains(.moves) || shards.isSteady)
     }
 
-    /// What a scan missed, or had twice; nil while all went well.
+    /// Describes a scan that missed or repeated a key, if any.
     var lostAnchors: String? { options.faults.contains(.moves) ? shards.scanner.violation : nil }
 
-    /// Hosts that are not expected to catch up: whose data was wiped, so that they must be refused, and who are no members.
+    /// The hosts that need not catch up: wiped hosts, which must be refused, and non-members.
     var absentHosts: Set<NodeID> {
         guard options.faults.contains(.membership) else { return wiped.union(lost) }
         return wiped.union(Set(cluster.hosts.map(\.id)).subtracting(members.members))
@@ -217,7 +217,7 @@ final class FaultDriver: @unchecked Sendable {
     /// Hosts whose log is damaged, so that they refuse to start.
     private var lost: Set<NodeID> { options.faults.contains(.bitFlip) ? disks.lost : [] }
 
-    /// What happened, with the changes of members.
+    /// The totals, including membership changes.
     var allTotals: SimulationTotals {
         var all = totals
         all.memberChanges = members.changes

@@ -9,7 +9,7 @@ package enum FrozenNodeRun {
         case stopLeader, stopFollower, removeFollower, replaceFollower, transferToFrozen
     }
 
-    /// What happens to the follower.
+    /// The fault that the follower suffers.
     package enum Trouble: Sendable {
         case nothing
         case freezes
@@ -19,18 +19,16 @@ package enum FrozenNodeRun {
         case isAskedToStop
     }
 
-    /// How the request was answered.
     package struct Outcome: Sendable {
         /// Nil if the request was accepted.
         package let refusal: ServiceError?
-        /// The follower.
+        /// The id of the follower that suffered the fault.
         package let troubled: UInt64
     }
 
     // SENDABLE: the simulator runs in one thread.
     private final class Answer: @unchecked Sendable { var outcome: Outcome? }
 
-    /// Runs it.
     /// - Throws: `SimulationViolation` if no answer comes within `limit` of simulated time.
     package static func run(
         seed: UInt64,

@@ -3,31 +3,28 @@ import KVNode
 package import KVRequests
 import KVSimulation
 
-/// Disks that a client fills and goes on trying to fill, then room that deletions make, and writes again; over and over.
+/// Repeatedly fills the disks, frees space by deleting, and checks that writes resume.
 package enum FullDiskRun {
-    /// What makes it harder.
+    /// Additional faults.
     package struct Trouble: OptionSet, Sendable {
-        /// The bits.
         package let rawValue: Int
-        /// Trouble from bits.
         package init(rawValue: Int) { self.rawValue = rawValue }
         /// Every node is killed and started again while its disk is full.
         package static let restarts = Trouble(rawValue: 1)
-        /// Nothing is overwritten on the disk, so that the room of a file is not its own, as on btrfs.
+        /// The disk is copy-on-write, like btrfs, so even overwriting needs free space.
         package static let copiesOnWrite = Trouble(rawValue: 2)
         /// Another program takes all that is left.
         package static let otherProgram = Trouble(rawValue: 4)
-        /// Everything is deleted at once, rather than key by key.
+        /// Whole shards are cleared, instead of deleting key by key.
         package static let clears = Trouble(rawValue: 8)
     }
 
-    /// What came of one round.
     package struct Round: Sendable, CustomStringConvertible {
         /// Writes that were stored before the first was refused.
         package var stored = 0
-        /// Deletions that were done.
+        /// Successful deletions.
         package var deleted = 0
-        /// Deletions that ended otherwise, with the errors' codes.
+        /// The error codes of failed deletions.
         package var problems: [ServiceError.Code] = []
         /// Whether writes were taken again within half a minute.
         package var hasResumed = false
@@ -36,13 +33,12 @@ package enum FullDiskRun {
         /// Why groups stopped, and nodes did not start.
         package var stops: [String] = []
 
-        /// One line for a person.
         package var description: String {
             "\(stored) stored, \(deleted) deleted, \(problems), resumed: \(hasResumed), wrong: \(wrong), \(stops)"
         }
     }
 
-    /// Asks one thing after the other.
+    /// Sends one request at a time.
     // SENDABLE: the simulator runs in one thread.
     private final class Client: ReplySink, @unchecked Sendable {
         let calm: CalmCluster
@@ -91,8 +87,7 @@ package enum FullDiskRun {
     /// How large each value is, in bytes; they cannot be compressed.
     private static let valueBytes = 1_500
 
-    /// Runs it.
-    /// - Throws: `SimulationViolation` where the cluster does not come up.
+    /// - Throws: `SimulationViolation` if the cluster does not come up.
     package static func run(seed: UInt64, nodes: Int, rounds: Int, _ trouble: Trouble = []) throws -> [Round] {
         let calm = CalmCluster(seed: seed) { options in
             options.nodes = nodes
@@ -108,7 +103,8 @@ package enum FullDiskRun {
             var round = Round()
             fill(client, number, &kept, &round)
             if trouble.contains(.otherProgram) {
-                // What the last flushes were lent is back by then: on a disk as small as this it is much.
+                // Wait until the reserve has regained the space lent to flushes, which is significant on so small a
+                // disk.
                 calm.world.run(for: .seconds(3))
                 for host in calm.cluster.hosts { host.disk.faults.capacityBytes = host.disk.usedBytes }
             }
@@ -166,7 +162,7 @@ package enum FullDiskRun {
     }
 
     private static func clear(_ client: Client, _ kept: inout [String: [UInt8]], _ round: inout Round) {
-        // One of each shard: it empties all of it.
+        // Clearing by one slot empties that slot's whole shard.
         for shard in 0..<4 {
             if let code = client.clear(Slot(rawValue: UInt16(shard * 4096))) {
                 round.problems.append(code)

@@ -3,34 +3,33 @@ import KVNode
 import KVRequests
 import KVSimulation
 
-/// Clients keep writing while a follower needs a snapshot that takes much longer than the log behind it may grow.
+/// Clients keep writing during a snapshot transfer that is so slow that the retained log exceeds its limit.
 package enum GrowingLogRun {
-    /// What harms the transfer besides.
+    /// An additional fault during the transfer.
     package enum Harm: Sendable, CaseIterable {
         case nothing
         /// The follower's process ends, twice.
         case restarts
         /// The follower's machine loses its power, twice.
         case powerLosses
-        /// No disk knows hard links.
+        /// The disks do not support hard links.
         case refusedLinks
     }
 
-    /// What became of it.
     package struct Outcome: Sendable {
-        /// Whether the follower was level while clients still wrote.
+        /// Whether the follower caught up while clients were still writing.
         package var isLevel = false
         /// How many transfers ended before the one that arrived.
         package var failedTransfers = 0
-        /// How many bytes were sent, and how many were not since the follower had them.
+        /// The bytes that were sent, and those skipped because the follower already had them.
         package var bytes: (sent: UInt64, reused: UInt64) = (0, 0)
-        /// What the follower kept in the end for a next snapshot.
+        /// The bytes that the follower still kept for a later snapshot at the end.
         package var bytesKept: UInt64 = 0
         /// The alarms about snapshots.
         package var alarms: Set<String> = []
     }
 
-    /// Writes to a node, and goes on whatever it answers.
+    /// Keeps writing to a node, ignoring the replies.
     // SENDABLE: the simulator runs in one thread.
     private final class Writer: ReplySink, @unchecked Sendable {
         private let cluster: SimulatedCluster
@@ -64,8 +63,7 @@ package enum GrowingLogRun {
         }
     }
 
-    /// Runs it.
-    /// - Throws: `SimulationViolation` where the cluster does not come up.
+    /// - Throws: `SimulationViolation` if the cluster does not come up.
     package static func run(seed: UInt64, _ harm: Harm) throws -> Outcome {
         let calm = CalmCluster(seed: seed) {
             $0.snapshotLogBytesMax = 160 * 1_024
@@ -84,7 +82,7 @@ package enum GrowingLogRun {
         writer.goOn()
         world.run(for: .seconds(5))
         let others = cluster.hosts.filter { $0 !== host }
-        // All of it takes half a minute, in which the log would grow to four times its bound.
+        // The transfer takes half a minute, in which the log would grow to four times its limit.
         cluster.network.pieceNanoseconds[host.id] = 50_000_000
         cluster.start(host)
         var outcome = Outcome()

@@ -3,20 +3,18 @@ import KVNode
 import KVReplication
 import KVSimulation
 
-/// Configurations that change under nodes that have a data directory.
+/// Changes the configuration of nodes that already have data.
 package enum ChangedListRun {
-    /// What became of the nodes.
     package struct Outcome: Sendable {
-        /// Why one did not start again with a list of other nodes; nil where it did.
+        /// The error, if a node refused to restart with a different member list.
         package var refusal: String?
-        /// Whether all were ready then.
+        /// Whether all nodes were ready after the restarts.
         package var isReady = false
-        /// Why one did not start with another name of the cluster.
+        /// The error, if a node refused to start with a different cluster name.
         package var refusalOfName: String?
     }
 
-    /// A cluster's nodes are started again one by one with a list that has one more, and other addresses.
-    /// - Throws: `SimulationViolation` where the cluster does not come up.
+    /// Restarts the nodes one by one, with a member list that has an extra node and different addresses.
     package static func run(seed: UInt64) throws -> Outcome {
         let calm = CalmCluster(seed: seed)
         defer { calm.end() }
@@ -42,25 +40,23 @@ package enum ChangedListRun {
 
 /// A host is first started as another node, and corrected before the cluster forms.
 package enum WrongIdentityRun {
-    /// What became of it.
     package struct Outcome: Sendable {
-        /// Why it did not start with the right id; nil where it did.
+        /// The error, if the node refused to start with the correct id.
         package var refusal: String?
         /// Whether the cluster formed.
         package var isReady = false
-        /// Why it does not start under the wrong id again, now that it has data.
+        /// The error from starting with the wrong id again, once the node has data.
         package var refusalWithData: String?
     }
 
-    /// Runs it.
-    /// - Throws: `SimulationViolation` where the wrong id is refused.
+    /// - Throws: `SimulationViolation` if the wrong id is refused.
     package static func run(seed: UInt64) throws -> Outcome {
         let calm = CalmCluster(seed: seed, isStarted: false)
         defer { calm.end() }
         let (world, cluster) = (calm.world, calm.cluster)
         let (first, wrong) = (cluster.hosts[0], cluster.hosts[2])
         cluster.configure(wrong) { $0.node = NodeID(2) }
-        // Node 1 has met it as node 2 before it is corrected.
+        // Node 1 connects to the host under the wrong id, 2, before it is corrected.
         cluster.start(first)
         cluster.start(wrong)
         guard let hello = wrong.node?.hello, hello.node == NodeID(2) else {
@@ -82,11 +78,10 @@ package enum WrongIdentityRun {
     }
 }
 
-/// A copy of a node's machine runs beside it.
+/// A clone of a node's machine runs alongside the original.
 package enum ClonedNodeRun {
-    /// What became of it.
     package struct Outcome: Sendable {
-        /// What a member answers to the copy, call by call, without the same twice in a row.
+        /// A member's replies to the clone, without consecutive duplicates.
         package var answers: [String] = []
         /// The member's alarms then.
         package var alarms: [String] = []
@@ -102,8 +97,7 @@ package enum ClonedNodeRun {
         var texts: [String] = []
     }
 
-    /// Runs it.
-    /// - Throws: `SimulationViolation` where the cluster does not come up.
+    /// - Throws: `SimulationViolation` if the cluster does not come up.
     package static func run(seed: UInt64) throws -> Outcome {
         let calm = CalmCluster(seed: seed)
         defer { calm.end() }

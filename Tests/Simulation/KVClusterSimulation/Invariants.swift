@@ -2,7 +2,7 @@ import KVBase
 import KVRaft
 import KVReplication
 
-/// What must hold at every step of a run, whatever goes wrong: checked as nodes apply entries and change roles.
+/// Safety invariants, checked whenever nodes apply entries or change roles.
 struct Invariants {
     private struct LogPosition: Hashable {
         let group: GroupID
@@ -31,13 +31,13 @@ struct Invariants {
         let term: Term
     }
 
-    /// What stands at a place of a log in a term, and the term of what stands before it.
+    /// The entry at one index and term, with the term of its predecessor.
     private struct Written: Equatable {
         let checksum: UInt32
         let previousTerm: Term
     }
 
-    /// What a replica told others in its newest term that it holds.
+    /// The promises that a replica has sent in its newest term.
     private struct Word {
         var replica: ReplicaID
         var term: Term
@@ -55,7 +55,7 @@ struct Invariants {
 
     var elections: Int { leaders.count }
 
-    /// A node applied an entry: every node that ever applies one at this place must apply the same.
+    /// Checks that all nodes apply the same entry at each index.
     mutating func applied(_ node: NodeID, _ group: GroupID, _ entry: AppliedEntry) {
         appliedCount += 1
         checkTime(entry, node, group)
@@ -84,8 +84,8 @@ struct Invariants {
         let options = cluster.options
         for host in cluster.live {
             let isDiskAtFault = !options.faults.isDisjoint(with: .disk)
-            // Disk damage is found by the replica itself, and a shard that moved while a node was away is fetched; what differs from the
-            // others was done by a bug.
+            // Quarantines for disk damage or for a missed shard move are expected. Divergence between replicas is a
+            // bug.
             if !options.expectsRebuild,
                 let found = host.node?.quarantines.first(where: {
                     $0.reason.contains("differs")
@@ -104,7 +104,7 @@ struct Invariants {
         }
     }
 
-    /// A node leads a group in a term: nobody else ever does.
+    /// Checks that a group has at most one leader in each term.
     mutating func leads(_ node: NodeID, _ group: GroupID, _ term: Term) {
         let reign = Reign(group: group, term: term)
         if let known = leaders[reign], known != node {
@@ -113,7 +113,7 @@ struct Invariants {
         leaders[reign] = node
     }
 
-    /// A group's leader serves a shard under an epoch: no other group ever does.
+    /// Checks that at most one group serves a shard in each epoch.
     mutating func serves(_ node: NodeID, _ shard: ShardID, _ epoch: Epoch, _ group: GroupID) {
         let ownership = Ownership(shard: shard, epoch: epoch)
         if let known = owners[ownership], known != group {
@@ -125,8 +125,9 @@ struct Invariants {
         owners[ownership] = group
     }
 
-    /// A message leaves a node: what it acknowledges or grants is on the disk for good, and entries of the same place and term are the same, with
-    /// the same before them, in every log.
+    /// Records the acknowledgments and votes in an outgoing message, which must be durable.
+    ///
+    /// It also checks log matching: entries with the same index and term are equal, and have equal predecessors.
     mutating func told(_ node: NodeID, _ group: GroupID, _ message: Message) {
         let acknowledged: LogIndex?
         switch message.payload {
@@ -158,9 +159,9 @@ struct Invariants {
         }
     }
 
-    /// A node opened what its disk holds after a crash: whatever was cut or torn, nothing of it was told to anybody.
+    /// Checks that a restarted replica still has everything that it acknowledged or promised.
     ///
-    /// In a newer term another leader may have replaced what was acknowledged.
+    /// In a newer term, another leader may have replaced acknowledged entries.
     mutating func cameBack(_ node: NodeID, _ replica: GroupReplica) {
         let found = (group: replica.id, term: replica.term, vote: replica.vote, lastIndex: replica.lastIndex)
         guard let word = words[Holder(node: node, group: found.group)], word.replica == replica.replica,
@@ -174,7 +175,7 @@ struct Invariants {
         )
     }
 
-    /// A node's disk is another one.
+    /// Forgets the promises of a node whose disk was wiped.
     mutating func lostDisk(_ node: NodeID) {
         words = words.filter { $0.key.node != node }
     }

@@ -4,9 +4,9 @@ import KVRequests
 import KVService
 import KVSimulation
 
-/// An administrator who changes the members of a cluster at random: adds, removes and replaces hosts, wiped ones too, and hands
-/// leadership over. It asks the leader of group 0 and goes by what that says.
+/// An administrator who randomly adds, removes and replaces hosts, including wiped ones, and transfers leadership.
 ///
+/// It relies on the member list of group 0's leader.
 // SENDABLE: the simulator runs in one thread.
 final class MemberDriver: @unchecked Sendable {
     private let world: SimulatedWorld
@@ -14,15 +14,15 @@ final class MemberDriver: @unchecked Sendable {
     private let randomness: SeededRandomness
     private var isStopped = false
     private var ended: UInt64 = 0
-    /// Who is a member, as the leader of group 0 said last.
+    /// The members, as last reported by the leader of group 0.
     private(set) var members: Set<NodeID>
     private(set) var changes = 0
     private(set) var changesDone = 0
     private(set) var transfers = 0
     private var isOpen = false
-    /// How the members stood last, for a failed run.
+    /// The last observed membership, for failure reports.
     private(set) var lastSeen = "never seen"
-    /// Hosts whose change was not said to be accepted.
+    /// Hosts whose membership change has an unknown outcome.
     private var uncertain: Set<NodeID> = []
     private var wasSteady = false
 
@@ -33,7 +33,7 @@ final class MemberDriver: @unchecked Sendable {
         members = Set(cluster.hosts.filter(\.isWanted).map(\.id))
     }
 
-    /// Whether all changes are carried out; what was asked at the very end may still be on its way for a while.
+    /// Whether all changes have finished, allowing three seconds for requests still in flight.
     var isSteady: Bool { isStopped && wasSteady && world.now > ended + 3_000_000_000 }
 
     func begin() {
@@ -41,7 +41,7 @@ final class MemberDriver: @unchecked Sendable {
         act()
     }
 
-    /// No new changes; it looks on until all are carried out.
+    /// Stops making changes, but keeps polling until all have finished.
     func end() {
         isStopped = true
         ended = world.now
@@ -81,7 +81,7 @@ final class MemberDriver: @unchecked Sendable {
         case 2:
             if let new = absent.last { bring(new, .replace(one, by: new, peerAddress: SimulatedCluster.address(new))) }
         default:
-            // It loses its data, at the very moment in which it is replaced by itself.
+            // Wipe the host and replace it with itself.
             guard present.count > 2 else { return }
             bring(one, .replace(one, by: one, peerAddress: SimulatedCluster.address(one)))
         }
@@ -89,7 +89,7 @@ final class MemberDriver: @unchecked Sendable {
 
     /// Asks for a change that brings a host, which starts with an empty disk once the change is accepted.
     private func bring(_ id: NodeID, _ change: MemberChange) {
-        // Where the answer is lost, the leader's list tells.
+        // If the reply is lost, the leader's member list shows the outcome.
         let wasUncertain = !uncertain.insert(id).inserted
         ask(change) { [self] error in
             if error == nil, uncertain.contains(id) { restart(id) }
@@ -103,7 +103,7 @@ final class MemberDriver: @unchecked Sendable {
     private func restart(_ id: NodeID) {
         uncertain.remove(id)
         let host = cluster.host(id)
-        // It was started for an earlier order and asks to join: the leader may have written down already which life it is.
+        // Do not wipe a host that is already joining, because the leader may have recorded its incarnation.
         if host.isWanted, host.node == nil, host.domain != nil, !members.contains(id) { return }
         cluster.wipe(host)
         host.isFounder = false
@@ -129,7 +129,7 @@ final class MemberDriver: @unchecked Sendable {
         }
     }
 
-    // MARK: Looking
+    // MARK: Polling
 
     /// The node that leads group 0 in the highest term.
     private var leader: Node? { cluster.leader(of: .controller)?.node }
@@ -143,7 +143,7 @@ final class MemberDriver: @unchecked Sendable {
                 lastSeen = known.members.map { member in
                     "member \(member.id) \(member.state.rawValue) \(member.replicas.map { "\($0.group):\($0.role)#\($0.replica)" })"
                 }.joined(separator: "; ")
-                // Refused as far as was known, and yet it came about.
+                // A change with an unknown outcome has taken effect.
                 for member in known.members where member.state == .awaited && uncertain.contains(member.id) {
                     restart(member.id)
                 }

@@ -2,18 +2,16 @@ package import KVBase
 import KVNode
 import KVSimulation
 
-/// A follower's disk is put back to what it was some time ago, as by a backup of the whole machine.
+/// Restores a follower's disk to an earlier state, as a machine backup would.
 package enum OldCopyRun {
-    /// What became of it.
     package struct Outcome: Sendable {
-        /// Which groups stand still there, and why: after the first start on the old files, and after another.
+        /// The follower's stopped groups and their reasons, after each of two starts on the old files.
         package var stops: [[GroupID: String]] = []
         /// How many requests the others served meanwhile.
         package var served = 0
     }
 
-    /// Runs it.
-    /// - Throws: `SimulationViolation` where the cluster does not come up.
+    /// - Throws: `SimulationViolation` if the cluster does not come up.
     package static func run(seed: UInt64) throws -> Outcome {
         let calm = CalmCluster(seed: seed)
         defer { calm.end() }

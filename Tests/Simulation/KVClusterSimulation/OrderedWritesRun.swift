@@ -3,7 +3,8 @@ import KVNode
 import KVRequests
 import KVSimulation
 
-/// A client sends writes of one key without waiting for answers, through a node that leads nothing, while leadership is handed over.
+/// A client sends writes of one key without waiting for answers, through a node that leads nothing, while leadership is
+/// handed over.
 package enum OrderedWritesRun {
     /// The answers to one client.
     // SENDABLE: the simulator runs in one thread.
@@ -19,8 +20,7 @@ package enum OrderedWritesRun {
         }
     }
 
-    /// Runs it; returns what was found in rounds in which the last write that succeeded is not what the key holds.
-    /// - Throws: `SimulationViolation` where the cluster does not come up or does not answer.
+    /// Describes each round in which the key did not end up with the last successful write.
     package static func run(seed: UInt64, rounds: Int) throws -> [String] {
         let calm = CalmCluster(seed: seed)
         defer { calm.end() }

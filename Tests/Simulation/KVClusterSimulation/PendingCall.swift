@@ -2,7 +2,8 @@ import KVRequests
 
 /// How a client enters the end of one request into its history; an unknown outcome needs no entry.
 struct PendingCall {
-    /// Decodes a reply, and returns the action that records it once it has reached the client; nil if the request failed.
+    /// Decodes a reply, and returns the action that records it once it has reached the client; nil if the request
+    /// failed.
     let read: (borrowing Reply) -> (() -> Void)?
     /// Records that the request certainly had no effect.
     var fail: () -> Void = {}

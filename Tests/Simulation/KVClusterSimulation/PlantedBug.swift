@@ -1,14 +1,14 @@
 import KVBase
 
-/// Bugs that can be switched on in the code that ships, one guarded line each, to see that the simulation finds them.
+/// Bugs that can be switched on in production code, to check that the simulation finds them.
 package enum PlantedBug: String, CaseIterable, Sendable {
     /// Entries are acknowledged before they are synced.
     case acknowledgeBeforeSync = "acknowledge-before-sync"
-    /// Entries are applied before the own log holds them.
+    /// Entries are applied before they are durable in the replica's own log.
     case appliedAheadOfOwnLog = "applied-ahead-of-own-log"
     /// A voter that lost its data is taken back as if it had not.
     case wipedVoter = "wiped-voter"
-    /// A vote is told before it is durable.
+    /// A vote is sent before it is durable.
     case voteNotSynced = "vote-not-synced"
     /// Entries of old terms are committed by counting.
     case commitOldTerm = "commit-old-term"
@@ -16,7 +16,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case skipPreviousEntryCheck = "skip-previous-entry-check"
     /// A stale report of durability counts.
     case stalePersistedAck = "stale-persisted-ack"
-    /// A replacement takes effect at once, without the joint step.
+    /// A replacement takes effect immediately, without joint consensus.
     case skipsJoint = "skips-joint"
     /// A leader serves reads without asking whether it still is one.
     case readsWithoutRound = "reads-without-round"
@@ -29,16 +29,16 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     /// One replica does not apply one entry.
     case losesAnEntry = "loses-an-entry"
 
-    /// Who counts for a commit is as it was before a member was removed.
+    /// A removed member still counts towards a commit.
     case removedStillCounted = "removed-still-counted"
-    /// What is expired is judged by each replica's own clock.
+    /// Each replica decides expiry by its own clock.
     case expiresByLocalClock = "expires-by-local-clock"
 
-    /// A shard that was frozen since it leaves is written on.
+    /// A shard that is frozen for a move still accepts writes.
     case writesFrozenShard = "writes-frozen-shard"
-    /// A shard is taken over as it is found, without a look at its hash.
+    /// A shard is taken over without verifying its hash.
     case skipsMoveCheck = "skips-move-check"
-    /// Of a shard that is taken over, the last writes and removals are lost.
+    /// A moved shard loses its last writes and deletions.
     case moveLosesLastWrites = "move-loses-last-writes"
 
     /// A replica is reported gone before a majority knows the configuration without it.
@@ -80,7 +80,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     /// The keys of one read are read one by one.
     case readsKeysApart = "reads-keys-apart"
 
-    /// A round of the lane is proposed although another leader has written since it began.
+    /// The leader executor proposes a round although another leader has written since the round began.
     case proposesRoundInLaterTerm = "proposes-lane-in-later-term"
     /// An element is taken for a blocked client without a claim, so a lost answer loses the element.
     case popsWithoutClaim = "pops-without-claim"
@@ -89,10 +89,10 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     /// A push does not wake the clients that wait for its key.
     case pushWakesNobody = "push-wakes-nobody"
 
-    /// A consumer whose position has been trimmed continues without hearing `compacted`.
+    /// A consumer whose position has been trimmed continues without getting `compacted`.
     case trimOvertakesReader = "trim-overtakes-reader"
 
-    /// Switches the bug on, and the faults that it takes to show.
+    /// Enables the bug, and the faults needed to expose it.
     package func plant(in options: inout SimulationOptions) {
         switch self {
         case .acknowledgeBeforeSync: options.bugs.insert(.acknowledgeBeforeSync)
@@ -108,15 +108,16 @@ package enum PlantedBug: String, CaseIterable, Sendable {
             options.faults.insert(.membership)
             options.operations = max(options.operations, 1_000)
         case .readsWithoutRound:
-            // Only a leader that is cut off shows it, to who reads what another wrote meanwhile: long runs of that alone.
+            // The bug shows only if a client reads from a partitioned leader after a write elsewhere, so use long runs
+            // with partitions.
             options.bugs.insert(.readsWithoutRound)
             options.faults = [.partition, .clock]
             options.clients = 12
             options.keys = 3
             options.operations = max(options.operations, 1_500)
         case .leaseFromReceiveTime:
-            // Only a leader that others have replaced shows it, to who reads by lease what another wrote meanwhile. Such reads are over
-            // soon, and an election takes its time.
+            // The bug shows only in a lease read at a replaced leader after a write elsewhere. That is rare, because
+            // leases are short and elections take time.
             options.bugs.insert(.leaseFromReceiveTime)
             options.leases = true
             options.faults = [.clock, .lag]

@@ -3,19 +3,19 @@ import KVLinearizability
 import KVNode
 import KVSimulation
 
-/// All nodes of a cluster lose their power while they write, and one of them never comes back: the others have what was acknowledged, and go
-/// on (docs/design/core.md, "Torn tails").
+/// All nodes lose power while writing, and one never returns.
+///
+/// The others must keep all acknowledged writes and resume (docs/design/core.md, "Torn tails").
 package enum PowerLossRun {
-    /// What the others came back with.
     package struct Outcome: Sendable {
-        /// How many of their logs had a torn end, which was cut.
+        /// The number of logs whose torn tail was truncated.
         package var tornTails = 0
-        /// How many requests they served afterwards.
+        /// The number of requests served after the restart.
         package var served = 0
     }
 
-    /// Runs it; the nodes make `dataDirectory` with its parents.
-    /// - Throws: `SimulationViolation` where what was acknowledged is missing, or the others do not go on.
+    /// The nodes create `dataDirectory` and its parents themselves.
+    /// - Throws: `SimulationViolation` if an acknowledged write is lost, or the survivors do not resume.
     package static func run(seed: UInt64, dataDirectory: String = "data") throws -> Outcome {
         let calm = CalmCluster(seed: seed) { $0.dataDirectory = dataDirectory }
         defer { calm.end() }
@@ -31,7 +31,7 @@ package enum PowerLossRun {
         for host in cluster.hosts { cluster.start(host) }
         var outcome = Outcome(tornTails: cluster.tornTails)
         let before = clients.reduce(0) { $0 + $1.ok }
-        // Clients wait for six seconds for what they asked before.
+        // Clients first wait up to six seconds for their earlier requests.
         world.run(for: .seconds(12))
         outcome.served = clients.reduce(0) { $0 + $1.ok } - before
         guard outcome.served > 0 else {

@@ -3,15 +3,15 @@ import KVNode
 import KVRequests
 import KVSimulation
 
-/// A majority is lost for good while one node lacked the last writes; it goes on alone.
+/// A majority is lost permanently, and a node that lacks the last writes is recovered alone.
 package enum RecoveryRun {
     /// Versions of one key.
     package struct Outcome: Sendable {
-        /// The highest that was given out before.
+        /// The highest version issued before the loss.
         package var lost: UInt64 = 0
-        /// Those of writes after the recovery.
+        /// The versions of writes after the recovery.
         package var next: [UInt64] = []
-        /// Those that the key had after one more start.
+        /// The key's versions after another restart.
         package var kept: [UInt64] = []
     }
 
@@ -24,8 +24,7 @@ package enum RecoveryRun {
         }
     }
 
-    /// Runs it.
-    /// - Throws: `SimulationViolation` where a node does not come up, or takes no write.
+    /// - Throws: `SimulationViolation` if a node does not come up, or accepts no write.
     package static func run(seed: UInt64) throws -> Outcome {
         let calm = CalmCluster(seed: seed)
         defer { calm.end() }

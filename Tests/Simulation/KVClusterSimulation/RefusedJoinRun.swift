@@ -5,18 +5,17 @@ import KVTransport
 
 /// Nodes of other versions ask to join, and to be let in as peers.
 package enum RefusedJoinRun {
-    /// What they are told, by what is other about them.
+    /// The refusals, keyed by the way in which the node differs.
     package struct Outcome: Sendable {
-        /// Who asks to join.
+        /// The replies to nodes that ask to join.
         package var joining: [String: String] = [:]
-        /// Who says that it is a member.
+        /// The replies to nodes that claim to be members.
         package var peers: [String: String] = [:]
-        /// An administrator who believes the one that claims to have lost its data, while that member runs with them.
+        /// The reply to replacing a healthy member, after an impostor claimed that the member lost its data.
         package var replacing = ""
     }
 
-    /// Runs it.
-    /// - Throws: `SimulationViolation` where the cluster does not come up.
+    /// - Throws: `SimulationViolation` if the cluster does not come up.
     package static func run(seed: UInt64) throws -> Outcome {
         let calm = CalmCluster(seed: seed)
         defer { calm.end() }

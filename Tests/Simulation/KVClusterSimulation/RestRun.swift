@@ -1,20 +1,18 @@
 import KVBase
 import KVSimulation
 
-/// A cluster that nobody asks anything: its nodes sleep, and nobody may lose the leader over it.
+/// Checks that an idle cluster's nodes sleep without causing elections.
 package enum RestRun {
-    /// What came of it.
     package struct Outcome: Sendable {
         /// How many elections were begun while it rested, on all nodes together.
         package var elections: UInt64 = 0
         /// How often a node woke for ticks meanwhile, all nodes together.
         package var ticks: UInt64 = 0
-        /// The same while single ticks passed, which is what rest saves.
+        /// The number of wake-ups if nodes woke for every tick.
         package var ticksWithoutRest: UInt64 = 0
     }
 
-    /// Runs a cluster with so short an election time-out for ten seconds, once it leads.
-    /// - Throws: `SimulationViolation` where the cluster does not come up.
+    /// Idles for ten seconds after the first election, with the given election timeout.
     package static func run(seed: UInt64, electionTicks: Int) throws -> Outcome {
         let calm = CalmCluster(seed: seed) { $0.electionTicks = electionTicks }
         defer { calm.end() }

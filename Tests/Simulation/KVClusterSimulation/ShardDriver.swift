@@ -28,7 +28,7 @@ final class ShardDriver: @unchecked Sendable {
         scanner = ScanningClient(cluster, randomness)
     }
 
-    /// Whether no shard is on its way; what was asked at the very end may still be for a while.
+    /// Whether no shard is moving, allowing a second for requests still in flight.
     var isSteady: Bool { isStopped && isQuiet && world.now > ended + 1_000_000_000 }
 
     func begin() {
@@ -66,7 +66,7 @@ final class ShardDriver: @unchecked Sendable {
         case 1: place(leader, .leave(group))
         case 2: place(leader, .join(group))
         case 3:
-            // Back to where it is: where it moves, the move is given up.
+            // Moving a shard to its current owner aborts its pending move.
             if let owner = known.values.first(where: { $0.target != nil }) {
                 place(leader, .move(owner.id, to: owner.group))
             }
@@ -77,14 +77,14 @@ final class ShardDriver: @unchecked Sendable {
     private func place(_ leader: Node, _ change: ShardChange) {
         leader.place(change, isDryRun: false) { [self] result in
             guard case .success(let moves) = result, let first = moves.first, randomness.below(5) == 0 else { return }
-            // On second thought.
+            // Revert the move shortly after it begins.
             world.after(UInt64(randomness.below(60_000_000))) { [self] in
                 self.leader?.place(.move(first.shard, to: first.source), isDryRun: false) { _ in }
             }
         }
     }
 
-    // MARK: Looking
+    // MARK: Polling
 
     private var leader: Node? { cluster.leader(of: .controller)?.node }
 

@@ -3,18 +3,18 @@ import KVLinearizability
 import KVRequests
 import KVSimulation
 
-/// A client in a loop: picks a node and a request, waits for the answer or gives up, notes what happened.
+/// A client that sends random requests to random nodes, one at a time, and records their outcomes.
 ///
-/// Some writes go through a session: what fails or gets no answer is sent again, to any node, under the same number, and the history
-/// has one operation for all tries, so that one that took effect twice breaks linearizability. Some operations are transactions
-/// on two keys that are always written together: the history has one register for the pair, and a read that sees different values in
-/// the two is noted as a value that nobody wrote.
+/// Some writes use a session, and are retried at any node with the same sequence. The history has one operation for all
+/// attempts, so a duplicated write breaks linearizability.
 ///
+/// Some operations are transactions on a pair of keys, which the history treats as one register. A read that sees two
+/// different values is recorded as a value that was never written.
 // SENDABLE: the simulator runs in one thread.
 final class SimulatedClient: ReplySink, @unchecked Sendable {
     typealias Recorder = HistoryRecorder<KeyValueModel.Call, KeyValueModel.Result>
 
-    /// What all clients share.
+    /// The state that all clients share.
     struct Shared {
         let world: SimulatedWorld
         let cluster: SimulatedCluster
@@ -23,7 +23,7 @@ final class SimulatedClient: ReplySink, @unchecked Sendable {
         let usesLeases: Bool
         /// If set, most requests come from here.
         var collections: CollectionWorkload?
-        /// Hears of what must never be.
+        /// Called when an invariant is violated.
         var report: (_ invariant: String, _ details: String) -> Void = { _, _ in }
     }
 
@@ -127,7 +127,7 @@ final class SimulatedClient: ReplySink, @unchecked Sendable {
         return pending
     }
 
-    /// Sends to a node that is up; where none is, the give-up time ends it.
+    /// Sends to a running node; if there is none, the request times out.
     private func send(_ request: RequestBatch, _ tag: UInt64) {
         let live = shared.cluster.live
         if !live.isEmpty {
@@ -147,7 +147,7 @@ final class SimulatedClient: ReplySink, @unchecked Sendable {
         home.execute {
             node.submit(.openSession(number, lifeMilliseconds: 60_000)) { [self] result in
                 isOpeningSession = false
-                // Where it failed the next operation tries again, under another number.
+                // If opening the session failed, the next operation retries with another number.
                 guard case .success = result else { return }
                 session = number
                 sequence = 0
@@ -208,8 +208,9 @@ final class SimulatedClient: ReplySink, @unchecked Sendable {
         }
     }
 
-    /// Where leases are on, a third of the clients do nothing else than read by them: whoever writes waits where the leader is cut off, and
-    /// it takes somebody who does not to see that it serves reads still.
+    /// With leases on, a third of the clients do only lease reads.
+    ///
+    /// Writers block at a partitioned leader, so only pure readers can catch it serving stale data.
     private var readsByLeaseOnly: Bool { shared.usesLeases && process % 3 == 0 }
 
     private func freshness(_ tag: UInt64) -> Consistency {
@@ -221,7 +222,7 @@ final class SimulatedClient: ReplySink, @unchecked Sendable {
         guard let open, open.tag == tag else { return }
         let record = open.call.read(reply)
         let isUnknown = reply.outcome == .failed && reply.error?.code == .unknownOutcome
-        // The answer is on its way to the client: it counts from when it arrives.
+        // The operation completes only when the reply reaches the client.
         shared.world.after(UInt64(randomness.below(300_000))) { [self] in finish(tag, record, isUnknown: isUnknown) }
     }
 
@@ -283,7 +284,7 @@ final class SimulatedClient: ReplySink, @unchecked Sendable {
         guard reply.outcome == .done, let bytes = reply.value else { return nil }
         guard case .get = call else { return .done(version: nil) }
         var values: [[UInt8]?] = []
-        // What cannot be read shows as a value that nobody wrote.
+        // An undecodable reply is recorded as a value that was never written.
         try? ReplyFormat.decode(bytes) { _, part in values.append(part.value.map { Array($0) }) }
         guard values.count == 2, values[0] == values[1] else {
             return .value(Array("a torn pair: \(values)".utf8), version: nil)

@@ -7,12 +7,10 @@ import KVSimulation
 import KVTransport
 import Logging
 
-/// The nodes of a simulated cluster: the very code of `kvnode` but for sockets, each on a disk, schedulers and a clock of its own.
-///
+/// A cluster that runs the real node code without sockets; each node has a simulated disk, schedulers and clock.
 // SENDABLE: the simulator runs in one thread.
 final class SimulatedCluster: @unchecked Sendable {
-    /// One host: what survives a crash, and what does not.
-    ///
+    /// A simulated machine, with both its persistent and its volatile state.
     // SENDABLE: the simulator runs in one thread.
     final class Host: @unchecked Sendable {
         let id: NodeID
@@ -23,15 +21,15 @@ final class SimulatedCluster: @unchecked Sendable {
         var node: Node?
         var home: SimulatedScheduler?
         var logThread: SimulatedScheduler?
-        /// Whether it is one of those that form the cluster, rather than one that joins it.
+        /// Whether the host is an initial member, rather than one that joins later.
         var isFounder = true
-        /// Whether it is to run.
+        /// Whether the node should be running.
         var isWanted = true
         /// Whether `FaultDriver` leaves it out of its crashes.
         var isSpared = false
-        /// Set where the node refused to start or to go on.
+        /// The error, if the node refused to start or stopped itself.
         var refusal: String?
-        /// When a member last answered its wish to join.
+        /// When a member last answered this host's join request.
         var lastAnswer: UInt64 = 0
         /// How long a disk job takes, at most, in nanoseconds.
         var diskNanosecondsMax = 400_000
@@ -49,13 +47,13 @@ final class SimulatedCluster: @unchecked Sendable {
     let network: SimulatedNetwork
     let hosts: [Host]
     let options: SimulationOptions
-    /// Sees every entry that a node applies.
+    /// Called for every entry that a node applies.
     var onApply: (NodeID, GroupID, AppliedEntry) -> Void
-    /// Sees what a node found on its disk, before it takes part.
+    /// Called after a node has opened its data, before it takes part in the cluster.
     var onOpen: (Host, Node) -> Void = { _, _ in }
-    /// Hears of a host that lost its disk.
+    /// Called when a host loses its disk.
     var onWipe: (Host) -> Void = { _ in }
-    /// Hears of each program that a worker of a host runs.
+    /// Called for each program that a host's worker runs.
     var onProgram: (Host) -> Void = { _ in }
     /// How many logs were opened whose end was torn.
     private(set) var tornTails = 0
@@ -96,7 +94,7 @@ final class SimulatedCluster: @unchecked Sendable {
 
     static func address(_ id: NodeID) -> String { "node\(id):7400" }
 
-    /// Tiny limits, so that a short run flushes, compacts and cuts the log.
+    /// Tiny limits, so that a short run flushes, compacts and truncates the log.
     private static func settings(
         for id: NodeID,
         members: [NodeSettings.Member],
@@ -152,7 +150,7 @@ final class SimulatedCluster: @unchecked Sendable {
         }.max { $0.1 < $1.1 }?.0
     }
 
-    /// Starts a node on what its disk holds; one that is to join asks members until it is placed.
+    /// Starts a node from its disk; a joining node keeps asking members until it is admitted.
     func start(_ host: Host) {
         guard host.isWanted, host.node == nil, host.domain == nil, let settings = settings[host.id] else { return }
         let environment = makeEnvironment(for: host)
@@ -174,7 +172,7 @@ final class SimulatedCluster: @unchecked Sendable {
         host.domain = nil
     }
 
-    /// Asks a member after a while, again and again.
+    /// Sends join requests to members periodically.
     private func ask(
         _ host: Host,
         _ settings: NodeSettings,
@@ -196,7 +194,7 @@ final class SimulatedCluster: @unchecked Sendable {
                     }
                 }
             }
-            // No answer came where the member died meanwhile, or is cut off.
+            // Retry if there is no answer, because the member may be down or partitioned.
             world.after(400_000_000) { [self] in
                 guard host.life == life, host.node == nil, host.domain != nil, host.lastAnswer < world.now - 300_000_000
                 else { return }
@@ -229,7 +227,7 @@ final class SimulatedCluster: @unchecked Sendable {
         }
     }
 
-    /// Makes a host that is down a cluster of its own, as `kvnode --recover` does; returns why that cannot be.
+    /// Turns a stopped host into a single-node cluster, as `kvnode --recover` does; returns the error, if any.
     func recover(
         _ host: Host,
         following ticket: RecoveryTicket? = nil,
@@ -324,7 +322,7 @@ final class SimulatedCluster: @unchecked Sendable {
         }
     }
 
-    /// A node's power goes: nothing that it queued happens any more, and the disk keeps what it must and perhaps more.
+    /// Cuts a node's power: its queued jobs are dropped, and unsynced data may be lost.
     func crash(_ host: Host, _ survival: CrashSurvival) {
         guard host.domain != nil else { return }
         if options.logsEvents { print("\(world.now / 1_000_000) ms node \(host.id): CRASH \(survival)") }
@@ -335,19 +333,19 @@ final class SimulatedCluster: @unchecked Sendable {
         host.disk.crash(survival)
     }
 
-    /// A node's power goes in the middle of what its disk does: in the `number`th operation from now that changes something.
+    /// Cuts a node's power during the `number`th modifying disk operation from now.
     ///
-    /// `completion` runs after the crash. Where another crash comes first, that was it.
+    /// `completion` runs after the crash. An earlier crash cancels this one.
     func losePower(_ host: Host, inOperation number: Int, then completion: @escaping () -> Void) {
         let disk = host.disk
         disk.faults.crashAt = disk.operationCount + number
         disk.observer = { [self] operation, _, _ in
             guard operation == disk.faults.crashAt else { return }
-            // The job that is under way meets errors, and nobody ever hears of it.
+            // The running job gets I/O errors, but its results are never delivered.
             host.domain?.kill()
             world.after(0) { [self] in
                 disk.observer = nil
-                // A supervisor may have come first, and found a disk that does nothing.
+                // A supervisor may already have tried, and failed, to restart the node on the dead disk.
                 if host.domain == nil { disk.crash(.random) } else { crash(host, .random) }
                 completion()
             }
@@ -382,7 +380,7 @@ final class SimulatedCluster: @unchecked Sendable {
     func wipe(_ host: Host) {
         crash(host, .loseAll)
         onWipe(host)
-        // An operator repeats what an error of the disk interrupts: with half of its data the node would rightly refuse to start.
+        // Retry after disk errors, as an operator would, because a half-erased node refuses to start.
         for _ in 0..<100 where host.disk.exists(options.dataDirectory) {
             try? host.disk.removeTree(options.dataDirectory)
         }

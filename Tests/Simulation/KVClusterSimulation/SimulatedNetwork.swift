@@ -4,13 +4,13 @@ import KVRaft
 import KVSimulation
 import KVTransport
 
-/// The connections between the simulated nodes: each pair has a link that stands or not, with latency, and for Raft's own
-/// messages (which must survive anything) also loss, duplicates and reordering. Proxied requests travel as on TCP: in order, once, or not at
-/// all once the connection is lost.
+/// The links between simulated nodes, with latency and partitions.
 ///
+/// Raft messages may also be lost, duplicated or reordered. Proxied requests behave as on TCP: they arrive once and in
+/// order, unless the connection is lost.
 // SENDABLE: the simulator runs in one thread.
 final class SimulatedNetwork: @unchecked Sendable {
-    /// What happened to messages.
+    /// Counts messages by outcome.
     struct Totals {
         var delivered = 0
         var dropped = 0
@@ -21,7 +21,8 @@ final class SimulatedNetwork: @unchecked Sendable {
         var callsDisordered = 0
     }
 
-    /// The orders of blocked clients and their withdrawals, which are never sent twice and are lost only with their connection.
+    /// The orders of blocked clients and their withdrawals, which are never sent twice and are lost only with their
+    /// connection.
     private static let waitTopics: ClosedRange<UInt32> = 40...41
 
     private struct Direction: Hashable {
@@ -32,7 +33,8 @@ final class SimulatedNetwork: @unchecked Sendable {
     private final class Connection {
         var isOpen = true
         var lastArrival: UInt64 = 0
-        /// The messages of blocked clients that met a cut link; TCP sends them again if the connection outlasts the cut.
+        /// The messages of blocked clients that met a cut link; TCP sends them again if the connection outlasts the
+        /// cut.
         var held: [PeerMessage] = []
     }
 
@@ -49,16 +51,17 @@ final class SimulatedNetwork: @unchecked Sendable {
     private var cutDirections: Set<Direction> = []
     private(set) var totals = Totals()
 
-    /// How likely a Raft message is lost, doubled, late enough to be overtaken, or has a bit flipped in an entry.
+    /// The probability that a Raft message is lost, doubled, late enough to be overtaken, or has a bit flipped in an
+    /// entry.
     var lossProbability = 0.0
     var duplicateProbability = 0.0
     var reorderProbability = 0.0
     var damageProbability = 0.0
-    /// How likely a call between nodes, such as a report, arrives late or a second time.
+    /// The probability that a call between nodes, such as a report, arrives late or a second time.
     var callDisorderProbability = 0.0
-    /// How much later Raft messages arrive at a node than they would.
+    /// The extra delay of Raft messages to each node.
     var lag: [NodeID: UInt64] = [:]
-    /// How long a piece of a snapshot takes on its way to a node, one after the other.
+    /// The time that each snapshot chunk takes to reach a node; chunks travel one at a time.
     var pieceNanoseconds: [NodeID: UInt64] = [:]
     private var lastPiece: [NodeID: UInt64] = [:]
     /// Until when the queues toward a node are full, so that their senders are refused.
@@ -72,9 +75,9 @@ final class SimulatedNetwork: @unchecked Sendable {
     /// Whether a new connection waits until both nodes know that the old one is lost; kept seeds ran without this.
     var reportsLossFirst = false
     private var unreportedLosses: Set<Set<NodeID>> = []
-    /// Sees every message that a replica sends, whatever becomes of it.
+    /// Called for every message that a replica sends, whatever becomes of it.
     var onSend: (NodeID, GroupID, Message) -> Void = { _, _, _ in }
-    /// Sees every chunk of a snapshot, with its sender and its receiver.
+    /// Called for every chunk of a snapshot, with its sender and its receiver.
     var onChunk: (SnapshotChunk, NodeID, NodeID) -> Void = { _, _, _ in }
 
     init(_ world: SimulatedWorld) {
@@ -123,7 +126,7 @@ final class SimulatedNetwork: @unchecked Sendable {
     /// The nodes that are up.
     var attached: [NodeID] { receivers.keys.sorted() }
 
-    /// One end closes the connection; both dial again until they are refused no more.
+    /// Closes a connection; both ends redial until they are accepted.
     func drop(_ a: NodeID, _ b: NodeID) { disconnect(a, b, closedByPeer: false) }
 
     func isConnected(_ a: NodeID, _ b: NodeID) -> Bool {
@@ -157,7 +160,7 @@ final class SimulatedNetwork: @unchecked Sendable {
         }
     }
 
-    /// As the transport does: tells the other what it was told, and tries again, as the refusal may be of another moment.
+    /// Reports the refusal and retries, as the real transport does, because the refusal may be temporary.
     private func refused(_ a: NodeID, _ one: End, by b: NodeID, _ two: End, _ verdict: PeerVerdict) {
         world.after(500_000) { [self] in
             guard receivers[a]?.life == one.life, receivers[b]?.life == two.life else { return }
@@ -188,7 +191,7 @@ final class SimulatedNetwork: @unchecked Sendable {
         askForTime(b, two, of: a, one, back)
     }
 
-    /// As the transport does with its pings: when the connection is made, and every half second.
+    /// Compares clocks on connecting and every half second, as the real transport's pings do.
     private func askForTime(_ a: NodeID, _ one: End, of b: NodeID, _ two: End, _ connection: Connection) {
         guard connection.isOpen, receivers[a]?.life == one.life, receivers[b]?.life == two.life else { return }
         if !isCut(a, b), !isCut(b, a) {
@@ -342,7 +345,7 @@ final class SimulatedTransport: PeerTransport, @unchecked Sendable {
         network.isConnected(self.node, node)
     }
 
-    // Every node of the network dials every other; whom it admits is the node's own business.
+    // All simulated nodes dial each other, so addresses are not needed.
     func setPeer(_ node: NodeID, address: String) {}
 
     func removePeer(_ node: NodeID) { network.drop(self.node, node) }

@@ -7,8 +7,8 @@ import KVSimulation
 ///
 /// 1. Nodes start on empty simulated disks, meet, and elect.
 /// 2. Clients work at random nodes while faults strike; at each step what must always hold is checked.
-/// 3. Faults stop, everything is repaired, and the cluster must come to rest: every node leads or follows, everything committed is
-///    applied everywhere, and new writes succeed.
+/// 3. Faults stop, everything is repaired, and the cluster must come to rest: every node leads or follows, everything
+///    committed is applied everywhere, and new writes succeed.
 /// 4. Replicas at equal applied index must hold equal data, and the clients' history must be linearizable.
 package enum Simulation {
     /// Runs one seed.
@@ -75,13 +75,13 @@ final class SimulationRun: @unchecked Sendable {
             workload.isAnswered
         }
         if options.expectsRebuild {
-            // What differs since the last entries is seen once nothing more comes.
+            // Divergence in the last entries is detected only once the group is idle.
             let end = world.now + 3_000_000_000
             try advance(cluster, seconds: 4, "time passes") { [world] _ in world.now >= end }
             try settle(cluster, faults)
         }
         if options.faults.contains(.bitFlip) {
-            // Who reads all finds what is damaged; then it is rebuilt.
+            // Reading all data exposes any damage, which triggers a rebuild.
             readEverything(cluster)
             let end = world.now + 3_000_000_000
             try advance(cluster, seconds: 4, "time passes") { [world] _ in world.now >= end }
@@ -147,7 +147,7 @@ final class SimulationRun: @unchecked Sendable {
 
     private func settle(_ cluster: SimulatedCluster, _ faults: FaultDriver) throws {
         try advance(cluster, seconds: 60, "the cluster comes to rest after faults stopped") { [self] cluster in
-            // Who is not expected may turn out on the way: a node is started anew and finds its data damaged.
+            // The absent hosts can change meanwhile, because a restarted node may find its data damaged.
             let absent = faults.absentHosts
             let hosts = cluster.hosts.filter { !absent.contains($0.id) }
             return workload.isIdle
@@ -155,7 +155,7 @@ final class SimulationRun: @unchecked Sendable {
         }
     }
 
-    /// Whether all have applied the same and as much as any has committed.
+    /// Whether all hosts have applied everything that any of them has committed.
     private func areLevel(_ hosts: [SimulatedCluster.Host]) -> Bool {
         guard let first = hosts.first?.node?.appliedIndexes else { return false }
         return hosts.allSatisfy { $0.node?.appliedIndexes == first && $0.node?.commitIndexes == first }
@@ -174,7 +174,7 @@ final class SimulationRun: @unchecked Sendable {
         let box = Box()
         let hosts = cluster.hosts.filter { !wiped.contains($0.id) }
         for host in hosts {
-            // A loss of power that was to come in an operation that nobody did any more: it would take the answer with it.
+            // Cancel any pending power loss, which would swallow the reply.
             host.disk.observer = nil
             host.disk.faults.crashAt = nil
             host.node?.digest { result in

@@ -1,12 +1,9 @@
 package import KVBase
 
-/// What a simulated run does.
 package struct SimulationOptions: Sendable {
     /// Kinds of faults that a run may inject.
     package struct Faults: OptionSet, Sendable {
-        /// The bits.
         package let rawValue: Int
-        /// Faults from bits.
         package init(rawValue: Int) { self.rawValue = rawValue }
         /// Raft messages are lost.
         package static let loss = Faults(rawValue: 1)
@@ -16,11 +13,11 @@ package struct SimulationOptions: Sendable {
         package static let reordering = Faults(rawValue: 4)
         /// Links are cut, both ways or one way.
         package static let partition = Faults(rawValue: 8)
-        /// Nodes crash and come back; what was not synced is lost, kept, or torn.
+        /// Nodes crash and restart; unsynced data is lost, kept or torn.
         package static let crash = Faults(rawValue: 16)
         /// Wall clocks jump and run at different speeds.
         package static let clock = Faults(rawValue: 32)
-        /// Nodes stand still for a while.
+        /// Nodes are paused for a while.
         package static let pause = Faults(rawValue: 64)
         /// Entries are damaged on their way.
         package static let damage = Faults(rawValue: 128)
@@ -30,24 +27,25 @@ package struct SimulationOptions: Sendable {
         package static let wipe = Faults(rawValue: 512)
         /// Members are added, removed and replaced, wiped ones too, and leadership is handed over.
         package static let membership = Faults(rawValue: 1024)
-        /// A node's log stands still for seconds.
+        /// A node's log writes stall for seconds.
         package static let stuckDisk = Faults(rawValue: 2048)
-        /// A node hears everything late for a while, and then nobody hears it.
+        /// A node's incoming messages are delayed for a while, and then its outgoing ones are dropped.
         package static let lag = Faults(rawValue: 32768)
-        /// The power goes in the middle of a write or a sync, at one node or at all of them: what was under way is torn.
+        /// One node or all nodes lose power during a write or sync, which tears it.
         package static let powerLoss = Faults(rawValue: 65536)
-        /// Writes, syncs and reads fail for a while; a node whose log cannot be written stops and is started anew.
+        /// Writes, syncs and reads fail for a while; a node whose log cannot be written stops and is restarted.
         package static let diskError = Faults(rawValue: 4096)
         /// A disk is full for a while.
         package static let diskFull = Faults(rawValue: 8192)
-        /// Bits turn over in tables and closed segments of the log, at a minority of the nodes; not together with `wipe` or `membership`,
-        /// which take their share of that minority.
+        /// Bits flip in tables and closed log segments, on a minority of nodes.
+        ///
+        /// Do not combine it with `wipe` or `membership`, which could then cost a majority.
         package static let bitFlip = Faults(rawValue: 16384)
         /// Groups are added, and shards go from one to another.
         package static let moves = Faults(rawValue: 131072)
         /// Groups live on some of the nodes and move between them, while hosts and zones come and go.
         package static let placement = Faults(rawValue: 262144)
-        /// All that a disk does.
+        /// All disk faults.
         package static let disk: Faults = [.diskError, .diskFull, .bitFlip]
         /// All but `wipe`, `membership`, `moves`, `placement`, `stuckDisk`, `lag` and `disk`.
         package static let standard: Faults = [
@@ -55,7 +53,7 @@ package struct SimulationOptions: Sendable {
         ]
     }
 
-    /// What `scripts/simulate` is told beside the seed to run the same.
+    /// The arguments, other than the seed, with which `scripts/simulate` repeats this run.
     package var arguments: String {
         if checksAtomicity { return "--atomicity" + (usesLoops ? " --loops" : "") }
         if upgrades { return "--nodes \(nodes) --upgrade" }
@@ -75,7 +73,7 @@ package struct SimulationOptions: Sendable {
             + (flags.isEmpty ? ["--usual"] : flags).joined(separator: " ")
     }
 
-    /// Has half of the reads served by lease, with nodes that hear everything late.
+    /// Serves half of the reads by lease, and enables the `lag` fault.
     package mutating func serveByLease() {
         leases = true
         faults.insert(.lag)
@@ -89,17 +87,17 @@ package struct SimulationOptions: Sendable {
 
     /// How many nodes, 1 … 7.
     package var nodes = 3
-    /// How many further hosts may join where `membership` is on.
+    /// The number of extra hosts that may join if `membership` is on.
     package var spareNodes = 2
-    /// How many groups own shards in the end, where `moves` is on.
+    /// The final number of data groups if `moves` is on.
     package var groups = 3
     /// How many client operations, at least.
     package var operations = 500
-    /// How many clients work at once.
+    /// The number of concurrent clients.
     package var clients = 8
     /// How many further clients have a key that expires again and again.
     package var expiringClients = 2
-    /// How many keys they work on.
+    /// The number of keys that the clients share.
     package var keys = 12
     /// Whether most requests use hashes, lists, sets, sorted sets and programs.
     package var collections = false
@@ -115,14 +113,14 @@ package struct SimulationOptions: Sendable {
     var clientPauseNanosecondsMax = 20_000_000
     /// The longest pause between two of the standard faults.
     var faultPauseNanosecondsMax = 500_000_000
-    /// What goes wrong.
     package var faults: Faults = .standard
     /// Bugs switched on, to see that they are found.
     package var bugs: PlantedBugs = []
     /// Only this node has `bugs`; nil for all.
     package var buggyNode: NodeID?
-    /// A replica that differs from the others is to be found and rebuilt: no violation in itself, and what clients read from it
-    /// meanwhile is not judged.
+    /// Whether a diverged replica is expected to be detected and rebuilt.
+    ///
+    /// Divergence is then not a violation, and the clients' reads are not checked.
     package var expectsRebuild = false
     /// Whether leaders serve half of the reads by lease.
     package var leases = false
@@ -133,7 +131,7 @@ package struct SimulationOptions: Sendable {
     /// How long requests wait for a leader, in nanoseconds; nil for the default.
     package var leaderWaitNanoseconds: UInt64?
 
-    /// How far the log may grow behind a snapshot on its way, in bytes; nil for the default.
+    /// The most log bytes retained during a snapshot transfer; nil for the default.
     package var snapshotLogBytesMax: UInt64?
 
     /// How many bytes a table has; nil for the default.
@@ -155,7 +153,7 @@ package struct SimulationOptions: Sendable {
     /// Three nodes, 500 operations, every standard fault.
     package init() {}
 
-    /// Leaves out what runs have had only since seeds began to be kept: with it they would be other runs.
+    /// Disables the features added since the regression seeds were recorded, which would change those runs.
     package mutating func beAsKept() {
         faults.remove(.powerLoss)
         expiringClients = 0
@@ -164,19 +162,15 @@ package struct SimulationOptions: Sendable {
     }
 }
 
-/// What a run found wrong: the named invariant, and what was seen.
+/// A violated invariant, with the evidence.
 package struct SimulationViolation: Error, Sendable, CustomStringConvertible {
-    /// The invariant's name.
     package let invariant: String
-    /// What was seen.
     package let details: String
 
-    /// A violation of an invariant.
     package init(_ invariant: String, _ details: String) {
         self.invariant = invariant
         self.details = details
     }
 
-    /// One line.
     package var description: String { "\(invariant): \(details)" }
 }

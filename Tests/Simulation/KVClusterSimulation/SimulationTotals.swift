@@ -3,7 +3,7 @@ import KVSimulation
 
 /// The counts of one run, or of many.
 package struct SimulationTotals: Sendable {
-    /// Runs summed up.
+    /// The number of runs in these totals.
     package var runs = 0
     /// Operations that succeeded.
     package var ok = 0
@@ -15,11 +15,11 @@ package struct SimulationTotals: Sendable {
     package var transactions = 0
     /// Writes sent in a session.
     package var sessionWrites = 0
-    /// How often such writes were sent again.
+    /// Retries of session writes.
     package var sessionRetries = 0
     /// Reads that found a key expired.
     package var expired = 0
-    /// Nodes that heard everything late.
+    /// Injected `lag` faults.
     package var lags = 0
     /// Reads that were served by lease.
     package var leaseReads = 0
@@ -29,53 +29,41 @@ package struct SimulationTotals: Sendable {
     package var inlineReads = 0
     /// Terms in which a leader was seen.
     package var elections = 0
-    /// Nodes that crashed.
     package var crashes = 0
-    /// Nodes that stood still.
+    /// Nodes that were paused.
     package var pauses = 0
     /// Links cut.
     package var cuts = 0
-    /// Nodes that were heard by nobody and heard all others.
+    /// Nodes that could receive messages but not send them.
     package var oneWayCuts = 0
     /// Clocks that jumped or changed speed.
     package var clockChanges = 0
-    /// Disks made slow.
     package var slowDisks = 0
-    /// Data directories wiped.
     package var wipes = 0
     /// Changes of members that were accepted.
     package var memberChanges = 0
-    /// Of those, changes that were carried out.
+    /// Accepted membership changes that finished.
     package var memberChangesDone = 0
-    /// Groups that were added.
     package var groupsAdded = 0
     /// Shards that went to another group.
     package var moves = 0
     /// Moves that were given up.
     package var movesGivenUp = 0
-    /// Scans of all shards that went well meanwhile.
+    /// Successful scans of all shards.
     package var scans = 0
     /// Leaderships that were handed over.
     package var transfers = 0
-    /// Messages delivered.
     package var delivered = 0
-    /// Messages lost.
     package var dropped = 0
-    /// Messages doubled.
     package var duplicated = 0
-    /// Messages made late.
     package var reordered = 0
-    /// Messages with a flipped bit.
     package var damaged = 0
-    /// Sectors torn in crashes.
     package var tornSectors = 0
-    /// Sectors lost in crashes.
     package var lostSectors = 0
-    /// Changes of file names lost in crashes.
     package var lostNames = 0
-    /// Nodes whose power went while their disk wrote.
+    /// Nodes that lost power during a disk write.
     package var powerLosses = 0
-    /// Logs whose torn end was cut when they were opened.
+    /// Logs whose torn tail was truncated on opening.
     package var tornTails = 0
     /// Memtables flushed.
     package var flushes = 0
@@ -83,11 +71,11 @@ package struct SimulationTotals: Sendable {
     package var logCuts = 0
     /// Snapshots installed.
     package var snapshots = 0
-    /// Replicas whose state was void and that were rebuilt.
+    /// Replicas that were quarantined and rebuilt.
     package var rebuilds = 0
-    /// Logs that stood still.
+    /// Logs whose writes stalled.
     package var stuckDisks = 0
-    /// Leaderships given away since the own disk did not follow.
+    /// Leaders that stepped down because their disk stalled.
     package var stepsAway = 0
     /// Writes and the like that failed.
     package var writeErrors = 0
@@ -97,9 +85,9 @@ package struct SimulationTotals: Sendable {
     package var readErrors = 0
     /// Writes that found the disk full.
     package var roomRefusals = 0
-    /// Bits turned over at rest.
+    /// Bits flipped in stored files.
     package var bitsFlipped = 0
-    /// Nodes started anew since they had stopped or refused to start.
+    /// Restarts of nodes that had stopped or refused to start.
     package var restarts = 0
     /// Nodes that refuse to start for good: their log is damaged.
     package var refusals = 0
@@ -110,7 +98,6 @@ package struct SimulationTotals: Sendable {
     var applications: [ApplicationCount: Int] = [:]
     var changes: [ChangeCount: Int] = [:]
 
-    /// Nothing yet.
     package init() {}
 
     /// Adds another run's numbers.
@@ -184,13 +171,14 @@ package struct SimulationTotals: Sendable {
         ChangeCount.allCases.filter { changes[$0, default: 0] == 0 }.map(\.rawValue)
     }
 
-    /// The expected events that never happened in runs with applications; keys are apart only if there are several groups.
+    /// The expected events that never happened in runs with applications; keys are apart only if there are several
+    /// groups.
     package func missingOfApplications(with faults: SimulationOptions.Faults) -> [String] {
         ApplicationCount.allCases.filter { $0 != .apart || !faults.isDisjoint(with: [.moves, .placement]) }
             .filter { applications[$0, default: 0] == 0 }.map(\.rawValue)
     }
 
-    /// The enabled kinds of faults that never happened: a batch of runs with any has proved nothing about it.
+    /// The enabled faults that never occurred, and that the batch therefore did not test.
     package func missing(of faults: SimulationOptions.Faults) -> [String] {
         var names: [String] = []
         func need(_ fault: SimulationOptions.Faults, _ count: Int, _ name: String) {

@@ -2,22 +2,20 @@ import KVBase
 import KVNode
 import KVSimulation
 
-/// A snapshot takes so long on its way that the log behind it outgrows its bound.
+/// A snapshot transfer is so slow that the retained log exceeds its limit.
 package enum SlowSnapshotRun {
-    /// What became of it.
     package struct Outcome: Sendable {
         /// Whether the leader said that it gave the transfer up.
         package var isGivenUp = false
-        /// Whether it began another at once: within half of the time that it is to rest.
+        /// Whether the leader retried too early, within half of its backoff.
         package var isHurried = false
-        /// Whether the follower was level in the end, and the alarm gone.
+        /// Whether the follower finally caught up, and the alarm cleared.
         package var isLevel = false
-        /// Whether the leader that gave it up forgot of it when it led no more.
+        /// Whether the leader forgot the aborted transfer after losing leadership.
         package var isForgotten = false
     }
 
-    /// Runs it; where `leaderMoves`, who gave the transfer up hands leadership over.
-    /// - Throws: `SimulationViolation` where the cluster does not come up.
+    /// With `leaderMoves`, the leader hands over leadership after aborting the transfer.
     package static func run(seed: UInt64, leaderMoves: Bool = false) throws -> Outcome {
         let calm = CalmCluster(seed: seed) { $0.snapshotLogBytesMax = 160 * 1_024 }
         defer { calm.end() }
@@ -33,7 +31,7 @@ package enum SlowSnapshotRun {
         func givingUp() -> [SimulatedCluster.Host] {
             others.filter { $0.node?.standingAlarms.contains { $0.alarm == .snapshotGivenUp } == true }
         }
-        // Each chunk and each answer takes its time.
+        // Delay every message to the follower.
         cluster.network.lag[host.id] = 1_500_000_000
         cluster.start(host)
         var outcome = Outcome()
@@ -48,7 +46,7 @@ package enum SlowSnapshotRun {
         }
         cluster.network.lag[host.id] = nil
         world.run(for: .seconds(28))
-        // What had arrived of the first may be installed, and is too old to go on from.
+        // The first snapshot may still be installed, but is too old to resume the log from.
         let first = others.compactMap { $0.node?.firstIndexes.last }.min() ?? 0
         outcome.isHurried = host.node?.logs.last?.lastIndex ?? .max >= first
         for client in clients { client.isStopped = true }

@@ -3,18 +3,17 @@ import KVLinearizability
 import KVNode
 import KVSimulation
 
-/// A follower's machine stops while a snapshot is taken in: in one operation of its disk after the other.
+/// Crashes a follower at successive disk operations while it installs a snapshot.
 package enum SnapshotCrashRun {
-    /// What happened.
     package struct Outcome: Sendable {
-        /// How often the power went before the follower was level again.
+        /// The number of power losses before the follower caught up.
         package var crashes = 0
-        /// How many snapshots the others sent and heard to be installed.
+        /// The number of snapshots whose installation was confirmed to the sender.
         package var installed = 0
     }
 
-    /// Leaves the follower behind until only a snapshot helps, once for each operation in which its power is to go.
-    /// - Throws: `SimulationViolation` where it does not come back level, or what clients were told does not hold.
+    /// For each of `operations`, makes the follower need a snapshot and cuts its power in that disk operation.
+    /// - Throws: `SimulationViolation` if the follower does not catch up, or the clients' history is wrong.
     package static func run(seed: UInt64, inOperations operations: [Int]) throws -> Outcome {
         let calm = CalmCluster(seed: seed)
         defer { calm.end() }
@@ -48,12 +47,12 @@ package enum SnapshotCrashRun {
                 return own + 200 > others.max() ?? .max
             }
             if hasCrashed { outcome.crashes += 1 }
-            // What did not happen by now is called off.
+            // Cancel the power loss if it has not happened yet.
             host.disk.observer = nil
             host.disk.faults.crashAt = nil
             outcome.installed += Int(host.node?.storageCounters.snapshotsInstalled ?? 0)
             for client in clients { client.isStopped = true }
-            // For so long a leader keeps the log behind a snapshot that was installed.
+            // Wait until the leader stops retaining the log for the installed snapshot.
             world.run(for: .seconds(32))
         }
         try reach("all come to rest") {

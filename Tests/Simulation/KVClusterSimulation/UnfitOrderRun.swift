@@ -3,10 +3,10 @@ import KVNode
 package import KVRequests
 import KVService
 
-/// Orders about users that are longer than the format allows, given to the leader of group 0, and then one that is not: applied, the others
-/// would stop every replica for ever.
+/// Sends group 0 user changes that are too long for the format, and then a valid one.
+///
+/// If the oversized changes were logged, they would stop every replica permanently.
 package enum UnfitOrderRun {
-    /// What came of them.
     package struct Outcome: Sendable {
         /// The errors' codes, nil for an order that was carried out.
         package var answers: [ServiceError.Code?] = []
@@ -19,8 +19,7 @@ package enum UnfitOrderRun {
         var codes: [ServiceError.Code?] = []
     }
 
-    /// Runs it.
-    /// - Throws: `SimulationViolation` where the cluster does not come up.
+    /// - Throws: `SimulationViolation` if the cluster does not come up.
     package static func run(seed: UInt64) throws -> Outcome {
         let calm = CalmCluster(seed: seed)
         defer { calm.end() }

@@ -1,20 +1,18 @@
 import KVBase
 import KVSimulation
 
-/// A cluster whose nodes get a newer program one after the other, and then one of them an older one again.
+/// Upgrades the nodes one by one, and then downgrades one of them.
 package enum UpgradeRun {
-    /// What came of it.
     package struct Outcome: Sendable {
         /// The cluster's feature level before any node was newer, when all but one were, and when all were.
         package var levels: [UInt32] = []
         /// How many groups can own shards after one was added.
         package var groups = 0
-        /// What the node said that came back with the older program.
+        /// The downgraded node's startup error.
         package var refusal: String?
     }
 
-    /// Runs it.
-    /// - Throws: `SimulationViolation` where the cluster does not come up again.
+    /// - Throws: `SimulationViolation` if the cluster does not come up again.
     package static func run(seed: UInt64) throws -> Outcome {
         let world = SimulatedWorld(seed: seed)
         var options = SimulationOptions()
@@ -32,7 +30,7 @@ package enum UpgradeRun {
             try settle(world, cluster)
             if index >= cluster.hosts.count - 2 { outcome.levels.append(level(cluster)) }
         }
-        // What the level brings is in the data too, when the older program reads it.
+        // Use a feature of the new level, so that the older program finds it in the data.
         for host in cluster.live { host.node?.addGroup(nil) { _ in } }
         try settle(world, cluster)
         let counted = Counted()

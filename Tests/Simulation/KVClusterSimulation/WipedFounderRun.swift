@@ -2,9 +2,8 @@ import KVBase
 import KVNode
 import KVSimulation
 
-/// A founder loses its disk, is started as before, and is ordered to be replaced by itself while it runs; then it is started to join.
+/// A founder is wiped, restarted unchanged, replaced with itself while it runs, and finally restarted to join.
 package enum WipedFounderRun {
-    /// What became of it.
     package struct Outcome: Sendable {
         /// Whether it took part as the replica whose log was lost.
         package var tookPartBlank = false
@@ -12,8 +11,7 @@ package enum WipedFounderRun {
         package var tookPartJoined = false
     }
 
-    /// Runs it.
-    /// - Throws: `SimulationViolation` where the cluster does not come up.
+    /// - Throws: `SimulationViolation` if the cluster does not come up.
     package static func run(seed: UInt64) throws -> Outcome {
         let calm = CalmCluster(seed: seed)
         defer { calm.end() }

@@ -3,24 +3,23 @@ import KVNode
 import KVRequests
 import KVSimulation
 
-/// Locks of five seconds are taken while a host's clock is wrong, before and after: each must last five seconds of true time.
+/// Locks of five seconds are taken while a host's clock is wrong, before and after: each must last five seconds of true
+/// time.
 package enum WrongClockRun {
-    /// Whose clock is wrong, and how.
+    /// Describes the clock fault.
     package struct Trouble: Sendable {
-        /// How many nodes there are.
         package var nodes = 3
         /// By how many seconds the clock is ahead; below 0 it is behind.
         package var secondsAhead: Int
-        /// Which host it is.
         package var victim = Victim.leader
-        /// Whether it is started anew with the wrong clock.
+        /// Whether it is restarted with the wrong clock.
         package var isRestarted = false
 
         /// A leader's clock that jumps.
         package init(secondsAhead: Int) { self.secondsAhead = secondsAhead }
     }
 
-    /// Whose clock is wrong.
+    /// The host whose clock is wrong.
     package enum Victim: Sendable {
         case leader
         case follower
@@ -28,19 +27,17 @@ package enum WrongClockRun {
         case all
     }
 
-    /// What was seen.
     package struct Outcome: Sendable {
         /// How long each lock lasted, in milliseconds of true time.
         package var lives: [UInt64] = []
         /// Whether the host with the wrong clock led a group after a second.
         package var leads = false
-        /// How many nodes named it meanwhile, and how many had an alarm in the end.
+        /// The number of nodes whose alarm named the host during the fault, and that still had an alarm at the end.
         package var named = 0
         package var alarmedInTheEnd = 0
     }
 
-    /// Runs it: 15 s of trouble, and 15 s after.
-    /// - Throws: `SimulationViolation` where the cluster does not come up, or an invariant does not hold.
+    /// Runs for 15 s with the fault, and 15 s without it.
     package static func run(seed: UInt64, _ trouble: Trouble) throws -> Outcome {
         let calm = CalmCluster(seed: seed) { $0.nodes = trouble.nodes }
         defer { calm.end() }
@@ -77,7 +74,8 @@ package enum WrongClockRun {
 
     /// All three nodes lose power, and only two start again, one of them with a wrong clock.
     ///
-    /// One lock is taken before the outage and two after it. `leads` says whether the node with the wrong clock leads the data's group.
+    /// One lock is taken before the outage and two after it. `leads` says whether the node with the wrong clock leads
+    /// the data's group.
     /// - Throws: `SimulationViolation` if the cluster does not come up, or an invariant does not hold.
     package static func runOutage(seed: UInt64, secondsAhead: Int) throws -> Outcome {
         let calm = CalmCluster(seed: seed)
@@ -165,7 +163,7 @@ package enum WrongClockRun {
     }
 }
 
-/// Takes locks and looks every 20 ms whether they are still there, at one node after the other.
+/// Takes locks, and checks every 20 ms whether they still exist, at each node in turn.
 // SENDABLE: the simulator runs in one thread.
 private final class LockTaker: ReplySink, @unchecked Sendable {
     private let world: SimulatedWorld
@@ -173,7 +171,7 @@ private final class LockTaker: ReplySink, @unchecked Sendable {
     private var taken: [UInt64] = []
     private var ended: [Int: UInt64] = [:]
     private var asked = 0
-    /// When locks are to end that were taken until a moment.
+    /// The expiry times of the locks that were taken with an absolute deadline.
     private var moments: [Int: UInt64] = [:]
 
     /// How long each lock lasted, in milliseconds; 0 if it never ended.
@@ -216,7 +214,7 @@ private final class LockTaker: ReplySink, @unchecked Sendable {
         } else if let moment = moments[number], reply.outcome == .found,
             max(reply.expiresAt, moment) - min(reply.expiresAt, moment) > 1_000
         {
-            // Its client is told of another moment than it gave: that counts as a lock that did not last.
+            // The reported expiry differs from the requested one, so count the lock as lost.
             ended[number] = taken[number]
         } else if reply.outcome == .absent, ended[number] == nil {
             ended[number] = world.now

@@ -1,13 +1,10 @@
 import KVEnvironment
 
-/// A stream of numbers that a seed fixes (SplitMix64, Steele et al.
-///
-/// 2014): same seed, same run.
+/// A deterministic random number generator (SplitMix64 by Steele, Lea and Flood, 2014).
 // SENDABLE: the simulator runs in one thread.
 package final class SeededRandomness: Randomness, RandomNumberGenerator, @unchecked Sendable {
     private var state: UInt64
 
-    /// The stream of `seed`.
     package init(seed: UInt64) {
         state = seed
     }
@@ -39,7 +36,7 @@ package final class SeededRandomness: Randomness, RandomNumberGenerator, @unchec
         return Double(next() >> 11) * 0x1p-53 < probability
     }
 
-    /// A stream of its own, fixed by this one.
+    /// Derives an independent generator from this one.
     package func split() -> SeededRandomness {
         SeededRandomness(seed: next())
     }

@@ -1,6 +1,6 @@
 import KVEnvironment
 
-/// What a name stands for.
+/// The target of a directory entry.
 enum DiskNode {
     case file(FileNode)
     case directory(DirectoryNode)
@@ -13,10 +13,10 @@ enum DiskNode {
     }
 }
 
-/// A change of names that is not on the disk yet: all its parts reach the disk, or none.
+/// An unsynced change of directory entries, which reaches the disk atomically or not at all.
 final class NameChange {
     struct Part {
-        /// Gone where nothing reaches it any more, neither for processes nor on the disk.
+        /// Nil once the directory is unreachable, both in memory and on disk.
         private(set) weak var directory: DirectoryNode?
         let name: String
         let node: DiskNode?
@@ -57,7 +57,7 @@ final class DirectoryNode {
         for directory in directories { directory.pending.append(change) }
     }
 
-    /// Brings every change to the disk; where one spans two directories, the other's with it.
+    /// Makes all pending changes durable, including their parts in other directories.
     func synchronize() {
         var others: [DirectoryNode] = []
         let changes = pending

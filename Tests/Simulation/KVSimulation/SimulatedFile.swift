@@ -1,15 +1,15 @@
 import KVEnvironment
 
-/// How large a sector is, in bytes: what a disk writes as one; even that is torn here.
+/// The disk's unit of writing; the simulator may tear even a single sector.
 let sectorBytes = 512
 
 /// The content of a file: as processes see it, and as the disk holds it.
 final class FileNode {
-    /// What reads return.
+    /// The content that reads see.
     var content: [UInt8] = []
-    /// What is on the disk for sure.
+    /// The content that is certain to survive a crash.
     var durable: [UInt8] = []
-    /// For how many bytes from the start there is room for sure.
+    /// The number of preallocated bytes.
     var reserved = 0
     /// How many bytes of the disk it takes.
     var bytesTaken: Int { max(content.count, reserved) }
@@ -35,7 +35,7 @@ final class FileNode {
     func truncate(to size: Int) {
         reserved = 0
         guard size != content.count else { return }
-        // Whatever was there reads as zeros if the file grows again: the disk has to learn that too.
+        // Truncated bytes must read as zeros if the file grows again, so their sectors are dirty too.
         markPending(from: min(size, content.count), to: max(size, content.count))
         if size < content.count {
             content.removeLast(content.count - size)
@@ -52,7 +52,7 @@ final class FileNode {
         hasPendingSize = false
     }
 
-    /// A sync that failed: the system calls every page clean, but what reached the disk is chance.
+    /// Simulates a failed sync: all pages become clean, but only a random subset reaches the disk.
     func failSynchronize(_ randomness: SeededRandomness) {
         if hasPendingSize && randomness.chance(0.5) { resizeDurable(to: content.count) }
         for sector in pendingSectors.sorted() where randomness.chance(0.5) { copySector(sector, prefix: sectorBytes) }
@@ -68,7 +68,8 @@ final class FileNode {
         case .random: settleRandomly(randomness, &statistics)
         }
         content = durable
-        // What lies behind the content of a file is cut by the next start, which would not find it here: the size does not tell of it.
+        // A real restart truncates preallocated space. Here the file's size does not show that space, so release it
+        // now.
         if !durable.isEmpty { reserved = 0 }
         pendingSectors = []
         hasPendingSize = false
@@ -86,7 +87,7 @@ final class FileNode {
                 resizeDurable(to: min(high, low + (sectors > 0 ? randomness.below(sectors + 1) * sectorBytes : 0)))
             }
         }
-        // A whole crash leans one way or the other, or most crashes would look alike.
+        // Vary the survival rate between crashes, or most crashes would look alike.
         let keep = [0.1, 0.5, 0.9][randomness.below(3)]
         for sector in pendingSectors.sorted() {
             if randomness.chance(keep) {
@@ -140,7 +141,7 @@ final class SimulatedFile: File, @unchecked Sendable {
     let node: FileNode
     private let disk: SimulatedFileSystem
     private let canWrite: Bool
-    /// Which life of the disk it belongs to.
+    /// The disk's `life` when the file was opened.
     private let life: Int
     private var isClosed = false
 
@@ -181,7 +182,7 @@ final class SimulatedFile: File, @unchecked Sendable {
             let room = disk.room(for: growth)
             if room < growth {
                 disk.noteNoRoom()
-                // As the system does: what fits is written, and then there is no more.
+                // Like a real disk, write the part that fits and then fail.
                 let fitting = max(0, bytes.count - (growth - room))
                 node.write(UnsafeRawBufferPointer(rebasing: bytes[..<fitting]), at: start)
                 throw FileError(.write, path: path, reason: .noSpace)

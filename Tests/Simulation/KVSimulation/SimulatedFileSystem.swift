@@ -1,52 +1,50 @@
 package import KVEnvironment
 
-/// A disk in memory that loses what a real one may lose.
+/// An in-memory file system that can lose anything that a real one may lose.
 ///
-/// 1. Each file has the content that reads see and the content that the disk holds; a sync copies the sectors written since
-///    the last one. Each directory has the same for its names.
-/// 2. `crash` lets each pending sector survive, vanish or be torn, and each pending change of names survive or vanish, as the seed
-///    says; handles and locks of before the crash are dead.
-/// 3. `faults` makes operations fail: at a number, by chance, or for want of space. A failed sync leaves the pages
-///    clean and the disk in doubt, as Linux does.
-/// 4. Paths are taken apart at `/`; a leading `/` makes no difference.
+/// 1. Files and directories have a visible and a durable state. A sync copies the first to the second.
+/// 2. `crash` keeps, drops or tears each unsynced sector, and keeps or drops each unsynced name change. It invalidates
+/// handles and locks.
+/// 3. `faults` fails operations by number, at random, or for lack of space. As on Linux, a failed sync marks pages
+/// clean although they may not be on disk.
+/// 4. Paths are split at `/`, and a leading `/` is ignored.
 ///
-/// It is stricter than any one real file system: directories of an unsynced parent vanish with it, and changes of names survive
-/// independently of each other and of the files' content.
+/// It is stricter than any real file system: an unsynced directory vanishes with its children, and name changes survive
+/// independently of each other and of file content.
 // SENDABLE: the simulator runs in one thread.
 package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
-    /// What goes wrong from now on.
     package var faults = DiskFaults()
-    /// Called before each changing operation, with its number: tests count and look.
+    /// Called before each modifying operation, with its number.
     package var observer: ((Int, FileError.Operation, String) -> Void)?
-    /// How many changing operations were tried.
+    /// How many modifying operations were tried.
     package private(set) var operationCount = 0
     /// How many reads were tried.
     package private(set) var readCount = 0
-    /// Whether the machine stands still since a crash that `faults.crashAt` asked for; `crash` starts it again.
+    /// Whether `faults.crashAt` has stopped the machine; `crash` restarts it.
     package private(set) var hasCrashed = false
-    /// What happened so far.
     package private(set) var statistics = DiskStatistics()
 
     let randomness: SeededRandomness
-    /// Grows with each crash; handles of an older life are dead.
+    /// Incremented by each crash, which invalidates older handles.
     private(set) var life = 0
     private var root = DirectoryNode()
     private var locks: [String: SimulatedLock] = [:]
 
-    /// An empty disk whose accidents this seed fixes.
+    /// Creates an empty disk whose random faults follow from `seed`.
     package init(seed: UInt64 = 0) {
         randomness = SeededRandomness(seed: seed)
     }
 
-    // MARK: What tests do to the disk
+    // MARK: Test controls
 
-    /// The machine stops and comes back: what was not synced survives as `survival` says, handles and locks are dead, and no
-    /// fault is planned any more.
+    /// Crashes and restarts the machine, invalidating handles and locks and clearing planned faults.
+    ///
+    /// `survival` decides which unsynced changes remain.
     package func crash(_ survival: CrashSurvival) {
         var settled: Set<ObjectIdentifier> = []
         statistics.crashes += 1
         settleNames(survival)
-        // Only what the disk's names still reach matters.
+        // Only files that are reachable through durable names survive.
         root.walk(onDisk: true) { node in
             guard case .file(let file) = node, settled.insert(ObjectIdentifier(file)).inserted else { return }
             file.settle(survival, randomness, &statistics)
@@ -60,7 +58,7 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
         faults.failReadAt = nil
     }
 
-    /// The process ends and the machine goes on: handles and locks are dead, what was written stays, synced or not.
+    /// Simulates a process exit: handles and locks become invalid, but unsynced data remains.
     package func endProcess() {
         life += 1
         locks = [:]
@@ -83,12 +81,12 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
         statistics.bitsFlipped += 1
     }
 
-    /// What reads of a file see; nil where it is absent.
+    /// The visible content of a file; nil if it does not exist.
     package func content(of path: String) -> [UInt8]? {
         (try? fileNode(path, .open))?.content
     }
 
-    /// Makes a file with this content, durable at once, or replaces its content.
+    /// Creates or replaces a file, and makes it durable immediately.
     package func setContent(_ bytes: [UInt8], of path: String) {
         let (parent, name) = makeParents(of: path)
         let node = FileNode()
@@ -98,7 +96,7 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
         parent.durable[name] = .file(node)
     }
 
-    /// A copy of the disk as processes see it, all of it durable, with accidents of its own seed and no faults.
+    /// Copies the visible state into a new, fully durable disk without faults.
     package func copy(seed: UInt64 = 0) -> SimulatedFileSystem {
         let other = SimulatedFileSystem(seed: seed)
         var copies: [ObjectIdentifier: FileNode] = [:]
@@ -267,7 +265,7 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
 
     // MARK: For open files
 
-    /// Runs a changing operation under the planned faults.
+    /// Runs a modifying operation under the planned faults.
     func change(
         _ operation: FileError.Operation,
         _ path: String,

@@ -3,7 +3,6 @@ package import KVEnvironment
 /// A scheduler in virtual time: one job after another, in the order given.
 // SENDABLE: the simulator runs in one thread.
 package final class SimulatedScheduler: Scheduler, @unchecked Sendable {
-    /// For people.
     package let name: String
     /// Virtual nanoseconds that pass before each job starts: how busy or slow this thread is.
     ///
@@ -25,7 +24,7 @@ package final class SimulatedScheduler: Scheduler, @unchecked Sendable {
         domain.add(self)
     }
 
-    /// Lets go of every job, which never runs.
+    /// Discards all queued jobs.
     func dropJobs() { jobs = [] }
 
     /// Lets the next job arrive late, as if the thread that sends it had worked for that long.
@@ -95,10 +94,9 @@ private final class SimulatedTimer: ScheduledJob, @unchecked Sendable {
     }
 }
 
-/// A pool in virtual time: each job is an event of its own, so that they finish in any order that the seed says.
+/// A worker pool in virtual time, whose jobs finish in an order that the seed determines.
 // SENDABLE: the simulator runs in one thread.
 package final class SimulatedWorkerPool: WorkerPool, @unchecked Sendable {
-    /// For people.
     package let name: String
     /// Virtual nanoseconds that pass before each job starts.
     ///
@@ -124,24 +122,24 @@ package final class SimulatedWorkerPool: WorkerPool, @unchecked Sendable {
     }
 }
 
-/// A clock in virtual time, with an error of its own.
+/// A clock in virtual time that can drift and jump.
 // SENDABLE: the simulator runs in one thread.
 package final class SimulatedClock: Clock, @unchecked Sendable {
     private let world: SimulatedWorld
-    /// How fast it runs against the world: 1 is right, 1.01 gains 1 %.
+    /// The speed relative to virtual time; 1.01 gains 1 %.
     ///
-    /// The shown time never goes back when it changes.
+    /// Changing it never moves the clock backwards.
     package var rate: Double = 1 {
         willSet { rebase() }
     }
-    /// What the wall clock shows beyond the time since boot, in milliseconds; set it to make the wall clock jump.
+    /// The wall time minus the time since boot; change it to make the wall clock jump.
     package var wallOffsetMilliseconds: UInt64
     /// How much time each reading takes, so that time can pass within one turn.
     package var nanosecondsPerReading: UInt64 = 0
     private var baseWorld: UInt64 = 0
     private var baseShown: UInt64
 
-    /// A right clock; `boot` nanoseconds have passed since boot when the world starts.
+    /// Creates an accurate clock that starts at `boot` nanoseconds since boot.
     package init(_ world: SimulatedWorld, boot: UInt64 = 1_000_000_000, wallMilliseconds: UInt64 = 1_700_000_000_000) {
         self.world = world
         baseShown = boot

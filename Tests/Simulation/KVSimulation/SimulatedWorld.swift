@@ -1,16 +1,15 @@
-/// Virtual time and everything that waits in it, in one thread.
+/// A single-threaded event queue in virtual time.
 ///
-/// 1. Each scheduler holds its jobs in the order given and is in the queue of the world once while it has any.
-/// 2. `step` takes the earliest event of the world, ties broken by the seed, sets the time to it and runs it.
-/// 3. Nothing passes but what the queue says: a run is a function of the seed and of what was put in.
+/// 1. Each scheduler keeps its jobs in order, and has one event in the queue while it has jobs.
+/// 2. `step` advances the time to the earliest event and runs it. The seed breaks ties.
+/// 3. Nothing else happens, so a run depends only on its seed and inputs.
 ///
-/// A `SimulatedDomain` is the life of one node: schedulers and pools made for it fall silent for good when it is killed; a restart
-/// makes a new domain.
+/// A `SimulatedDomain` represents one process of a node. Killing it stops its schedulers and pools permanently; a
+/// restart creates a new domain.
 // SENDABLE: the simulator runs in one thread.
 package final class SimulatedWorld: @unchecked Sendable {
     /// The virtual time in nanoseconds since the start of the world.
     package private(set) var now: UInt64 = 0
-    /// The world's random numbers.
     package let randomness: SeededRandomness
     /// How many events ran.
     package private(set) var stepCount = 0
@@ -21,7 +20,6 @@ package final class SimulatedWorld: @unchecked Sendable {
     private var nextSequence: UInt64 = 0
     private var hasEnded = false
 
-    /// A world of this seed.
     package init(seed: UInt64) {
         randomness = SeededRandomness(seed: seed)
     }
@@ -29,10 +27,9 @@ package final class SimulatedWorld: @unchecked Sendable {
     /// How many events wait.
     package var pendingCount: Int { heap.count }
 
-    /// When the next event is due, or nil where none waits.
+    /// When the next event is due, or nil if none waits.
     package var nextEventTime: UInt64? { heap.first?.time }
 
-    /// A scheduler of `domain`.
     package func makeScheduler(_ name: String, in domain: SimulatedDomain) -> SimulatedScheduler {
         SimulatedScheduler(name: name, world: self, domain: domain)
     }
@@ -49,7 +46,7 @@ package final class SimulatedWorld: @unchecked Sendable {
 
     /// Runs the earliest event.
     ///
-    /// Returns false where none waits.
+    /// Returns false if none waits.
     @discardableResult
     package func step() -> Bool {
         guard let event = pop() else { return false }
@@ -60,7 +57,7 @@ package final class SimulatedWorld: @unchecked Sendable {
         return true
     }
 
-    /// Runs what is due within this time from now.
+    /// Runs all events that are due within `duration`.
     package func run(for duration: Duration) {
         run(until: now + UInt64(duration / .nanoseconds(1)))
     }
@@ -71,8 +68,8 @@ package final class SimulatedWorld: @unchecked Sendable {
         now = max(now, end)
     }
 
-    /// Runs until `condition` holds, checked before each event.
-    /// - Returns: whether it held before no event was left and before `stepsMax` events ran.
+    /// Runs until `condition` holds, checking it before each event.
+    /// - Returns: false if the queue empties or `stepsMax` events run first.
     package func run(stepsMax: Int = 1_000_000, until condition: () -> Bool) -> Bool {
         for _ in 0..<stepsMax {
             if condition() { return true }
@@ -89,7 +86,7 @@ package final class SimulatedWorld: @unchecked Sendable {
         run(stepsMax: stepsMax) { heap.isEmpty }
     }
 
-    /// Ends the world: nothing that waits in it happens any more, and what it held can go.
+    /// Discards all pending events, and releases the objects that they hold.
     package func end() {
         hasEnded = true
         heap = []
@@ -145,28 +142,25 @@ package final class SimulatedWorld: @unchecked Sendable {
     }
 }
 
-/// The life of one node between a start and a crash.
+/// One process of a node, from its start until it crashes.
 // SENDABLE: the simulator runs in one thread.
 package final class SimulatedDomain: @unchecked Sendable {
-    /// For people.
     package let name: String
-    /// Whether jobs of this life still run.
     package private(set) var isAlive = true
-    /// Whether the process stands still (SIGSTOP): its jobs wait until it goes on.
+    /// Whether the process is suspended, as by SIGSTOP; its jobs wait until it resumes.
     package private(set) var isPaused = false
     private var waiting: [() -> Void] = []
     private var schedulers: [SimulatedScheduler] = []
 
-    /// A life that has begun.
     package init(_ name: String) {
         self.name = name
     }
 
-    /// Ends it: jobs and timers that wait never run.
+    /// Kills the process; its pending jobs and timers never run.
     package func kill() {
         isAlive = false
         waiting = []
-        // They hold what would hold them for ever.
+        // Queued jobs form reference cycles with their schedulers.
         let ended = schedulers
         schedulers = []
         for scheduler in ended { scheduler.dropJobs() }
@@ -187,7 +181,7 @@ package final class SimulatedDomain: @unchecked Sendable {
         for body in held { body() }
     }
 
-    /// Whether an event of this life may run now; where it is paused, `again` is called on resume.
+    /// Whether an event may run now; if the domain is paused, `again` is called when it resumes.
     func admits(again: @escaping () -> Void) -> Bool {
         guard isAlive else { return false }
         guard isPaused else { return true }

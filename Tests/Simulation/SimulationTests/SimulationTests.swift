@@ -3,14 +3,14 @@ import KVClusterSimulation
 import KVTestSupport
 import Testing
 
-/// Seeds that once showed a bug, and what they showed; they are run for ever.
+/// Regression seeds, each with the bug that it once exposed.
 private let keptSeeds: [(seed: UInt64, what: String)] = [
     (4, "a data directory whose opening failed kept its lock"),
     (38, "a log that was cut behind an idle group was taken for a lost one"),
     (50_530, "a leader that was elected again met callers of its own overwritten entries, and trapped"),
 ]
 
-/// The same with members that come and go.
+/// Regression seeds for membership changes.
 private let keptMembershipSeeds: [(seed: UInt64, nodes: Int, what: String)] = [
     (1_017, 1, "a node out of group 0 refused to start again while another group needed its vote"),
     (1_078, 1, "an answer to a request from before a restart was taken for another's"),
@@ -19,13 +19,13 @@ private let keptMembershipSeeds: [(seed: UInt64, nodes: Int, what: String)] = [
     (4_082, 5, "a snapshot for a host's former life kept its present one from ever getting one"),
 ]
 
-/// The same with disks that fail, fill up and decay.
+/// Regression seeds for disk faults.
 private let keptDiskSeeds: [(seed: UInt64, what: String)] = [
     (40_307, "a follower was rebuilt from the leader's damaged table again and again"),
     (40_367, "a leader handed a damaged table on in a snapshot, and a healthy replica had none any more"),
 ]
 
-/// The same since nodes lose their power in a write and keys expire, with 1,000 operations.
+/// Regression seeds for disk faults with power losses, expiring keys and 1,000 operations.
 private let keptNewerDiskSeeds: [(seed: UInt64, what: String)] = [
     (7_100_279, "a leader with a damaged table led on for a minute after another could have taken its place")
 ]
@@ -69,7 +69,7 @@ struct SimulationTests {
         options.nodes = nodes
         options.operations = 1_000
         try Seeds.run(Seeds.new(6), options) {
-            // A cluster of one may grow so late that it never transfers leadership or cuts its log.
+            // A single-node cluster may grow so late that it never transfers leadership or truncates its log.
             $0.memberChangesDone > 0 && (nodes == 1 || ($0.transfers > 0 && $0.snapshots > 0))
         }
     }
@@ -107,7 +107,7 @@ struct SimulationTests {
     @Test(.thorough) func `groups are added and shards move between them, and no write, key or order is lost`() throws {
         var options = SimulationOptions()
         options.faults.insert(.moves)
-        // A scan took an older copy of a shard for the newest, which had just been let go.
+        // Regression: a scan used an older copy of a shard, just after the newest had been released.
         _ = try Seeds.run([2_016 as UInt64], options)
         try Seeds.run(Seeds.new(30), options) { $0.missing(of: options.faults).isEmpty && $0.moves * 3 > $0.runs }
     }
@@ -122,8 +122,8 @@ struct SimulationTests {
         var options = SimulationOptions()
         PlantedBug.losesAnEntry.plant(in: &options)
         options.expectsRebuild = true
-        // Where a third is down, of two that differ nobody is judged; and if the wrong one leads and sends the third its snapshot, the majority is
-        // wrong (docs/design/core.md, "Quarantine"). Without crashes nobody needs one before it is judged.
+        // Disable crashes. With one node down, two differing replicas have no majority. A diverged leader could then
+        // spread its state by snapshot (docs/design/core.md, "Quarantine").
         options.faults.subtract([.crash, .powerLoss])
         try Seeds.run(Seeds.new(12), options) { $0.rebuilds * 12 >= $0.runs * 5 }
     }
@@ -231,7 +231,7 @@ struct SimulationTests {
         var trouble = WrongClockRun.Trouble(secondsAhead: 315_360_000)
         (trouble.nodes, trouble.victim, trouble.isRestarted) = (nodes, .all, true)
         let outcome = try WrongClockRun.run(seed: 4, trouble)
-        // The first was taken before.
+        // The first lock was taken before the fault.
         #expect(outcome.lives.dropFirst().allSatisfy(Self.lockLives.contains), "\(outcome)")
     }
 
@@ -254,7 +254,7 @@ struct SimulationTests {
         let outcome = try OldCopyRun.run(seed: 5)
         #expect(outcome.stops.count == 2)
         for stops in outcome.stops {
-            // What one group finds out stops them all: they have one log.
+            // All groups share one log, so they all stop when one detects the problem.
             #expect(Set(stops.keys) == [.controller, GroupID(1)])
             #expect(Set(stops.values).count == 1)
             #expect(stops.values.allSatisfy { $0.contains("but its log ends at") }, "\(stops)")
@@ -292,7 +292,7 @@ struct SimulationTests {
 
     @Test(.thorough)
     func `a follower whose power goes while it takes a snapshot in has it whole afterwards, or as it was`() throws {
-        // Each day begins at another operation: in time all are struck.
+        // The starting operation varies by day, so all operations are covered over time.
         let first = 1 + Int(Seeds.firstNew % 4)
         let outcome = try SnapshotCrashRun.run(
             seed: Seeds.firstNew,
@@ -319,7 +319,7 @@ struct SimulationTests {
     ) throws {
         let outcome = try GrowingLogRun.run(seed: 13, harm)
         #expect(outcome.isLevel)
-        // Else it was too easy.
+        // Without failed transfers, the run would not test resuming.
         #expect(outcome.failedTransfers > 1)
         #expect(outcome.bytes.reused > outcome.bytes.sent / 2, "\(outcome)")
         #expect(outcome.bytesKept == 0)
@@ -464,7 +464,7 @@ struct SimulationTests {
     func `a planted bug is found`(bug: PlantedBug) throws {
         var options = Self.keptOptions
         bug.plant(in: &options)
-        // Some runs take long: those begin where the bug is found soon.
+        // Bugs that are slow to find start at a seed near a known failure.
         let first = [.skipsJoint: 2_000, .leaseFromReceiveTime: 20][bug] ?? 1
         let found = (first..<(first + 300)).contains { seed in (try? Simulation.run(seed: UInt64(seed), options)) == nil
         }

@@ -5,7 +5,7 @@ import KVClusterSimulation
 import KVNode
 import KVRaft
 
-/// Runs the simulator over many seeds: what `scripts/simulate` calls.
+/// Runs the simulator over many seeds, for `scripts/simulate`.
 @main
 struct KVSim: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -107,7 +107,7 @@ struct KVSim: ParsableCommand {
         guard operations > 0, seeds > 0 else { throw ValidationError("--operations and --seeds must be at least 1") }
     }
 
-    /// Whether the seed's number says which kind a run is of.
+    /// Whether each seed chooses its own scenario.
     private var isVaried: Bool { !(hasOtherScenario || placement || upgrade || atomicity || bug != nil) }
 
     private var hasOtherScenario: Bool { usual || wipe || membership || moves || stuckDisk || leases || disk || kept }
@@ -118,10 +118,10 @@ struct KVSim: ParsableCommand {
         case 1: options.faults.insert(.wipe)
         case 3: options.faults.insert(.membership)
         case 5: options.faults.insert(.moves)
-        // Beside others it seldom lasts until the leader gives its place away.
+        // Other faults would usually end the stall before the leader steps down.
         case 7: options.faults = [.stuckDisk]
         case 9: options.serveByLease()
-        // Members come and go in several groups at once, whose shards move.
+        // Changes the membership of several groups while their shards move.
         case 10: options.faults.formUnion([.membership, .moves])
         case 11: options.faults.formUnion(.disk)
         default: break
@@ -159,7 +159,7 @@ struct KVSim: ParsableCommand {
                 let run = try Simulation.run(seed: seed, options)
                 totals.add(run)
                 if verbose { print("seed \(seed): ok \(run.ok), unknown \(run.unknown), crashes \(run.crashes)") }
-                // What was printed before a crash is on the terminal.
+                // Flush, so that a crash does not lose the output so far.
                 if verbose { fflush(nil) }
             } catch let violation as SimulationViolation {
                 print("seed \(seed): \(violation)")

@@ -19,7 +19,7 @@ struct FakeChanges {
     var queries: [ChangeQuery] = []
 }
 
-// The stream is off until `keepChanges` or `startChanges`. Every write is told as `set` and every removal as `del`.
+// The stream is off until `keepChanges` or `startChanges`. Every write is reported as `set` and every removal as `del`.
 // No clock runs here: a query that waits ends with a matching change, `ChangeWait.end` or `endWaits`.
 extension FakeService {
     // MARK: The test's side

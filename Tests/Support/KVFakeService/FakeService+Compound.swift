@@ -2,7 +2,7 @@ import KVBase
 import KVCollections
 import KVRequests
 
-// Requests that hold others, done on a copy of the state where they may have to be taken back.
+// Compound requests, which run on a copy of the state if they may need to be rolled back.
 
 extension FakeService.State {
     mutating func serveCompound(_ request: Request) -> FakeReply {

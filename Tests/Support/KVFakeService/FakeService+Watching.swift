@@ -1,7 +1,7 @@
 import KVBase
 import KVRequests
 
-// Short forms for the edges' tests of the change stream.
+// Helpers for the protocol servers' tests of the change stream.
 extension FakeService {
     /// The text of the position after a revision.
     package static func position(_ revision: UInt64) -> String {
@@ -13,7 +13,7 @@ extension FakeService {
         tell(ChangeEvent(shard: ShardID(0), revision: 0, key: key, kind: .set, type: .string, time: 7, value: value))
     }
 
-    /// Returns once so many queries wait; the test's time limit ends it otherwise.
+    /// Waits until `count` queries are waiting, or the test times out.
     package func untilWaitingQueryCount(is count: Int) async throws {
         while waitingQueryCount != count { try await Task.sleep(for: .milliseconds(2)) }
     }

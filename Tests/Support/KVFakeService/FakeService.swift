@@ -4,10 +4,10 @@ package import KVRequests
 package import KVService
 import Synchronization
 
-/// A dictionary behind the service's interface: what an edge asks for happens at once, under a lock.
+/// A `KeyValueService` backed by a dictionary, which executes requests immediately under a lock.
 ///
-/// Replies come inside `submit`, or, while `isHolding`, when `release` says so, in the order it says; a scripted error
-/// comes instead of an effect.
+/// Replies are delivered inside `submit` or, after `hold`, by `release`. An injected error replaces the request's
+/// effect.
 package final class FakeService: KeyValueService {
     struct Stored {
         var value: [UInt8]
@@ -41,12 +41,12 @@ package final class FakeService: KeyValueService {
         var isReady = true
         var slow: [ServedRequest] = []
         var changes = FakeChanges()
-        /// By session, what each sequence was answered.
+        /// The stored replies, by session and sequence.
         var sessions: [UInt64: [UInt64: FakeReply]] = [:]
         var tokens: [[UInt8]: FakeReply] = [:]
         /// Where requests that want to be redirected are sent.
         var leader: NodeID?
-        /// Who leads which part of the slots, by group from 1 on.
+        /// The leader of each data group, starting with group 1.
         var leaders = [NodeID(1)]
         /// The address of each node for Redis clients.
         var address: @Sendable (UInt64) -> String = { "10.0.0.\($0):6400" }
@@ -60,7 +60,6 @@ package final class FakeService: KeyValueService {
     /// The cursors of another node, which `scanPosition` also finds.
     package let peerScanPositions = ScanPositions(node: NodeID(2), capacity: 16, random: 0)
 
-    /// A service without keys.
     package init(limits: RequestLimits = RequestLimits(), scanPositionsMax: Int = 4_096) {
         requestLimits = limits
         scanPositions = ScanPositions(node: NodeID(1), capacity: scanPositionsMax, random: 0)
@@ -85,7 +84,8 @@ package final class FakeService: KeyValueService {
     /// The requests of the last batch.
     package var lastItems: [RequestBatch.Item] { state.withLock { $0.lastItems } }
 
-    /// Removes the slow requests that edges have reported, and returns their commands, keys, users and counts.
+    /// Removes the slow requests that protocol servers have reported, and returns their commands, keys, users and
+    /// counts.
     package func takeSlow() -> [String] {
         state.withLock { exchange(&$0.slow, with: []) }.map {
             "\($0.command)|\(String(decoding: $0.key, as: UTF8.self))|\($0.user)|\($0.count)"
@@ -105,7 +105,7 @@ package final class FakeService: KeyValueService {
         state.withLock { $0.error = error }
     }
 
-    /// From now on another node leads: requests that want to know are told so; nil ends it.
+    /// Redirects to `leader` the requests that allow it; nil stops redirecting.
     package func follow(_ leader: NodeID?) {
         state.withLock { $0.leader = leader }
     }
@@ -133,7 +133,7 @@ package final class FakeService: KeyValueService {
     /// How many replies wait.
     package var heldCount: Int { state.withLock { $0.held.count } }
 
-    /// Hands out the replies that wait, last first where `reversed`; later ones come at once unless `keepHolding`.
+    /// Delivers the held replies, optionally in reverse order, and stops holding unless `keepHolding` is set.
     package func release(reversed: Bool = false, keepHolding: Bool = false) {
         var held = state.withLock { state in
             state.isHolding = keepHolding
@@ -147,7 +147,7 @@ package final class FakeService: KeyValueService {
     /// How many requests and batches came.
     package var counts: (requests: Int, batches: Int) { state.withLock { ($0.requests, $0.batches) } }
 
-    /// How many of the requests are for the log.
+    /// The number of requests that a real node would log.
     package var writeCount: Int { state.withLock { $0.writes } }
 
     /// A key's value.

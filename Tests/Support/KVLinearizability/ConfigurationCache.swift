@@ -16,7 +16,7 @@ struct ConfigurationCache {
         table = [Int32](repeating: -1, count: mask + 1)
     }
 
-    /// Adds a configuration; returns false where it was there (`hash`: any function of `bits`).
+    /// Adds a configuration; returns false if it was there (`hash`: any function of `bits`).
     mutating func insert(bits: [UInt64], hash: UInt64, state: Int) -> Bool {
         let hash = Self.mix(hash ^ (UInt64(state) &* 0x9E37_79B9_7F4A_7C15))
         var slot = Int(truncatingIfNeeded: hash) & mask

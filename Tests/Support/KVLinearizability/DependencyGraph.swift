@@ -15,7 +15,8 @@ struct DependencyGraph {
         if node != other { edges[node].append((other, reason)) }
     }
 
-    /// Puts each transaction before those that began after its end; a chain of moments keeps the number of edges linear.
+    /// Puts each transaction before those that began after its end; a chain of moments keeps the number of edges
+    /// linear.
     mutating func addRealTime(_ spans: [(node: Int, start: UInt64, end: UInt64?)]) {
         let starts = spans.map { (time: $0.start, isEnd: 0, node: $0.node) }
         let ends = spans.compactMap { span in span.end.map { (time: $0, isEnd: 1, node: span.node) } }

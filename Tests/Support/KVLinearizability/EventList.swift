@@ -50,10 +50,9 @@ struct EventList {
         }
     }
 
-    /// The position after `position`.
     func after(_ position: Int) -> Int { next[position] }
 
-    /// The operation invoked at `position`; nil where an answer or the end stands there.
+    /// The operation invoked at `position`; nil for a reply or the end of the list.
     func invocation(at position: Int) -> Int? { isInvocationAt[position] ? operationAt[position] : nil }
 
     /// The position at which `operation` is invoked.

@@ -1,6 +1,5 @@
-/// One call that one client made, and what became of it.
+/// One client call and its outcome.
 package struct HistoryOperation<Call: Hashable & Sendable, Result: Sendable>: Sendable {
-    /// What became of a call.
     package enum Outcome: Sendable {
         /// The client was answered at this moment.
         case completed(at: UInt64, Result)
@@ -10,18 +9,15 @@ package struct HistoryOperation<Call: Hashable & Sendable, Result: Sendable>: Se
         case failed
     }
 
-    /// Who called; a process has at most one call open, and none after one with an unknown outcome.
+    /// The caller, which has at most one open call, and makes none after an unknown outcome.
     package let process: Int
     /// The key: operations on different keys are judged apart.
     package let key: String
-    /// What was asked.
     package let call: Call
-    /// When it was asked, on the clock of the history (any counter that grows).
+    /// The invocation time, by any increasing counter.
     package let invokedAt: UInt64
-    /// What became of it.
     package var outcome: Outcome
 
-    /// An operation with these parts.
     package init(process: Int, key: String, call: Call, invokedAt: UInt64, outcome: Outcome) {
         self.process = process
         self.key = key
@@ -30,7 +26,7 @@ package struct HistoryOperation<Call: Hashable & Sendable, Result: Sendable>: Se
         self.outcome = outcome
     }
 
-    /// When the client was answered; nil where it was not.
+    /// When the client was answered; nil if it was not.
     package var completedAt: UInt64? {
         if case .completed(let moment, _) = outcome { moment } else { nil }
     }

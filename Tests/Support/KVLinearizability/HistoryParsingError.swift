@@ -1,11 +1,9 @@
-/// A line of a recorded history that does not read.
+/// A malformed line in a recorded history.
 package struct HistoryParsingError: Error, CustomStringConvertible {
     /// The line, from 1.
     package let line: Int
-    /// What is wrong with it.
     package let what: String
 
-    /// As text: the line and what is wrong with it.
     package var description: String { "line \(line): \(what)" }
 }
 

@@ -1,9 +1,9 @@
 import Synchronization
 
-/// Collects the operations of concurrent clients into one history.
+/// Collects the operations of concurrent clients into one history; thread-safe.
 ///
-/// Any thread may call it. Its clock counts events under a lock, which is sound as long as `begin` is called before a
-/// request leaves and `complete` after its answer arrived: the interval it notes then holds the real one.
+/// Its clock is an event counter. Call `begin` before sending a request and `complete` after its reply, so that the
+/// recorded interval contains the real one.
 package final class HistoryRecorder<Call: Hashable & Sendable, Result: Sendable>: Sendable {
     private struct State {
         var clock: UInt64 = 0
@@ -12,7 +12,6 @@ package final class HistoryRecorder<Call: Hashable & Sendable, Result: Sendable>
 
     private let state = Mutex(State())
 
-    /// An empty history.
     package init() {}
 
     /// Notes that `process` is about to ask; returns the number by which its end is reported.
@@ -39,7 +38,7 @@ package final class HistoryRecorder<Call: Hashable & Sendable, Result: Sendable>
         state.withLock { $0.operations[number].outcome = .failed }
     }
 
-    /// Everything so far; what was neither completed nor failed has an unknown outcome.
+    /// All operations so far; unfinished ones have an unknown outcome.
     package var operations: [HistoryOperation<Call, Result>] {
         state.withLock { $0.operations }
     }

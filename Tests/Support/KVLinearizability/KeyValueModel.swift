@@ -1,9 +1,8 @@
-/// One key of our store: a value or none, and the version that grows with each mutation.
+/// Models one key: an optional value, and a version that grows with each mutation.
 ///
-/// A client that does not see versions (RESP) leaves them nil, and they bind nothing. After a write whose version
-/// nobody heard, the state knows only a bound that the version is above.
+/// Clients that see no versions (RESP) report nil, which matches any version. After such a write, the state has only a
+/// lower bound on the version.
 package struct KeyValueModel: SequentialModel {
-    /// What a client asked for.
     package enum Call: Hashable, Sendable {
         case get
         case put([UInt8])
@@ -17,7 +16,6 @@ package struct KeyValueModel: SequentialModel {
         case append([UInt8])
     }
 
-    /// What a client was told.
     package enum Result: Hashable, Sendable {
         /// A get found this.
         case value([UInt8], version: UInt64?)
@@ -25,9 +23,9 @@ package struct KeyValueModel: SequentialModel {
         case absent
         /// The write took effect: a put wrote, a delete removed something.
         case done(version: UInt64?)
-        /// The write was accepted; for a delete: without saying whether there was anything.
+        /// The write was accepted; for a delete, the reply does not say whether the key existed.
         case accepted
-        /// The condition did not hold; the version that the key has, 0 for absent, where the client was told.
+        /// The condition failed; `version` is the key's version if the reply had it, and 0 for an absent key.
         case conditionFailed(version: UInt64?)
         /// An increment's new value, or the length after an append.
         case number(Int64, version: UInt64?)
@@ -37,14 +35,13 @@ package struct KeyValueModel: SequentialModel {
 
     /// The key between two operations.
     package struct State: Hashable, Sendable, CustomStringConvertible {
-        /// Its value; nil where it is absent.
+        /// Its value; nil if it is absent.
         package var value: [UInt8]?
-        /// Its version, or one that its version is above; of an absent key, one that every later version is above.
+        /// The exact version, or an exclusive lower bound on it; for an absent key, a lower bound on future versions.
         package var version: UInt64
-        /// Whether `version` is the version itself.
+        /// Whether `version` is exact, rather than a lower bound.
         package var isExact: Bool
 
-        /// As text for a report.
         package var description: String {
             guard let value else { return "absent, versions above \(version)" }
             return "\(KeyValueModel.text(value)), version \(isExact ? "" : "above ")\(version)"
@@ -60,7 +57,6 @@ package struct KeyValueModel: SequentialModel {
     /// The key before any write.
     package let initial = State(value: nil, version: 0, isExact: true)
 
-    /// The model; it has no options.
     package init() {}
 
     /// Gets, and writes that were refused or found nothing.
@@ -186,7 +182,6 @@ package struct KeyValueModel: SequentialModel {
 }
 
 extension KeyValueModel.Call: CustomStringConvertible {
-    /// As text for a report.
     package var description: String {
         switch self {
         case .get: "get"
@@ -203,7 +198,6 @@ extension KeyValueModel.Call: CustomStringConvertible {
 }
 
 extension KeyValueModel.Result: CustomStringConvertible {
-    /// As text for a report.
     package var description: String {
         func suffix(_ version: UInt64?) -> String { version.map { " (version \($0))" } ?? "" }
         return switch self {

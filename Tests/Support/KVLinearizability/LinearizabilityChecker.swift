@@ -1,20 +1,17 @@
 /// Decides whether a concurrent history could have come from a correct, single-threaded object.
 ///
-/// 1. Failed operations are dropped, the rest is split by key: linearizability is local, so each key is judged alone.
-/// 2. Each key is searched for an order (`PartitionSearch`).
-/// 3. Of the keys that have none, the one with the fewest operations is cut to its shortest failing beginning, which is
-///    what the report shows.
+/// 1. Failed operations are dropped. The rest are split by key, because linearizability is a local property.
+/// 2. `PartitionSearch` looks for a valid order for each key.
+/// 3. The report shows the shortest failing prefix of the failing key with the fewest operations.
 package struct LinearizabilityChecker<Model: SequentialModel>: Sendable {
-    /// An operation of this model.
     package typealias Operation = HistoryOperation<Model.Call, Model.Result>
 
-    /// What the checker found.
     package enum Verdict: Sendable {
         /// Every key has an order.
         case linearizable
-        /// Some key has none; the report says which, and shows the shortest beginning that has none.
+        /// A key has no valid order; the report shows the shortest failing prefix of its history.
         case violation(ViolationReport)
-        /// No key was found wrong, but the search of this one grew past its bound.
+        /// No violation was found, but the search for this key exceeded its limit.
         case undecided(key: String)
 
         /// Whether every key has an order.
@@ -32,7 +29,7 @@ package struct LinearizabilityChecker<Model: SequentialModel>: Sendable {
         self.configurationsMax = configurationsMax
     }
 
-    /// Judges `history`, in any order.
+    /// Checks `history`, whose operations need not be sorted.
     package func check(_ history: [Operation]) -> Verdict {
         let partitions = Dictionary(grouping: history.filter { !$0.isFailed }, by: \.key)
             .mapValues { $0.sorted { $0.invokedAt < $1.invokedAt } }
@@ -53,8 +50,9 @@ package struct LinearizabilityChecker<Model: SequentialModel>: Sendable {
         return search.run(configurationsMax: configurationsMax)
     }
 
-    /// The report on a key without an order: what a history begins with has an order if the whole has one, so the
-    /// shortest beginning without one is found by halving.
+    /// Reports the shortest failing prefix of a key's history.
+    ///
+    /// Bisection works, because every prefix of a linearizable history is linearizable.
     private func report(_ key: String, _ operations: [Operation]) -> ViolationReport {
         let moments = operations.compactMap(\.completedAt).sorted()
         var low = 0
@@ -86,7 +84,7 @@ package struct LinearizabilityChecker<Model: SequentialModel>: Sendable {
         )
     }
 
-    /// What was known at `moment`: what began later is not there, what ended later is open.
+    /// The history as of `moment`: later calls are omitted, and calls that end later have an unknown outcome.
     private func beginning(of operations: [Operation], until moment: UInt64) -> [Operation] {
         operations.filter { $0.invokedAt <= moment }.map { operation in
             guard let completedAt = operation.completedAt, completedAt > moment else { return operation }

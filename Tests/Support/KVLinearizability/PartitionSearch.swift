@@ -1,17 +1,14 @@
-/// The search for one order of the operations on one key that respects time and that the model could have produced.
+/// Searches for an order of one key's operations that respects real time and the model.
 ///
-/// Wing and Gong's search with Lowe's cache ("Testing for linearizability", 2017), and three cuts that lose no order:
+/// It is Wing and Gong's search with Lowe's cache ("Testing for linearizability", 2017), and three safe pruning rules:
 ///
-/// 1. A read that the model answers so in the present state goes first at once: whatever order works with it further on
-///    works with it in front. (Not so for a write that happens to change nothing now: further on it may be needed to
-///    change something.)
-/// 2. An operation with unknown outcome that would change nothing is left out: it may as well never happen.
-/// 3. Of operations with unknown outcome and the same call, the earliest open one goes first: only its start binds it,
-///    so it can stand wherever a later one can.
+/// 1. A read that matches the current state is taken immediately, since delaying it cannot help. This does not apply to
+/// a write without effect, which may be needed later.
+/// 2. An operation with an unknown outcome is skipped if it would change nothing.
+/// 3. Of identical calls with unknown outcomes, the earliest is taken first, since it can replace any later one.
 ///
-/// The search ends well once every completed operation has a position; those with unknown outcome need none.
+/// The search succeeds once every completed operation is placed.
 struct PartitionSearch<Model: SequentialModel> {
-    /// How a search ended.
     enum Verdict {
         case linearizable
         /// The longest order found, as indexes of operations, and the state after it.
@@ -88,7 +85,7 @@ struct PartitionSearch<Model: SequentialModel> {
                 }
                 continue
             }
-            // An answer: its operation had to come before here. Back to the latest choice.
+            // This is the reply of an operation that is not yet placed, so backtrack.
             var undone: Step?
             while let step = stack.popLast() {
                 undo(step)
@@ -104,7 +101,7 @@ struct PartitionSearch<Model: SequentialModel> {
         return .linearizable
     }
 
-    /// The first read that may come next, is answered as it was, and teaches nothing new about the state.
+    /// The first read that may come next, matches the state, and adds no information about it.
     private func firstRead(in state: Int) -> Int? {
         var position = events.after(EventList.head)
         while let operation = events.invocation(at: position) {
@@ -118,8 +115,7 @@ struct PartitionSearch<Model: SequentialModel> {
         return nil
     }
 
-    /// The number of the state after `operation`, or nil where it cannot come next or leads to where the search has
-    /// been.
+    /// The index of the state after `operation`; nil if the model rejects it, or the configuration was already visited.
     private mutating func take(_ operation: Int, in state: Int) -> Int? {
         let isUnknown = operations[operation].completedAt == nil
         if isUnknown, let twin = twinBefore[operation], !contains(twin) { return nil }

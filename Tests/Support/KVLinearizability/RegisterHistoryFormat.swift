@@ -7,7 +7,6 @@
 /// A failed compare-and-set was answered "the value differed"; a failed read has no result and is dropped; `:info`
 /// leaves the outcome open. Lines of other loggers are passed over.
 package enum RegisterHistoryFormat {
-    /// An operation on the register.
     package typealias Operation = HistoryOperation<RegisterModel.Call, RegisterModel.Result>
 
     /// The operations of `text`; the moments are line numbers.

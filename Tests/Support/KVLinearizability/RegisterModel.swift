@@ -1,13 +1,11 @@
 /// A register of whole numbers with read, write and compare-and-set; it starts without a value.
 package struct RegisterModel: SequentialModel {
-    /// What a client asked for.
     package enum Call: Hashable, Sendable {
         case read
         case write(Int)
         case compareAndSet(expected: Int, new: Int)
     }
 
-    /// What a client was told.
     package enum Result: Hashable, Sendable {
         /// A read's answer; nil is "no value".
         case value(Int?)
@@ -20,7 +18,6 @@ package struct RegisterModel: SequentialModel {
     /// The register before any write.
     package let initial: Int? = nil
 
-    /// The model; it has no options.
     package init() {}
 
     /// Reads, and compare-and-sets that found another value.

@@ -1,25 +1,25 @@
-/// What a correct, single-threaded object would answer: the specification that a concurrent history is held against.
+/// The single-threaded specification against which a concurrent history is checked.
 ///
 /// The checker works on one key at a time, so a state is the state of one key.
 package protocol SequentialModel: Sendable {
     /// The object between two calls.
     associatedtype State: Hashable & Sendable
-    /// What a client asked for.
+    /// A client's request.
     associatedtype Call: Hashable & Sendable
-    /// What a client was told.
+    /// The reply that a client received.
     associatedtype Result: Sendable
 
     /// The object before the first call.
     var initial: State { get }
 
-    /// The state after `call`, or nil where a correct object in `state` could not have answered `result`.
+    /// The state after `call`, or nil if a correct object in `state` could not have returned `result`.
     ///
-    /// A nil `result` means that the client never heard: the state after the call took effect, or nil where it could
-    /// have had no effect. The checker itself covers the case that it never took effect.
+    /// If `result` is nil, the outcome is unknown. Assume then that the call took effect, and return nil if it could
+    /// not have. The checker itself covers the case that it never ran.
     func step(_ state: State, _ call: Call, _ result: Result?) -> State?
 
-    /// Whether `call`, answered so, changes no state that it can be answered so in.
+    /// Whether a call with this result never modifies the object.
     ///
-    /// What is known about a state may become more: a read that tells a version changes nothing.
+    /// Revealing information, such as a version, does not count as a modification.
     func isRead(_ call: Call, _ result: Result) -> Bool
 }

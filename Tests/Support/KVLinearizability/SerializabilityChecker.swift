@@ -1,8 +1,9 @@
-/// Checks that transactions over several keys are strictly serializable: one order explains all reads and respects real time.
+/// Checks that transactions over several keys are strictly serializable: one order explains all reads and respects real
+/// time.
 ///
-/// Each key is a list that only grows, and no element is appended twice. The longest read of a key therefore shows the order of its
-/// appends, and each read shows its own place in that order. The history is strictly serializable exactly if these dependencies and
-/// those of real time have no cycle. This is the method of Kingsbury and Alvaro's Elle.
+/// Each key is a list that only grows, and no element is appended twice. The longest read of a key therefore shows the
+/// order of its appends, and each read shows its own place in that order. The history is strictly serializable exactly
+/// if these dependencies and those of real time have no cycle. This is the method of Kingsbury and Alvaro's Elle.
 package enum SerializabilityChecker {
     /// One step of a transaction.
     package enum Step: Hashable, Sendable {
@@ -15,21 +16,19 @@ package enum SerializabilityChecker {
 
     /// The reason why no order exists.
     package struct Anomaly: Error, CustomStringConvertible {
-        /// The kinds of anomaly.
         package enum Kind: Sendable {
             /// A read has an element that nobody appended to its key, or has an element twice.
             case foreignElement
             /// A read has an element of a transaction that failed.
             case abortedRead
-            /// Neither of two reads of one key is the beginning of the other.
+            /// Neither of two reads of one key is a prefix of the other.
             case divergentReads
             /// The steps of one transaction took effect in another order than their own.
             case internalOrder
-            /// Each of some transactions must come before the next, and the last before the first.
+            /// The dependencies between transactions form a cycle.
             case cycle
         }
 
-        /// The kind.
         package let kind: Kind
         /// The transactions that are involved.
         package let description: String

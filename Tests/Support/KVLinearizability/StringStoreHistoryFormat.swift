@@ -4,7 +4,6 @@
 ///
 ///     {:process 0, :type :invoke|:ok|:fail|:info, :f :get|:put|:append, :key "0", :value "x 0 0 y"|nil}
 package enum StringStoreHistoryFormat {
-    /// An operation on the store.
     package typealias Operation = HistoryOperation<StringStoreModel.Call, StringStoreModel.Result>
 
     /// The operations of `text`; the moments are line numbers.

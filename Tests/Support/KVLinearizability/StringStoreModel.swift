@@ -1,13 +1,11 @@
 /// A key of a string store with get, put and append; it starts as the empty string.
 package struct StringStoreModel: SequentialModel {
-    /// What a client asked for.
     package enum Call: Hashable, Sendable {
         case get
         case put(String)
         case append(String)
     }
 
-    /// What a client was told.
     package enum Result: Hashable, Sendable {
         /// A get's answer.
         case value(String)
@@ -18,10 +16,8 @@ package struct StringStoreModel: SequentialModel {
     /// The string before any write.
     package let initial = ""
 
-    /// The model; it has no options.
     package init() {}
 
-    /// Gets.
     package func isRead(_ call: Call, _ result: Result) -> Bool { call == .get }
 
     /// The string after `call`.

@@ -1,9 +1,7 @@
-/// Why a history is not linearizable, to be read by a person: the shortest beginning of one key's history that has no
-/// order.
+/// A readable report on the shortest prefix of one key's history that is not linearizable.
 package struct ViolationReport: Sendable, CustomStringConvertible {
-    /// The key.
     package let key: String
-    /// How many operations the shortest failing beginning has.
+    /// The length of the shortest failing prefix.
     package let operationCount: Int
     /// The report, many lines.
     package let description: String
@@ -22,7 +20,7 @@ package struct ViolationReport: Sendable, CustomStringConvertible {
             "not linearizable: key \"\(key)\", the first \(operations.count) of its \(partitionCount) operations have no order",
             "  the longest order found takes \(order.count) of them and leaves the state \(state):",
         ]
-        // Twenty lines tell a story; the hundreds before them rarely matter.
+        // Only the last few operations usually matter.
         let shown = 20
         if order.count > shown { lines.append("    … \(order.count - shown) before these") }
         for index in order.suffix(shown) { lines.append("    " + Self.line(operations[index])) }

@@ -1,11 +1,10 @@
 package import KVStorage
 
-/// What callbacks brought, for the test to look at afterwards.
-///
+/// Collects the values passed to callbacks, for a test to inspect.
 // SENDABLE: the simulator runs in one thread.
 package final class Box<Value>: @unchecked Sendable {
     package var values: [Value] = []
-    /// The last of them.
+    /// The last collected value.
     package var result: Value? {
         get { values.last }
         set { if let newValue { values.append(newValue) } }

@@ -6,9 +6,9 @@ import Foundation
 package enum Effort {
     package static let factor = max(1, ProcessInfo.processInfo.environment["KV_EFFORT"].flatMap { Int($0) } ?? 1)
 
-    /// From one place of a sweep to the next, where the usual run looks at every `usual`th.
+    /// The stride of a sweep: `usual` by default, and smaller with more effort.
     package static func step(_ usual: Int) -> Int { max(1, usual / factor) }
 
-    /// How many seeds, where the usual run takes `usual`.
+    /// The seeds to run: `usual` by default, and more with more effort.
     package static func seeds(_ usual: UInt64) -> ClosedRange<UInt64> { 1...(usual * UInt64(factor)) }
 }

@@ -10,10 +10,11 @@ package final class TabletHarness {
     package private(set) var world: SimulatedWorld
     package private(set) var domain = SimulatedDomain("node")
     package private(set) var tablet: Tablet
-    /// What the tablet held after each applied index; index 0: empty.
+    /// The expected content after each applied index, starting empty at index 0.
     package private(set) var history: [[[UInt8]: [UInt8]]] = [[:]]
-    /// What it would hold after writes that were refused since the last that was not: with a log of its own, a write whose sync
-    /// failed may be there all the same.
+    /// The content after each write that failed since the last success.
+    ///
+    /// With a journal, a write whose sync failed may still survive.
     package private(set) var refused: [[[UInt8]: [UInt8]]] = []
     /// The greatest mark that the tablet called durable.
     package let durable = Durable()
@@ -110,10 +111,10 @@ package final class TabletHarness {
         try reopen()
     }
 
-    /// Ends this life without a word.
+    /// Kills the simulated process without closing the tablet.
     package func stop() { domain.kill() }
 
-    /// Opens the tablet without holding it against the model.
+    /// Opens the tablet without comparing it with the model.
     package func openAndLook() throws -> Tablet {
         domain = SimulatedDomain("node")
         world = SimulatedWorld(seed: randomness.next())
@@ -134,7 +135,7 @@ package final class TabletHarness {
             history.append(found)
         }
         refused = []
-        // What the tablet does not hold is gone: the log would bring it again.
+        // Drop the lost writes from the model; a real node would replay them from its log.
         guard index < history.count else { throw Mismatch(description: "batch \(index) of \(history.count - 1)") }
         history.removeLast(history.count - 1 - index)
     }
@@ -198,7 +199,7 @@ package final class TabletHarness {
         Array("key".utf8) + Array(String(number * 7919 % 1000).utf8) + [UInt8](repeating: 0xff, count: number % 3)
     }
 
-    /// Opens the tablet on another disk, in a life of its own.
+    /// Opens the tablet on another disk, in a new simulated process.
     package static func open(
         _ disk: SimulatedFileSystem,
         _ directory: String = "t",
@@ -219,7 +220,7 @@ package final class TabletHarness {
         )
     }
 
-    /// What a cursor shows from front to back.
+    /// Reads all rows with an iterator.
     package func contents(_ snapshot: Snapshot? = nil) throws -> [[UInt8]: [UInt8]] {
         try Self.contents(tablet, snapshot)
     }
@@ -249,7 +250,7 @@ package final class StepPool: WorkerPool, @unchecked Sendable {
 
     package func submit(_ job: @escaping @Sendable () -> Void) { jobs.append(job) }
 
-    /// Runs the oldest job; false where there is none.
+    /// Runs the oldest job; false if there is none.
     @discardableResult
     package func step() -> Bool {
         guard !jobs.isEmpty else { return false }

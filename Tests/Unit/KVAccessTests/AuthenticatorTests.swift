@@ -141,14 +141,14 @@ private final class HeldJobs: Sendable {
                 #expect(error.message == "the user name or the password is wrong")
             }
         }
-        // Each took a hash: the time tells nothing either.
+        // Each attempt computed a hash, so timing does not reveal which users exist.
         #expect(hasher.count.withLock { $0 } == 4)
     }
 
     @Test func `after ten failures an address waits, while who is proven already does not`() async throws {
         _ = try await authenticator.prove("app", password: Array("appappapp".utf8), from: "b")
         for number in UInt8(0)..<10 { _ = try? await authenticator.prove("app", password: [number], from: "a") }
-        // What was wrong a moment ago is wrong, and no attempt.
+        // Repeating a recently rejected password fails without counting as a new attempt.
         for _ in 0..<50 { _ = try? await authenticator.prove("app", password: [1], from: "b") }
         let hashes = hasher.count.withLock { $0 }
         do {
@@ -167,7 +167,7 @@ private final class HeldJobs: Sendable {
         for number in UInt8(0)..<50 { _ = try? await authenticator.prove("app", password: [number], from: "10.0.0.1") }
         _ = try await authenticator.prove("app", password: Array("appappapp".utf8), from: "10.0.0.2")
         change(.setPassword("app", hash: "h:other-one"))
-        // An address that failed itself is one of the guessers.
+        // An address with a failed login of its own is throttled too.
         _ = try? await authenticator.prove("app", password: [1, 2], from: "10.0.0.3")
         do {
             _ = try await authenticator.prove("app", password: Array("other-one".utf8), from: "10.0.0.3")

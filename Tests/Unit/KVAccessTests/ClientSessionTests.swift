@@ -5,7 +5,7 @@ import KVService
 import Synchronization
 import Testing
 
-/// Takes down what reaches the service.
+/// Records the requests that reach the service.
 final class RecordingService: KeyValueService {
     let tags = Mutex<[UInt64]>([])
     let rows = Mutex<[[UInt8]]>([])
@@ -66,7 +66,7 @@ final class RecordingService: KeyValueService {
     var requestLimits: RequestLimits { RequestLimits() }
 }
 
-/// Takes down the codes of failures by tag; nil for what was done.
+/// Records each tag's error code, or nil on success.
 private final class CodeSink: ReplySink {
     let codes = Mutex<[UInt64: ServiceError.Code?]>([:])
 

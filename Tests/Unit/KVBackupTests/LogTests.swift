@@ -8,7 +8,7 @@ import Testing
     private static let record = SavedBackup.path + "/log.json"
     private static let file = SavedBackup.path + "/log/1-11.log"
 
-    /// What is wrong is told by verify and by a restore that needs it, and by no other.
+    /// Expects that the damage is reported by `verify`, and only by those restores that need the damaged part.
     private static func expectFound(_ saved: SavedBackup, _ what: Comment) throws {
         let findings = try BackupFolder(saved.disk, SavedBackup.path).verify()
         #expect(!findings.isEmpty, what)
@@ -33,7 +33,7 @@ import Testing
         try missing.disk.remove(Self.file)
         try Self.expectFound(missing, "missing")
 
-        // Whole in itself, but of other entries.
+        // A file that is intact, but holds different entries.
         let other = try SavedBackup(hasLog: false)
         try other.addLog(11...15)
         let foreign = try SavedBackup()
@@ -52,7 +52,7 @@ import Testing
         let saved = try SavedBackup()
         try saved.disk.remove(Self.record)
         try Self.expectFound(saved, "no record")
-        // They are fetched anew over what is there.
+        // Fetching the entries again overwrites the existing file.
         try saved.addLog(11...16)
         #expect(try BackupFolder(saved.disk, SavedBackup.path).verify() == [])
         #expect(try saved.restore(until: .committed).index == 16)
@@ -86,7 +86,7 @@ import Testing
         #expect(throws: BackupError.self) { try saved.restore(until: .time(12_346)) }
         #expect(try saved.restore(until: .time(12_345)).index == SavedBackup.index)
         try saved.addLog(11...16)
-        // It never reaches less than it did.
+        // The time that the log covers never decreases.
         try saved.log(of: 1).reaches(9)
         #expect(try saved.restore(2, until: .time(16_000)).index == SavedBackup.last)
     }
@@ -160,7 +160,7 @@ import Testing
                 let saved = try SavedBackup(seed: UInt64(step))
                 saved.disk.resetCounters()
                 saved.disk.faults.crashAt = step
-                // What it says of the crash is nobody's business; what is on the disk is.
+                // Ignore the error from the crash; only the state on disk matters.
                 _ = try? saved.addLog(17...18)
                 saved.disk.crash(survival)
                 let folder = BackupFolder(saved.disk, SavedBackup.path)

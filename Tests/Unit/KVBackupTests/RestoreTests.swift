@@ -99,7 +99,7 @@ import Testing
         #expect(try refusal(.index(18)).contains("in 2 groups, each with a log of its own: give '--until' a time"))
         try saved.addLog(11...14, group: 2)
         #expect(try refusal(.time(14_001)).contains("the saved log of group 2 ends at index 21"))
-        // Nothing more was written there, and that is known.
+        // Record that group 2 had no further writes up to this time.
         try saved.log(of: 2).reaches(15_500)
         #expect(try refusal(.time(15_501)).contains("ends at index 21, 1970-01-01T00:00:15.500Z"))
         #expect(try saved.restore(until: .time(15_500)).index == 21)
@@ -188,7 +188,7 @@ import Testing
                 let saved = try SavedBackup(seed: UInt64(step))
                 saved.disk.resetCounters()
                 saved.disk.faults.crashAt = step
-                // What it says of the crash is nobody's business; what is on the disk is.
+                // Ignore the error from the crash; only the state on disk matters.
                 _ = try? saved.restore(until: .index(13))
                 saved.disk.crash(survival)
                 let found = try saved.keys(in: "/new1")

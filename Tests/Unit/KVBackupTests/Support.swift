@@ -9,7 +9,7 @@ import KVShard
 import KVSimulation
 import KVStorage
 
-/// A backup on a simulated disk, with a log behind it.
+/// A backup on a simulated disk, with the log entries that follow it.
 struct SavedBackup {
     static let repository = "/backups"
     static let path = "/backups/first"
@@ -20,11 +20,11 @@ struct SavedBackup {
     static let last: LogIndex = 16
 
     let disk: SimulatedFileSystem
-    /// One for all: tables that drew the same uid would be taken for one another.
+    /// Shared by all tablets, so that no two tables draw the same uid.
     let randomness: SeededRandomness
     /// Whether the second shard has moved to a group of its own.
     private let hasMoved: Bool
-    /// Whether it has moved, and is back.
+    /// Whether the second shard has moved away and back.
     private let hasReturned: Bool
 
     var environment: ToolEnvironment {
@@ -38,8 +38,9 @@ struct SavedBackup {
     /// By how much the indexes of the second group are ahead.
     private static let ahead: LogIndex = 7
 
-    /// Entry `number` sets key `k<number>` in shard `number` modulo the shards; its time is the number times a thousand, and its index the
-    /// number, in the second group more.
+    /// An entry that sets `k<number>` in shard `number` modulo the shard count.
+    ///
+    /// Its time is `number` × 1,000. Its index is `number`, plus `ahead` in the second group.
     static func entry(_ number: LogIndex, epoch: Epoch = Epoch(1), group: UInt32 = 1) -> Entry {
         let shard = ShardID(UInt32(number) % shards)
         var batch = RequestBatch()
@@ -50,7 +51,7 @@ struct SavedBackup {
         return commands(builder.payload, number, group)
     }
 
-    /// Entry `index` has the second shard leave the group.
+    /// An entry that freezes the second shard for a move.
     static func freeze(_ index: LogIndex) -> Entry {
         var builder = EntryBuilder()
         builder.append(.freeze, shard: ShardID(1), epoch: Epoch(2))
@@ -86,7 +87,7 @@ struct SavedBackup {
         for index in 1...last { try replay.apply(entry(index)) }
         var reached = replay.mark
         if epoch > reached.epoch {
-            // It has moved since.
+            // The shard has since moved to a new epoch.
             reached.epoch = epoch
             try offline.tablet.write(WriteBatch(), mark: reached)
         }
@@ -161,7 +162,7 @@ struct SavedBackup {
         return manifest
     }
 
-    /// Adds the entries of these numbers to a group's log; the one at `freeze` is the order that has a shard leave.
+    /// Appends these entries to a group's log; the entry at `freeze` freezes a shard for a move.
     func addLog(_ range: ClosedRange<LogIndex>, freeze: LogIndex? = nil, group: UInt32 = 1) throws {
         let entries = range.map { number in
             let epoch = Epoch((hasReturned || group == 2) && number % 2 == 1 ? 4 : 1)
@@ -171,10 +172,10 @@ struct SavedBackup {
         try log(of: group).append(from: entries[0].index, behind: start, [Self.page(entries, group)])
     }
 
-    /// The log of a group behind the backup.
+    /// A group's saved log after the backup.
     func log(of group: UInt32) -> RetainedLog { RetainedLog(BackupFolder(disk, Self.path), group) }
 
-    /// Entries as a node hands them out.
+    /// Encodes entries as the log page that a node sends for a backup.
     static func page(_ entries: [Entry], _ group: UInt32 = 1) -> [UInt8] {
         var bytes: [UInt8] = []
         bytes.append(littleEndian: group)
@@ -215,7 +216,7 @@ struct SavedBackup {
         }
     }
 
-    /// The keys that a restored directory holds, read as a node would; nil where it is no data directory.
+    /// The keys in a restored directory, read as a node would; nil if it is not a data directory.
     func keys(in directory: String) throws -> Set<String>? {
         guard let identity = try IdentityStore.stored(in: directory, disk) else { return nil }
         precondition(identity.isFormed)

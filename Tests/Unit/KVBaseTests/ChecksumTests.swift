@@ -39,7 +39,7 @@ private let vectors: [([UInt8], UInt32)] = [
         state ^= state << 17
         return UInt8(truncatingIfNeeded: state)
     }
-    // Around the lengths from which three stretches are summed side by side, once and more often.
+    // Covers the lengths at which the checksum starts to use one or more rounds of three parallel streams.
     let lengths = Array(0..<1200) + [3071, 3072, 3073, 3455, 3456, 3457, 6144, 6527, 6528, 6535, 9999, 19_900]
     bytes.withUnsafeBytes { bytes in
         for (number, length) in lengths.enumerated() {

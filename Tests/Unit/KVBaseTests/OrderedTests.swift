@@ -1,7 +1,7 @@
 import KVBase
 import Testing
 
-// The sizes pass the length from which the sort merges runs, and the length that fits on the stack.
+// The sizes cross the thresholds for merging runs and for stack allocation.
 @Test(arguments: [0, 1, 2, 3, 63, 64, 65, 129, 1_000])
 func `ordered agrees with sorted, also about equal elements`(count: Int) {
     for step in [1, 7, 31, 97] {

@@ -1,7 +1,7 @@
 import KVBase
 import Testing
 
-/// What `CLUSTER KEYSLOT` of Redis 7 answers.
+/// The results of `CLUSTER KEYSLOT` in Redis 7.
 private let known: [(String, UInt16)] = [
     ("", 0), ("123456789", 12_739), ("foo", 12_182), ("bar", 5061), ("hello", 866), ("somekey", 11_058),
     ("foo{hash_tag}", 2515), ("hash_tag", 2515),

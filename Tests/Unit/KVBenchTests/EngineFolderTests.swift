@@ -3,7 +3,7 @@ import Testing
 
 @testable import kvbench
 
-/// The directory that fill workloads empty.
+/// Tests how the `fill` workloads empty their directory.
 struct EngineFolderTests {
     @Test func `only what a benchmark made is removed`() throws {
         let path = NSTemporaryDirectory() + "kv-engine-\(UInt64.random(in: 0 ... .max))"

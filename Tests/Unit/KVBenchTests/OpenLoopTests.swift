@@ -4,7 +4,7 @@ import Testing
 
 @testable import kvbench
 
-/// Answers `+OK` to each line feed in groups of seven, which is how a SET ends; holds the first answer back until it is told to go on.
+/// Replies `+OK` after every seven lines, which make one SET, but delays its first reply.
 private final class StallingServer: Sendable {
     let port: UInt16
     private let listener: Int32
@@ -28,7 +28,7 @@ private final class StallingServer: Sendable {
 
     deinit { close(listener) }
 
-    /// Serves one connection until it ends; nothing is answered before so many requests have been sent.
+    /// Serves one connection, and sends no reply until `requests` requests have arrived.
     func serve(holdingBackFor requests: Int) {
         let connection = accept(listener, nil, nil)
         var buffer = [UInt8](repeating: 0, count: 65_536)
@@ -65,14 +65,15 @@ private final class StallingServer: Sendable {
             seed: 1,
             timeoutSeconds: 60
         )
-        // The server answers when the last request has arrived: the first of 60 has waited for 59 ms by then, whatever the machine does.
+        // The server answers when the last request has arrived: the first of 60 has waited for 59 ms by then, whatever
+        // the machine does.
         runThreads([{ server.serve(holdingBackFor: 60) }, { Self.put(settings) }])
         let tally = try #require(Self.result.withLock { $0 })
         let put = tally.kinds[Int(OperationMix.Kind.put.rawValue)]
         #expect(put.operations == 60)
         #expect(tally.failures.isEmpty)
         #expect(put.latencies.max >= 58_000_000)
-        // Half of them waited for at least half of that: a closed loop would have seen one slow request.
+        // Half of the requests waited about 30 ms or more; a closed loop would have seen only one slow request.
         #expect(put.latencies.valueAtPercentile(50) >= 28_000_000)
     }
 

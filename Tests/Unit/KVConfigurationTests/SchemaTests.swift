@@ -26,7 +26,7 @@ struct SchemaTests {
         #expect(setting.documentation.hasSuffix("."))
     }
 
-    /// How many settable fields a configuration has, its sections counted by what is in them.
+    /// Counts the settable fields of a configuration, recursively.
     private func leafCount(_ value: Any) -> Int {
         Mirror(reflecting: value).children.reduce(0) { count, child in
             let isSection = String(reflecting: type(of: child.value)).hasPrefix("KVConfiguration.NodeConfiguration.")

@@ -1,7 +1,7 @@
 import KVConfiguration
 import Testing
 
-/// Variables that others set, whose names begin as those of settings do.
+/// Variables from Kubernetes and Docker that have the same prefix as settings.
 struct ServiceLinkTests {
     private let kubernetes = [
         "KVNODE_SERVICE_HOST": "10.96.1.7", "KVNODE_SERVICE_PORT": "6400", "KVNODE_SERVICE_PORT_RESP": "6400",
@@ -46,7 +46,7 @@ struct ServiceLinkTests {
     }
 
     @Test func `no setting has the name of such a variable`() throws {
-        // Each of them would be taken for the setting.
+        // None of these variables may collide with a real setting.
         #expect(kubernetes.keys.allSatisfy { name in !ConfigurationWriter.reference.contains("\(name).") })
     }
 }

@@ -9,7 +9,7 @@ func packageFile(_ path: String) throws -> [UInt8] {
     [UInt8](try Data(contentsOf: packageRoot.appending(path: path)))
 }
 
-/// What loads, or every problem as a line.
+/// Loads a configuration from text.
 func load(
     _ text: String,
     environment: [String: String] = [:],
@@ -28,7 +28,7 @@ func load(
     }
 }
 
-/// The problems, one a line; none where it loads.
+/// The problems of a configuration; empty if it loads.
 func problems(_ text: String, environment: [String: String] = [:], flags: [String] = []) -> [String] {
     problems(load(text, environment: environment, flags: flags))
 }
@@ -38,5 +38,5 @@ func problems(_ result: Result<LoadedConfiguration, ConfigurationError>) -> [Str
     return error.problems.map(\.description)
 }
 
-/// The least that loads.
+/// The smallest valid configuration.
 let least = "node: {id: 1, data_dir: data}\n"

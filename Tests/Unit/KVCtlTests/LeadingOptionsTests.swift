@@ -16,7 +16,7 @@ import Testing
         #expect(commandFirst(words(typed)) == words(parsed))
     }
 
-    /// Every option that the parser shows for a command that has only the common ones may come first.
+    /// Every common option may precede the subcommand.
     @Test func `are all that every command takes`() throws {
         let help = MemberListCommand.helpMessage(columns: 200)
         let shown = help.matches(of: #/(?m)^  (?:(-\w), )?(--[\w-]+)( <[^>]+>)?/#).filter {

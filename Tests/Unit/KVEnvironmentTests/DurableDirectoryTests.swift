@@ -26,7 +26,7 @@ struct DurableDirectoryTests {
             #expect(disk.exists("/srv/kv/data"), "ended in operation \(last)")
         }
         #expect(ended == 6)
-        // It also takes a path that begins where the process stands.
+        // Relative paths work too.
         try disk.createDurableDirectory("data/n1")
         disk.crash(.loseAll)
         #expect(disk.exists("data/n1"))

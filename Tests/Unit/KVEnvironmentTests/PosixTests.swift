@@ -5,7 +5,7 @@ import KVSimulation
 import Synchronization
 import Testing
 
-/// The real files, threads and clocks keep what the protocols promise.
+/// Checks the POSIX files, threads and clocks against their protocols' contracts.
 struct PosixTests {
     let fileSystem = PosixFileSystem()
 
@@ -57,7 +57,7 @@ struct PosixTests {
             let bytes = (0..<(5 << 20)).map { UInt8(truncatingIfNeeded: $0 >> 12) }
             let file = try fileSystem.open(path, .createNew)
             try write(bytes, to: file, at: 0)
-            // It is open.
+            // Remove the file while it is open.
             try fileSystem.remove(path)
             var read = [UInt8](repeating: 0, count: bytes.count + 1)
             #expect(try read.withUnsafeMutableBytes { try file.read(into: $0, at: 0) } == bytes.count)
@@ -102,7 +102,7 @@ struct PosixTests {
             var expected = [UInt8](repeating: 0, count: 1 << 20)
             var offset = 0
             for step in 0..<200 {
-                // Mostly where the last ended; now and then elsewhere, over what is there.
+                // Mostly append, but sometimes overwrite earlier data.
                 if step % 40 == 39 { offset = Int.random(in: 0..<offset, using: &random) }
                 let count = step % 50 == 7 ? 70_000 : Int.random(in: 1...6000, using: &random)
                 guard offset + count < expected.count - 4096 else { break }
@@ -110,13 +110,13 @@ struct PosixTests {
                 try write(bytes, to: file, at: UInt64(offset))
                 expected.replaceSubrange(offset..<offset + count, with: bytes)
                 offset += count
-                // What follows in the last block was cleared, and is to be written anyway.
+                // A direct write zeroes the rest of its last block.
                 let blockEnd = (offset + 4095) / 4096 * 4096
                 expected.replaceSubrange(offset..<blockEnd, with: repeatElement(0, count: blockEnd - offset))
             }
             try file.synchronize()
             let other = try fileSystem.readAll(folder + "/log")
-            // Where the disk cannot do it, nothing behind a write is cleared.
+            // Without support for direct I/O, the bytes after a write are not zeroed.
             let isDirect = other == expected
             #expect(isDirect || other[..<offset] == expected[..<offset])
             try file.truncate(to: UInt64(offset))

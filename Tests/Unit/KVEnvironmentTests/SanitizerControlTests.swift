@@ -7,7 +7,7 @@ import Testing
 ///
 /// See Tests/Sanitize/CMutexEvents.
 struct SanitizerControlTests {
-    // SENDABLE: on purpose unordered, or ordered by a Mutex outside of it: that is what is tested.
+    // SENDABLE: the tests either race on it deliberately, or guard it with an external Mutex.
     private final class Counter: @unchecked Sendable {
         var value = 0
     }
@@ -17,7 +17,7 @@ struct SanitizerControlTests {
         let started = Atomic<Int>(0)
         for _ in 0..<2 {
             pool.submit {
-                // Both are under way before either works, so that they meet.
+                // Wait until both threads have started, so that they overlap.
                 started.add(1, ordering: .relaxed)
                 while started.load(ordering: .relaxed) < 2 {}
                 body()

@@ -2,7 +2,7 @@ import KVEnvironment
 import KVSimulation
 import Testing
 
-/// What the simulated disk keeps and loses.
+/// Tests which data survives a crash of the simulated disk.
 struct SimulatedFileSystemTests {
     let disk = SimulatedFileSystem(seed: 1)
 

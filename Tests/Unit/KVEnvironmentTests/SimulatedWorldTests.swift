@@ -2,7 +2,7 @@ import KVEnvironment
 import KVSimulation
 import Testing
 
-/// Virtual time: order, timers, lives.
+/// Tests job order, timers and process lifetimes in virtual time.
 struct SimulatedWorldTests {
     @Test func `jobs of one scheduler run in the order given and never inside execute`() {
         let world = SimulatedWorld(seed: 1)
@@ -108,7 +108,7 @@ struct SimulatedWorldTests {
     }
 }
 
-/// What happened, in order.
+/// Records events in order.
 // SENDABLE: used in the simulator's one thread.
 private final class Recorder: @unchecked Sendable {
     private(set) var notes: [String] = []

@@ -188,7 +188,7 @@ import Testing
             let read = await failure { _ = try await grpc.get("k", timeout: .milliseconds(50)) }
             #expect(read?.code == .deadlineExceeded)
             let before = grpc.service.heldCount
-            // A busy machine may let the deadline pass before the request arrives: then with more time.
+            // On a busy machine the deadline may pass before the request arrives; retry with a longer one.
             var timeout = Duration.milliseconds(50)
             while grpc.service.heldCount == before {
                 let write = await failure {

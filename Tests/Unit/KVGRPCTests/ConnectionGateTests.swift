@@ -8,7 +8,7 @@ import Testing
 @testable import KVGRPC
 
 @Suite(.timeLimit(.minutes(5))) struct ConnectionGateTests {
-    /// Listens with three doors, and counts what comes in by each.
+    /// Listens with three acceptors, and counts the connections of each.
     private func withDoors(
         connectionsMax: Int,
         _ body: (_ gate: ConnectionGate, _ port: Int, _ accepted: @escaping @Sendable () -> [Int]) async throws -> Void
@@ -70,7 +70,7 @@ import Testing
     }
 }
 
-/// Connections by door.
+/// The number of connections for each acceptor.
 private final class Counts: Sendable {
     private let counts = Mutex([0, 0, 0])
 

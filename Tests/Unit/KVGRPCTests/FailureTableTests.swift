@@ -81,7 +81,7 @@ import Testing
         #expect(GRPCFailure(ServiceError(ServiceError.Code(rawValue: "new"), "why")).code == .internalError)
     }
 
-    /// Clients that try again by themselves do so at `UNAVAILABLE`.
+    /// Clients retry automatically on `UNAVAILABLE`.
     @Test func `what may have taken effect is never called unavailable`() {
         #expect(GRPCFailure(ServiceError(.unknownOutcome, "")).code != .unavailable)
         #expect(GRPCFailure.deadline(isWrite: true).code == .deadlineExceeded)

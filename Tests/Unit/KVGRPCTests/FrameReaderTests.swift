@@ -10,9 +10,9 @@ import Testing
 
     @Test func `resets and pings are taken out, wherever the bytes are cut`() {
         let preface = Array("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".utf8)
-        // What looks like a reset within a message is the user's.
+        // Payload bytes that look like a reset frame are just data.
         let data = frame(0, 0, 1, frame(3, 0, 5, [0, 0, 0, 8]))
-        // Answers to the server's own pings, and frames of a wrong length, are for the library.
+        // Ping acknowledgments and frames of invalid length are left to the HTTP/2 library.
         let others = frame(6, 1, 0, Array(1...8)) + frame(3, 0, 7, [0]) + frame(6, 0, 0, [1])
         let bytes = preface + data + frame(3, 0, 9, [0, 0, 0, 8]) + frame(6, 0, 0, Array(1...8)) + others
         for offset in 0...bytes.count {

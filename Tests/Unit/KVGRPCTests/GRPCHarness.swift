@@ -145,7 +145,7 @@ extension Kv_V1_PutRequest {
     }
 }
 
-/// The status and the reason that a call fails with; nil where it does not.
+/// The status and the reason that a call fails with; nil if it does not.
 func failure(_ call: () async throws -> Void) async -> (code: RPCError.Code, reason: String)? {
     do {
         try await call()

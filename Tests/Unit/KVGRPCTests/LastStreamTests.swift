@@ -50,7 +50,7 @@ import Testing
         return bytes
     }
 
-    /// The same frame for the whole connection.
+    /// Moves a frame to stream 0, which addresses the whole connection.
     private func ofConnection(_ frame: [UInt8]) -> [UInt8] {
         var frame = frame
         frame[8] = 0

@@ -9,7 +9,7 @@ import Testing
 @testable import KVGRPC
 
 @Suite(.timeLimit(.minutes(5))) struct ListenerTests {
-    /// Listens, and stops so long after the port is known; returns the port.
+    /// Starts a listener, stops it `delay` after its port is known, and returns the port.
     private func listen(stoppingAfter delay: Duration?) async throws -> Int {
         let stop = Mutex<(@Sendable () -> Void)?>(nil)
         let port = Mutex(0)
@@ -40,10 +40,10 @@ import Testing
 
     @Test func `a listener that is stopped at any moment ends without an error and gives its port back`() async throws {
         for moment in 0..<60 {
-            // First before any loop has begun to accept, then while they do so one by one, and after it.
+            // Stop before, while and after the loops start accepting.
             let delay = moment == 0 ? nil : Duration.microseconds(moment * 25)
             let port = try await listen(stoppingAfter: delay)
-            // Nobody else could listen there while any loop's descriptor is open.
+            // Binding the port fails if any loop has leaked its descriptor.
             let loop = MultiThreadedEventLoopGroup.singleton.next()
             try await SharedSocket(listeningOn: "127.0.0.1", port, for: 1, by: loop).close()
         }

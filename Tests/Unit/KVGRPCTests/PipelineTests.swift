@@ -10,7 +10,7 @@ import Testing
 private typealias Call = Kv_V1_PipelineRequest.Call
 private typealias Answers = RPCAsyncSequence<Kv_V1_PipelineResponse, any Error>
 
-/// A pipeline is answered on its connection's event loop, or by gRPC's own server where there is metadata that is not known to change nothing.
+/// Without metadata a pipeline takes the fast path; with unknown metadata, gRPC's own server answers it.
 private let ways: [Metadata] = [[:], ["unheard-of": "x"]]
 
 @Suite(.timeLimit(.minutes(5))) struct PipelineTests {
@@ -98,7 +98,7 @@ private let ways: [Metadata] = [[:], ["unheard-of": "x"]]
             #expect(error?.code == .resourceExhausted)
             let found = counts.withLock { $0 }
             #expect((1...8).contains(found.values) && found.values + found.refused == 64, "\(found)")
-            // What was counted is given back with the pipeline.
+            // Closing a pipeline releases its memory budget.
             let after = try await run(grpc, [get], way)
             #expect(after.first?.get.value.count == 200 << 10)
         }
@@ -110,7 +110,7 @@ private let ways: [Metadata] = [[:], ["unheard-of": "x"]]
             try await grpc.stream(.pipeline, way) { writer in
                 try await writer.write(Self.message([Self.put(1, "a"), Self.put(2, "b")]))
                 try await writer.write(Self.message([Call.with { $0.id = 3 }]))
-                // The writer ends the requests only once the answers came, and they come though it has not ended.
+                // Replies must arrive while the request stream is still open.
                 while grpc.service.heldCount < 2 { await Task.yield() }
                 grpc.service.release(reversed: true)
             } receive: { (messages: Answers) in
@@ -246,7 +246,8 @@ private let ways: [Metadata] = [[:], ["unheard-of": "x"]]
         try await GRPCHarness.run { grpc async throws in
             let answered = Mutex(0)
             let error = await #expect(throws: RPCError.self) {
-                // A put's key is written as a pipeline's call is: so it can be one, and anything else.
+                // A put's key has the same encoding as a pipeline's call, so it can carry a valid call or arbitrary
+                // bytes.
                 try await grpc.stream(.pipeline, way) { (writer: RPCWriter<Kv_V1_PutRequest>) in
                     let call: Data = try Self.put(1, "a").serializedBytes()
                     try await writer.write(.with { $0.key = call })
@@ -302,7 +303,7 @@ private let ways: [Metadata] = [[:], ["unheard-of": "x"]]
                 $0.id = 2
                 $0.get.key = Data("k".utf8)
             }
-            // Each leaves more unread than the connection's window has.
+            // Each call leaves more unread than the connection's flow-control window.
             for _ in 0..<4 {
                 let unread = Task {
                     try await grpc.stream(.pipeline, way) { writer in

@@ -72,7 +72,7 @@ import Testing
         }
     }
 
-    /// What a call ended with, as text that does not depend on the request's id.
+    /// A call's result as text, without the request id.
     private func outcome<Answer>(_ call: () async throws -> Answer) async -> String {
         do { return "\(try await call())" } catch let error as RPCError {
             let details = error.metadata[binaryValues: "grpc-status-details-bin"].map { $0.count }
@@ -82,7 +82,7 @@ import Testing
 
     @Test(arguments: [nil] + ServiceError.Code.all)
     func `an answer is the one that gRPC's own server gives`(code: ServiceError.Code?) async throws {
-        // Metadata that nothing looks at, but that is not known to change nothing.
+        // Unknown metadata disables the fast path.
         let ways: [Metadata] = [[:], ["unheard-of": "x"]]
         let key = Kv_V1_PutRequest.with("k", "").key
         var outcomes: [[String]] = []
@@ -130,7 +130,7 @@ import Testing
                         return answer
                     }
                 )
-                // The key is missing: no request at all.
+                // A request without a key is invalid.
                 await found.add(
                     outcome {
                         let answer: Kv_V1_GetResponse = try await grpc.call(.get, Kv_V1_GetRequest(), metadata)

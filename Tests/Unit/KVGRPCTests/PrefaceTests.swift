@@ -44,7 +44,7 @@ import Testing
         #expect(try sent(channel) == "acknowledged")
     }
 
-    /// Answers what comes while it comes, as HTTP/2 acknowledges settings.
+    /// Writes a reply during each read, as HTTP/2 does to acknowledge settings.
     private final class Acknowledger: ChannelInboundHandler {
         typealias InboundIn = ByteBuffer
         typealias OutboundOut = ByteBuffer

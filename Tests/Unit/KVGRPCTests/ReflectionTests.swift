@@ -57,7 +57,7 @@ import Testing
         #expect(DescriptorIndex([0xff, 1, 2]).services.isEmpty)
     }
 
-    /// The rest of what is generated is compared by scripts/generate-protos --check, which has to build the plug-ins.
+    /// scripts/generate-protos --check compares the other generated files, because that needs the protoc plug-ins.
     @Test(.enabled(if: FileManager.default.isExecutableFile(atPath: "/usr/bin/protoc"), "protoc is not installed"))
     func `the descriptors are those of Protos`() throws {
         let root = Project.root

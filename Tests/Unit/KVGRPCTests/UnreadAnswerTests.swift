@@ -7,7 +7,7 @@ import Testing
 
 @testable import KVGRPC
 
-/// What is written is read when it is flushed.
+/// In these tests, flushing the channel simulates the client reading.
 @Suite struct UnreadAnswerTests {
     private typealias Frame = HTTP2Frame.FramePayload
 

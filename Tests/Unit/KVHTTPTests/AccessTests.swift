@@ -12,7 +12,7 @@ struct PlainHasher: PasswordHashing {
     func verify(_ password: [UInt8], against hash: String) -> Bool { self.hash(password) == hash }
 }
 
-/// Group 0 without a log.
+/// Applies user changes directly, in place of group 0.
 final class Users: AccessAdministration {
     let control: AccessControl
     private let state = Mutex(AccessState())
@@ -107,7 +107,7 @@ final class Users: AccessAdministration {
             ] {
                 #expect(try await http.send(method, path, Self.app, body: "longenough").status == 403, "\(path)")
             }
-            // Another form of the target leads nowhere else.
+            // Other spellings of the target must not bypass the permission check.
             for target in [
                 "http://x/admin/v1/digest", "https://x/admin/v1/users", "/admin/v1/digest?#/livez", "//admin/v1/digest",
             ] {

@@ -7,7 +7,7 @@ import Testing
 
 @testable import KVHTTP
 
-/// Notes what it is asked for and answers what it was told to.
+/// Records requests, and returns canned replies.
 final class FakeAdmin: AdminService, ShardAdministration {
     private let asked = Mutex<[String]>([])
     let refusal: ServiceError?

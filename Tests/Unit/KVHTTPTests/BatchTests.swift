@@ -151,7 +151,7 @@ private let json: HTTPFields = [.contentType: "application/json"]
         try await HTTPHarness.run { http async throws in
             http.service.follow(NodeID(2))
             #expect(try await http.send(.put, "/v1/kv/a", body: "v").status == 200)
-            // The harness's peers announce no HTTP address: the client hears that it may try again.
+            // The harness's peers advertise no HTTP address, so the client is asked to retry.
             #expect(try await http.send(.get, "/v1/kv/a?redirect=true").status == 503)
         }
     }
@@ -193,7 +193,7 @@ private let json: HTTPFields = [.contentType: "application/json"]
             for path in ["/v1/session", "/v1/session/{session}", "/v1/session/{session}/keep"] {
                 #expect(paths[path] != nil)
             }
-            // Whoever is not known or not allowed is told so everywhere but where everybody may ask.
+            // Every route except the public ones must document its authentication and permission errors.
             for (path, item) in paths {
                 guard case .object(let operations) = item else { continue }
                 for (method, operation) in operations where method != "parameters" {

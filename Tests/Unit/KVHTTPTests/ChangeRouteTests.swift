@@ -6,7 +6,7 @@ import Testing
 
 @testable import KVHTTP
 
-/// The routes of the change stream whose answers end.
+/// The non-streaming routes of the change stream.
 @Suite(.timeLimit(.minutes(1))) struct ChangeRouteTests {
     private static let positions = (0...3).map(FakeService.position)
 

@@ -5,9 +5,9 @@ import Testing
 
 @testable import KVHTTP
 
-/// With a timeout of ten seconds between requests, eight before the first one and four within one.
+/// The timeouts are ten seconds between requests, eight before the first one, and four within one.
 ///
-/// What is written leaves when it is flushed.
+/// Flushing the channel simulates the client reading.
 @Suite struct IdleConnectionTests {
     private func connection() throws -> EmbeddedChannel { try handled().channel }
 
@@ -61,7 +61,7 @@ import Testing
         withinHead.embeddedEventLoop.advanceTime(by: .seconds(3))
         handler.headBegan()
         withinHead.embeddedEventLoop.advanceTime(by: .seconds(2))
-        // More of the same head gives no more time.
+        // More bytes of the same request head do not extend the deadline.
         handler.headBegan()
         #expect(life(of: withinHead) == 2)
 

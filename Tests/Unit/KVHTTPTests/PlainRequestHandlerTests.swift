@@ -14,7 +14,7 @@ import Testing
 
 @testable import KVHTTP
 
-/// The handler with nothing behind it: what it passes on can be read.
+/// A channel with only this handler, so that tests can read the requests that it passes on.
 private struct Connection {
     let service: FakeService
     let channel = EmbeddedChannel()
@@ -38,7 +38,7 @@ private struct Connection {
         try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
     }
 
-    /// Sends a request as one read of the socket brings it.
+    /// Delivers a request as a single socket read.
     func send(_ method: HTTPMethod, _ target: String, _ headers: [(String, String)] = [], body: String? = nil) throws {
         for part in Self.parts(method, target, headers, body) { channel.pipeline.fireChannelRead(part) }
         channel.pipeline.fireChannelReadComplete()
@@ -58,7 +58,7 @@ private struct Connection {
         return parts.compactMap { $0 }
     }
 
-    /// The next whole answer; nil where none is there.
+    /// The next whole answer; nil if none is there.
     func answer() throws -> Answer? {
         while let piece = try channel.readOutbound(as: IOData.self) {
             if case .byteBuffer(var bytes) = piece { written.withLockedValue { _ = $0.writeBuffer(&bytes) } }
@@ -78,7 +78,7 @@ private struct Connection {
             }
         }
         let isChunked = fields[.transferEncoding] == "chunked"
-        // An answer in chunks has none here but the last.
+        // In these tests, a chunked response has only its terminating chunk.
         let length = isChunked ? 5 : Int(fields[.contentLength] ?? "0") ?? 0
         written.moveReaderIndex(forwardBy: text[..<end.upperBound].utf8.count)
         let body = written.readString(length: length) ?? ""
@@ -86,7 +86,7 @@ private struct Connection {
         return Answer(status: status ?? 0, headers: fields, body: isChunked ? "" : body)
     }
 
-    /// What was passed on: methods and targets of requests.
+    /// The method and target of each request that was passed on.
     func passed() throws -> [String] {
         var found: [String] = []
         while let part = try channel.readInbound(as: HTTPServerRequestPart.self) {
@@ -124,7 +124,7 @@ private struct Connection {
                 #expect(ours.headers[.date]?.hasSuffix(" GMT") == true)
                 #expect(ours.headers[.cacheControl] == "no-store")
                 ours.headers[.date] = nil
-                // On its way out of a socket the other one loses it too.
+                // On a real socket, the general server's 204 also loses its Content-Length.
                 if its.status == 204 { its.headers[.contentLength] = nil }
                 #expect(ours.status == its.status)
                 #expect(ours.body == its.body)
@@ -194,7 +194,7 @@ private struct Connection {
         connection.service.release()
         #expect(try connection.answer()?.body == "{\"version\":\"1\"}\n")
         #expect(try connection.answer()?.body == "1")
-        // The rest goes on behind the one that is not ours.
+        // Once one request is passed on, the requests pipelined after it are passed on too.
         #expect(try connection.passed() == ["GET /livez", "GET /v1/kv/b"])
     }
 
@@ -223,7 +223,7 @@ private struct Connection {
         }
         connection.channel.pipeline.fireChannelReadComplete()
         connection.channel.pipeline.read()
-        // One after the other, each in a turn of its own.
+        // The requests are served one at a time, each in its own loop turn.
         for _ in 0..<count { connection.service.release(keepHolding: true) }
         for _ in 0..<count { #expect(try connection.answer()?.status == 404) }
         #expect(reads.count == 1)
@@ -291,7 +291,7 @@ private struct Connection {
         #expect(try known.answer()?.status == 403)
         #expect(try known.passed().isEmpty)
 
-        // A token that goes takes no proof of the password along.
+        // Removing a token must not invalidate the cached password check.
         try await users.change(.addToken("app", id: 7, digest: [1]))
         try await users.change(.removeToken("app", id: 7))
         try known.send(.GET, "/v1/kv/a", right)

@@ -6,7 +6,7 @@ import Testing
 @testable import KVHTTP
 
 @Suite struct RequestDecoderTests {
-    /// Tells the decoder what it made, as `PlainRequestHandler` does.
+    /// Reports decoded parts back to the decoder, as `PlainRequestHandler` does.
     private final class Next: ChannelInboundHandler {
         typealias InboundIn = HTTPServerRequestPart
         private let decoder: RequestDecoder
@@ -49,7 +49,9 @@ import Testing
         }
     }
 
-    /// Where the library's decoder stops and ours does not know, nothing more is read; the other way round requests would begin in the midst of one.
+    /// Our decoder and NIO's must agree on when parsing stops.
+    ///
+    /// Otherwise the connection would hang, or parsing would resume in the middle of a request.
     @Test(arguments: [
         "x-upgrade", "upgrade x", "upgrade\t", "\tupgrade", "close\t, upgrade", "upgrade;q=1", "\"upgrade\"",
         "up grade",

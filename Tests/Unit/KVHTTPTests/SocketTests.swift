@@ -11,7 +11,8 @@ import Testing
 @testable import KVHTTP
 
 @Suite struct SocketTests {
-    /// Sends bytes to a server on a socket, ends the sending side if asked to, and returns all that came until the server closed.
+    /// Sends bytes to a server on a socket, ends the sending side if asked to, and returns all that came until the
+    /// server closed.
     private func exchange(
         _ text: String,
         ends: Bool = false,
@@ -138,7 +139,7 @@ import Testing
     @Test(arguments: ["close", "keep-alive"])
     func `a client that sends all of a body before it reads hears that it is too long`(connection: String) async throws
     {
-        // More than the system keeps for either of them.
+        // More than the socket buffers of both sides can hold.
         let body = String(repeating: "x", count: 32 << 20)
         let (answer, service) = try await exchange(
             "PUT /v1/kv/a HTTP/1.1\r\nHost: x\r\nConnection: \(connection)\r\nContent-Length: \(body.utf8.count)\r\n\r\n"

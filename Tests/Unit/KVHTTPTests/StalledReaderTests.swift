@@ -7,7 +7,7 @@ import Testing
 
 /// With a timeout of ten seconds.
 @Suite struct StalledReaderTests {
-    /// What has not left the process.
+    /// The bytes that the socket has not yet taken.
     private final class Waiting {
         var bytes = 0
     }
@@ -32,7 +32,7 @@ import Testing
         write(10, channel)
         channel.embeddedEventLoop.advanceTime(by: .seconds(9))
         #expect(channel.isActive)
-        // More that waits gives no more time.
+        // Queuing more bytes does not extend the deadline.
         write(1_000, channel)
         channel.embeddedEventLoop.advanceTime(by: .seconds(4))
         #expect(!channel.isActive)
@@ -68,7 +68,7 @@ import Testing
         waiting.bytes = 0
         channel.embeddedEventLoop.advanceTime(by: .hours(1))
         #expect(channel.isActive)
-        // The time of the next answer begins with it.
+        // The next response gets a fresh deadline.
         write(100, channel)
         channel.embeddedEventLoop.advanceTime(by: .seconds(9))
         #expect(channel.isActive)

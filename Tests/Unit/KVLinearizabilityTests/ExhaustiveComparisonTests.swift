@@ -1,11 +1,11 @@
 import KVLinearizability
 import Testing
 
-/// Small random histories, judged by the checker and by trying every order: the cuts of the search must lose none.
+/// Compares the checker with brute force on small random histories, to show that its pruning loses no valid order.
 @Suite struct `the search against every order` {
     typealias Operation = HistoryOperation<RegisterModel.Call, RegisterModel.Result>
 
-    /// A small generator of its own, so that a seed names a history for good.
+    /// A private generator, so that a seed always produces the same history.
     struct SeededGenerator: RandomNumberGenerator {
         var state: UInt64
 

@@ -1,7 +1,7 @@
 import Foundation
 import KVTestSupport
 
-/// The recorded histories that stand beside the project; absent in a bare clone.
+/// The recorded histories in ../shared, which a plain clone lacks.
 enum Fixtures {
     static let histories = Project.file("../shared/fixtures/histories")
 

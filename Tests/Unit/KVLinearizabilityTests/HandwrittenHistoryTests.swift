@@ -18,7 +18,7 @@ import Testing
         Operation(process: process, key: key, call: call, invokedAt: from, outcome: .completed(at: to, result))
     }
 
-    /// An operation whose outcome nobody heard.
+    /// An operation with an unknown outcome.
     static func open(_ process: Int, _ from: UInt64, _ call: KeyValueModel.Call) -> Operation {
         Operation(process: process, key: "k", call: call, invokedAt: from, outcome: .unknown)
     }

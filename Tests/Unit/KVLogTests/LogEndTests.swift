@@ -3,7 +3,7 @@ import KVLog
 import KVSimulation
 import Testing
 
-/// What a log that was closed leaves beside its segments.
+/// Tests the END file of a closed log.
 struct LogEndTests {
     private let log = TestLog(disk: SimulatedFileSystem(seed: 3))
 
@@ -28,7 +28,7 @@ struct LogEndTests {
         let half = whole.count / 2
         for damage in [Array(whole.prefix(half)), whole.prefix(half) + [UInt8](repeating: 0, count: 4000)] {
             log.disk.setContent(damage, of: last)
-            // Its chunks may tell already that more was durable.
+            // The remaining chunks alone may already prove that durable data is missing.
             #expect(try !log.read().contents.verdict.isUsable)
         }
         log.disk.setContent(whole, of: last)

@@ -3,7 +3,7 @@ import KVLog
 import KVSimulation
 import Testing
 
-/// After a failure.
+/// Tests the log's behaviour after I/O errors.
 struct LogFailureTests {
     @Test func `after a failed write or sync every call fails and names the first failure`() throws {
         for offset in [1, 2] {
@@ -130,7 +130,8 @@ struct LogFailureTests {
             try writer.flush()
             log.disk.faults.failAt = log.disk.operationCount + 1
             #expect(throws: LogError.self) { try writer.sync() }
-            // The process starts again, reads the bytes from memory and goes on; then the machine stops.
+            // The process restarts, reads the unsynced bytes from the page cache and continues; then the machine
+            // crashes.
             let (second, records) = try log.open()
             #expect(records.count == 1)
             try second.append(.batch, [2])

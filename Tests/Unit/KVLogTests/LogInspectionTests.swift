@@ -4,9 +4,9 @@ import KVLog
 import KVSimulation
 import Testing
 
-/// What tools see of a log, beyond what its owner reads.
+/// Tests the extra checks that offline tools make on a log.
 struct LogInspectionTests {
-    /// A log of many segments: some closed, one torn and gone on with, the last closed.
+    /// A log with several closed segments, and one in the middle that a crash has torn.
     private static func makeLog() throws -> TestLog {
         let log = TestLog(disk: SimulatedFileSystem(seed: 5), segmentBytes: 1500)
         for life in 0..<4 {

@@ -3,7 +3,6 @@ import KVLog
 import KVSimulation
 import Testing
 
-/// What is written is read.
 struct LogRoundTripTests {
     let disk = SimulatedFileSystem(seed: 1)
 
@@ -13,7 +12,7 @@ struct LogRoundTripTests {
             let path = "f\(filler)"
             let writer = try LogWriter.create(disk, path: path)
             var expected: [TestRecord] = []
-            // The header record, its chunk header and the filler leave from many to no bytes in the first block.
+            // The filler varies the space left in the first block, down to zero.
             let sizes =
                 [filler] + Array(0...64) + Array((block - 70)...(block - 10))
                 + Array((2 * block - 62)...(2 * block - 38)) + [5 * block]
@@ -160,7 +159,7 @@ struct LogRoundTripTests {
     }
 }
 
-/// Zeros that are written just ahead of records, where syncs are small.
+/// Tests the zero-filling ahead of records when syncs are small.
 struct LogFillingTests {
     @Test(arguments: [CrashSurvival.loseAll, .keepAll, .random])
     func `a crash leaves the synced records, and zeros behind them are its clean end`(_ survival: CrashSurvival) throws

@@ -3,9 +3,9 @@ import KVLog
 import KVSimulation
 import Testing
 
-/// Crashes, errors and flipped bits at every place there is.
+/// Injects a crash, an error or a flipped bit at every possible point.
 struct LogSweepTests {
-    /// What a workload appended and what of it was acknowledged.
+    /// The records that a workload appended, and how many were acknowledged.
     private struct Progress {
         var appended: [TestRecord] = []
         var acknowledged = 0
@@ -18,7 +18,7 @@ struct LogSweepTests {
         for round in 0..<rounds {
             for _ in 0...(round % 3) {
                 let payload = bytes(20 + round * 37 % 600, progress.appended.count)
-                // The record counts as appended before: a failing append may still leave it in the file.
+                // Record it first, because a failing append may still leave it in the file.
                 progress.appended.append(TestRecord(payload: payload))
                 try writer.append(.batch, payload)
             }
@@ -52,7 +52,7 @@ struct LogSweepTests {
                 log.disk.crash(survival)
                 guard log.disk.exists("log") else { continue }
                 try check(log, progress, "crash at \(operation) \(survival)")
-                // A crash somewhere in the recovery, and then a whole second life.
+                // Crash during recovery, and then run the workload again.
                 var second = progress
                 log.disk.resetCounters()
                 log.disk.faults.crashAt = 1 + operation % 9
@@ -79,9 +79,9 @@ struct LogSweepTests {
             var progress = Progress()
             log.disk.faults.failAt = operation
             log.disk.faults.reason = reason
-            // A failed preparation is no error of the log's: it makes the segment itself.
+            // If preparing a segment fails, the writer creates it itself.
             do { try work(log, prepared: true, &progress) } catch {}
-            // The process starts again on a machine that did not stop, and then the machine stops.
+            // Restart only the process first, and crash the machine afterwards.
             guard log.disk.exists("log") else { continue }
             try check(log, progress, "error at \(operation)")
             var second = progress
@@ -119,7 +119,7 @@ struct LogSweepTests {
                         continue
                     }
                     #expect(records == Array(expected.prefix(records.count)), "byte \(byte) of \(path)")
-                    // Everything was proven durable: less of it is never a clean or torn end.
+                    // All records were proven durable, so any loss must be reported as corruption.
                     let isRight = records.count == expected.count || verdict.isCorruption
                     #expect(isRight, "byte \(byte) of \(path): \(records.count) records, \(verdict)")
                 }

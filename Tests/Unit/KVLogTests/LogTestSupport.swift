@@ -12,7 +12,7 @@ struct TestRecord: Equatable {
 /// Bytes without a short period.
 private let pattern: [UInt8] = (0..<(1 << 18)).map { UInt8(truncatingIfNeeded: $0 &* 31 &+ $0 >> 8 &+ $0 >> 13) }
 
-/// `count` bytes that tell their place and their record.
+/// `count` bytes that depend on their offset and on `salt`.
 func bytes(_ count: Int, _ salt: Int = 0) -> [UInt8] {
     Array(pattern[(salt * 7)..<(salt * 7 + count)])
 }
@@ -32,7 +32,7 @@ struct TestLog {
         return (contents, records)
     }
 
-    /// Reads the log and goes on writing it.
+    /// Reads the log, and opens it for appending.
     func open(prepared: Bool = false) throws(LogError) -> (writer: LogWriter, records: [TestRecord]) {
         do {
             try disk.createDirectory("log")
@@ -80,7 +80,7 @@ extension LogVerdict {
     }
 }
 
-/// A pool whose jobs wait until they are told.
+/// A pool whose jobs run only when the test asks.
 // SENDABLE: tests use it from one thread.
 final class WaitingPool: WorkerPool, @unchecked Sendable {
     private var jobs: [@Sendable () -> Void] = []

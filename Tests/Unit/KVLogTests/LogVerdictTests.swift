@@ -3,7 +3,7 @@ import KVLog
 import KVSimulation
 import Testing
 
-/// How a log that was hurt is judged.
+/// Tests the verdicts on damaged logs.
 struct LogVerdictTests {
     let disk = SimulatedFileSystem(seed: 1)
 
@@ -16,7 +16,7 @@ struct LogVerdictTests {
         try writer.append(.batch, bytes(3000, 2))
         try writer.append(.batch, bytes(3000, 3))
         try writer.flush()
-        // The second record of the batch is there whole, the first is not: sectors land in any order.
+        // Sectors reach the disk in any order, so the batch's second record can be intact while the first is not.
         disk.flipBit((end + 1000) * 8, of: "log/00000001.log")
         let (contents, records) = try log.read()
         #expect(records == [TestRecord(payload: bytes(100, 1))])
@@ -89,7 +89,7 @@ struct LogVerdictTests {
                 continue
             }
         }
-        // The oldest may have been dropped: its owner knows.
+        // A missing oldest segment is not damage, because the owner may have dropped it.
         let copy = TestLog(disk: disk.copy())
         try copy.disk.remove(whole.segments[0].path)
         #expect(try copy.read().contents.verdict.isClosed)

@@ -1,7 +1,7 @@
 import KVScript
 import Testing
 
-/// What Redis's sandbox has beside Lua's basics.
+/// The globals that Redis adds to Lua.
 ///
 /// The expected values are those of redis-server 7.0.15.
 @Suite struct `the globals of scripts` {
@@ -45,7 +45,7 @@ import Testing
             "local n = 0 return load(function() n = n + 1 return ({'return ', '5'})[n] end)()", "5"
         ),
         ("return load(function() return nil end)()", ""),
-        // Functions of both texts call each other, and know their own variables.
+        // Functions from two chunks call each other, and keep their own upvalues.
         (
             "local n = 1 local function add(m) n = n + m return n end local twice = loadstring('local f = ... return function(m) f(m) return (f(m)) end')(add) return twice(2), n",
             "5|5"
@@ -101,7 +101,7 @@ import Testing
             "local function f(n) if n == 0 then return 0 end return (f(n - 1)) end return f(30000)",
             "error: user_script:1: stack overflow"
         ),
-        // What a call took the place of has no line.
+        // A frame that a tail call replaced has no line number.
         ("local function g()\nerror('x', 2)\nend\nlocal function f()\nreturn g()\nend\nf()", "error: x"),
         ("local function g()\nerror('x', 3)\nend\nlocal function f()\nreturn g()\nend\nf()", "error: user_script:7: x"),
         ("local function f()\nreturn error('x')\nend\nf()", "error: user_script:2: x"),

@@ -41,7 +41,7 @@ struct CommitQueueTests {
         done.wait()
     }
 
-    /// Runs `body` on so many threads and waits for them.
+    /// Runs `body` on `count` threads and waits for them.
     private func onThreads(_ count: Int, _ body: @escaping @Sendable (Int) -> Void) {
         let group = DispatchGroup()
         for number in 0..<count {
@@ -80,7 +80,7 @@ struct CommitQueueTests {
             #expect(indexes.withLock { $0 } == Set(1...640))
             #expect(syncs < 480, "\(syncs) syncs for 640 batches")
             #expect(tablet.lastSequence == 1280)
-            // Not closed: as after a kill. The log alone brings it back.
+            // Reopen without closing, as after a kill, so that recovery depends on the log.
             let again = try Tablet.open(options)
             #expect(again.mark.appliedIndex == 640)
             for thread in 0..<16 {
@@ -132,7 +132,7 @@ struct CommitQueueTests {
         }
     }
 
-    /// A memtable and a flush in turn, but for keys in order: those are sealed at half the size, and the next fills meanwhile.
+    /// Filling and flushing alternate, except with ordered keys, whose half-size memtables let the two overlap.
     @Test(.timeLimit(.minutes(30)), arguments: [false, true])
     func `writers sleep while the memtables take more than they may together`(isInOrder: Bool) throws {
         let bytesMax = 64 << 10
@@ -156,7 +156,7 @@ struct CommitQueueTests {
                 let sealed = tablet.background.withLock { $0.sealed.reduce(0) { $0 + $1.used } }
                 most = max(most, sealed + tablet.activeBytes.load(ordering: .relaxed))
             }
-            // The last batch that was let in comes on top.
+            // The last admitted batch may exceed the limit.
             #expect(most <= bytesMax + 2048, "\(most) bytes")
             #expect(most > bytesMax / 2, "\(most) bytes")
             let flushes = tablet.statistics.flushes
@@ -183,7 +183,7 @@ struct CommitQueueTests {
         }
     }
 
-    /// Where the log fails, nobody hears that a write succeeded which is not there after.
+    /// If the log fails, every acknowledged write must still survive.
     @Test(arguments: [FileError.Reason.inputOutput, .noSpace])
     func `after a failed sync nothing is acknowledged`(_ reason: FileError.Reason) throws {
         for operation in 1...12 {

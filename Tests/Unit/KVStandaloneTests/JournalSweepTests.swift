@@ -47,7 +47,7 @@ struct JournalSweepTests {
             let promised = harness.history.count - 1
             harness.stop()
             harness.disk.crash(survival)
-            // The machine stops again while the tablet opens, at one operation after the other.
+            // Crash again during recovery, at a different operation each time.
             harness.disk.resetCounters()
             harness.disk.faults.crashAt = 1 + operation % 23
             do { try harness.reopen() } catch {}
@@ -55,7 +55,7 @@ struct JournalSweepTests {
             harness.disk.crash(survival)
             try harness.reopen()
             try checkNothingLost(harness, promised: promised, context)
-            // It goes on as if nothing had been, and once more comes back.
+            // The tablet must keep working, and survive another restart.
             for _ in 0..<12 { try harness.writeRandomly(keyCount: 40) }
             harness.tablet.flush()
             harness.run()
@@ -125,7 +125,7 @@ struct JournalSweepTests {
                 }
                 refusals += 1
             }
-            // Nothing was cut meanwhile: the next attempt, without the fault, has all of it.
+            // The failed open must not have truncated anything, so a retry finds all data.
             disk.faults.failReadAt = nil
             let tablet = try TabletHarness.open(disk, adjust: Self.adjust)
             #expect(Int(tablet.mark.appliedIndex) == promised, "after a failed read \(read)")
@@ -163,7 +163,7 @@ struct JournalSweepTests {
                     #expect(index <= written, "\(context)")
                     if index < written { cut += 1 }
                     #expect(!isClosed || index == written, "\(context): \(index) of \(written), and no error")
-                    // Only what follows the last proof of durability may be cut: the last write, in this workload.
+                    // Only data after the last proven durable position may be lost, which here is the last write.
                     #expect(index >= written - 1, "\(context): \(index) of \(written), and no error")
                     #expect(try TabletHarness.contents(tablet) == harness.history[index], "\(context)")
                 } catch is StorageError {
@@ -206,7 +206,7 @@ struct JournalSweepTests {
         #expect(disk.exists(other) == isAnotherThere)
     }
 
-    /// Nothing leaks: tables of the version, the manifest, CURRENT, and the log from where it is needed.
+    /// Checks that only live tables, the manifest, CURRENT and the needed log segments remain.
     private func checkFiles(_ harness: TabletHarness, _ context: String) throws {
         let version = harness.tablet.currentView.version
         let expected = Set(

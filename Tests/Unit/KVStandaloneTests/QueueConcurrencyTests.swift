@@ -7,14 +7,15 @@ import Testing
 
 @testable import KVStorage
 
-/// Real threads on a real disk with a log of its own: many writers, readers, cursors both ways, snapshots, flushes, compactions and
-/// checkpoints at once; `scripts/sanitize thread` runs it too.
+/// Runs writers, readers, iterators, snapshots, flushes, compactions and checkpoints concurrently.
+///
+/// It uses real threads, a real disk and a journal. `scripts/sanitize thread` runs it too.
 struct QueueConcurrencyTests {
     private static let writerCount = 3
     private static let pairCount: UInt64 = 40
     private static let batchCount: UInt64 = 400
 
-    /// Every batch of a writer sets a pair of its keys to one number: two numbers are half a batch.
+    /// Each batch sets a pair of keys to the same number, so differing numbers reveal a partial batch.
     private static func key(_ writer: Int, _ pair: UInt64, _ half: UInt8) -> [UInt8] {
         [UInt8(writer)] + withUnsafeBytes(of: pair.bigEndian) { Array($0) } + [half]
     }
@@ -130,7 +131,7 @@ struct QueueConcurrencyTests {
         }
     }
 
-    /// A pair at a snapshot, and now and then everything from either end.
+    /// Reads a pair at a snapshot, and sometimes scans all keys in either direction.
     private static func read(_ tablet: Tablet, _ round: UInt64, _ findings: Findings) throws {
         let writer = Int(round) % writerCount
         let pair = round &* 7919 % pairCount

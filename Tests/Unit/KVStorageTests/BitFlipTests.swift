@@ -6,8 +6,7 @@ import Testing
 
 @testable import KVStorage
 
-/// Single bits flipped at rest, all over the files of a tablet: the answer is right or an error, never wrong, never a
-/// trap.
+/// Flips single bits throughout a tablet's files; reads must return correct data or an error, and never trap.
 struct BitFlipTests {
     static func makeDisk() throws -> (SimulatedFileSystem, TabletHarness) {
         let harness = try TabletHarness(seed: 11)
@@ -29,7 +28,7 @@ struct BitFlipTests {
         var refused = 0
         var answered = 0
         for path in disk.allFiles() {
-            // Of the zeros behind a MANIFEST's last edit a few bytes say what the others would.
+            // A few bytes are enough to cover the zero padding after a MANIFEST's last edit.
             let content = disk.content(of: path) ?? []
             let bits = min(content.count, 64 + (content.lastIndex { $0 != 0 } ?? 0)) * 8
             // Every byte of the small files, a prime stride over the tables: all fields are hit.
@@ -175,7 +174,7 @@ struct BitFlipTests {
         }
     }
 
-    /// Cut between two edits, a MANIFEST reads well and says what was the state once.
+    /// A MANIFEST truncated between two edits would parse as a valid older state.
     @Test(arguments: [false, true])
     func `a MANIFEST that was cut short behind any edit is refused, and its inspection names it`(
         _ isClosed: Bool
@@ -193,7 +192,7 @@ struct BitFlipTests {
         var ends: [Int] = []
         while reader.next() { ends.append(Int(reader.endOffset)) }
         #expect(ends.count > 10)
-        // Also behind the chunk that names the durable position, and where a closed file has its first end.
+        // Also truncate after the durable-position chunk, and after a closed file's first end-of-file chunk.
         ends += ends.map { $0 + LogFormat.chunkHeaderBytes }
         for end in ends where end < whole.count - (isClosed ? LogFormat.chunkHeaderBytes : 0) {
             let copy = disk.copy(seed: 1)

@@ -5,7 +5,7 @@ import Testing
 
 @testable import KVStorage
 
-/// The machine stops, or an operation fails, at every place while a checkpoint is made.
+/// Injects a crash or an error at every disk operation of a checkpoint.
 struct CheckpointSweepTests {
     /// A tablet with tables and a memtable, on the same disk every time.
     private func makeHarness() throws -> TabletHarness {
@@ -31,7 +31,7 @@ struct CheckpointSweepTests {
         return harness.disk.operationCount
     }
 
-    /// A directory with a CURRENT is a tablet, and a whole one.
+    /// Checks that a directory with a CURRENT holds a complete tablet.
     private func checkCopy(
         _ harness: TabletHarness,
         _ mark: TabletMark,
@@ -66,7 +66,7 @@ struct CheckpointSweepTests {
             try checkCopy(harness, mark, model, mustExist: result == .success(mark), context)
             try harness.reopen()
             #expect(try harness.contents() == harness.model, "\(context)")
-            // The next one takes its place.
+            // The next checkpoint replaces the incomplete one.
             #expect(checkpoint(harness) == .success(harness.tablet.mark), "\(context)")
             try checkCopy(harness, harness.tablet.mark, harness.model, mustExist: true, "\(context), again")
         }
@@ -83,7 +83,7 @@ struct CheckpointSweepTests {
             let result = checkpoint(harness)
             harness.disk.faults.failAt = nil
             if case .success(let found) = result { #expect(found == mark, "\(context)") }
-            // A flush that failed is tried again before long, and a checkpoint that waits for it goes on.
+            // The failed flush is retried soon, which unblocks the checkpoint.
             harness.world.run(until: harness.world.now + 5_000_000_000)
             harness.tablet.maintain()
             harness.run()

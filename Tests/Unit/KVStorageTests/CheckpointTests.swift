@@ -42,7 +42,7 @@ struct CheckpointTests {
         let mark = harness.tablet.mark
         let model = harness.model
         #expect(ticket.mark == mark)
-        // The tablet goes on at once; what it writes is not in the checkpoint.
+        // Writes made right after the request must not be in the checkpoint.
         for _ in 0..<150 { try harness.writeRandomly() }
         harness.run()
         for _ in 0..<50 { try harness.writeRandomly() }
@@ -56,7 +56,7 @@ struct CheckpointTests {
         let copy = try open(harness, "copy")
         #expect(copy.mark == mark)
         #expect(try contents(copy) == model)
-        // It takes writes of its own.
+        // The checkpoint is writable as an independent tablet.
         var batch = WriteBatch()
         batch.put([1], [2])
         try copy.write(batch, mark: TabletHarness.mark(mark.appliedIndex + 1))

@@ -166,7 +166,7 @@ struct CompactionTests {
         harness.disk.resetCounters()
         harness.disk.faults.failFrom = 1
         harness.tablet.flush()
-        // That the disk is full is found by the flush that it waits for.
+        // The compaction waits for a flush, which finds the disk full.
         compact()
         #expect(results.values == [false, false])
         #expect(harness.tablet.isDiskFull)
@@ -223,7 +223,7 @@ struct CompactionTests {
 
     // MARK: Level 0
 
-    /// A table of level 0 or another; the greater its number, the newer it is.
+    /// A table with this key range; a higher number means a newer table.
     private func table(_ number: UInt64, _ smallest: UInt8, _ largest: UInt8, deletions: UInt64 = 0) -> SSTableFile {
         let environment = SSTableEnvironment(
             fileSystem: SimulatedFileSystem(),
@@ -246,7 +246,7 @@ struct CompactionTests {
         return SSTableFile(metadata, environment)
     }
 
-    /// What is done about four tables of level 0 over `last` in the last level.
+    /// Plans a compaction for these level-0 tables, with `last` in the last level.
     private func plan(
         levelZero: [SSTableFile],
         last: [SSTableFile] = [],

@@ -85,7 +85,7 @@ struct ConcurrencyTests {
                     break
                 } catch {
                     guard error == .memtablesFull else { throw error }
-                    // The proposer of a server would have stopped before.
+                    // In a server, backpressure would have stopped the writes earlier.
                     tablet.maintain()
                 }
             }
@@ -154,7 +154,7 @@ struct MemtableConcurrencyTests {
     @Test(.timeLimit(.minutes(30)))
     func `a search is right beside all that was there when it began`() {
         let count: UInt64 = 40_000
-        // Every 16th key is there from the beginning: no neighbour is farther away.
+        // Every 16th key exists from the start, which bounds the distance to any key's neighbour.
         let step: UInt64 = 16
         let memtable = Memtable(capacity: 16 << 20)
         let list = memtable.list
@@ -227,7 +227,7 @@ struct MemtableConcurrencyTests {
                     guard known > 0 else { continue }
                     let wanted = known == count + 1 ? Array("key:1".utf8) : name(known &* 31 % min(known, count))
                     if firstKey(from: wanted) != wanted { failures.withLock { $0.append("\(wanted) is not found") } }
-                    // Before all that begin alike, and behind them.
+                    // Seek before and after the keys that share the common prefix.
                     let low = firstKey(from: Array("a".utf8))
                     if low == nil || known > count + 1 && low != Array("b".utf8) {
                         failures.withLock { $0.append("\(low ?? []) is the first") }

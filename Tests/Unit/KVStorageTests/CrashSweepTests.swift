@@ -5,7 +5,7 @@ import Testing
 
 @testable import KVStorage
 
-/// A small workload with tiny limits, stopped at every one of its changing disk operations.
+/// A small workload with tiny limits, stopped at every one of its modifying disk operations.
 struct CrashSweepTests {
     static func operationCount(_ seed: UInt64) throws -> Int {
         let harness = try TabletHarness(seed: seed)
@@ -27,7 +27,7 @@ struct CrashSweepTests {
             harness.disk.faults.crashAt = operation
             harness.runCrashWorkload()
             try check(harness, survival, operation)
-            // It goes on as if nothing had been.
+            // The tablet must keep working normally.
             for _ in 0..<20 { try harness.writeRandomly(keyCount: 40) }
             harness.tablet.flush()
             harness.run()

@@ -5,9 +5,9 @@ import Testing
 
 @testable import KVStorage
 
-/// A disk that runs full: the reserve has room for what is in memory, and writes resume by themselves.
+/// On a full disk, the reserve lets memtables flush, and writes resume automatically.
 struct DiskReserveTests {
-    /// Time passes as in a node: a look once a second.
+    /// Advances time, running maintenance once a second as a node does.
     private func pass(_ seconds: Int, _ harness: TabletHarness) {
         for _ in 0..<seconds {
             harness.world.run(until: harness.world.now + 1_000_000_000)
@@ -16,12 +16,12 @@ struct DiskReserveTests {
         }
     }
 
-    /// A tablet with a reserve whose disk somebody else filled but for one page, with writes of its own to flush.
+    /// A tablet with a reserve and unflushed writes, on a disk with only one free page.
     private struct FullDisk {
         let harness: TabletHarness
         let reserve: DiskReserve
         let box = Box<TabletState>()
-        /// What takes the room: cut it to give the room back.
+        /// The file that fills the disk; truncate it to free space.
         let other: any File
 
         init(_ seed: UInt64, memtableBytes: Int = 2 << 10, tableBytes: UInt64 = 2 << 10) throws {
@@ -67,7 +67,7 @@ struct DiskReserveTests {
         #expect(harness.durable.index == harness.tablet.mark.appliedIndex)
         #expect(harness.tablet.isDiskFull)
         #expect(full.box.values == [.diskFull])
-        // It stays so while there is no room for the reserve, and reads go on.
+        // The disk counts as full until the reserve can be refilled, but reads still work.
         pass(20, harness)
         #expect(harness.tablet.isDiskFull)
         #expect(try harness.contents() == harness.model)
@@ -89,7 +89,7 @@ struct DiskReserveTests {
         full.flush()
         #expect(full.harness.tablet.isDiskFull)
         try full.other.truncate(to: 0)
-        // The other tablet's part.
+        // Refill the reserve, as another tablet would.
         full.reserve.look()
         #expect(full.isWhole)
         pass(2, full.harness)
@@ -148,7 +148,7 @@ struct DiskReserveTests {
         let reserve = try DiskReserve(disk, directory: "reserve")
         let table = [UInt8](repeating: 1, count: 300 << 10)
         disk.setContent(table, of: "table")
-        // As a snapshot that is being sent has it.
+        // Hard-link the table, as an outgoing snapshot does.
         try disk.link("table", to: "shared")
         #expect(!reserve.keep("table"), "the disk has room")
         disk.faults.capacityBytes = disk.usedBytes
@@ -183,7 +183,7 @@ struct DiskReserveTests {
         }
         for _ in 0..<400 where harness.tablet.state == .healthy {
             try harness.writeRandomly(keyCount: 400, ranges: false)
-            // Enough for what one flush writes, and not for several tables at once.
+            // Enough space for one flush, but not for several tables.
             harness.disk.faults.capacityBytes = harness.disk.usedBytes + 2500
             harness.tablet.flush()
             pass(1, harness)

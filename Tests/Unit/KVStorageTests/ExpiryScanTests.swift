@@ -7,7 +7,7 @@ import Testing
 
 struct ExpiryScanTests {
     private static let flag = TabletMark.Flags(rawValue: 2)
-    /// A value is its expiry.
+    /// In these tests, a row's value holds its expiry time.
     private static let expiry = RowExpiry(flags: flag) { _, _, value, _ in value.loadUnaligned(as: UInt64.self) }
 
     private static func configure(_ options: inout TabletOptions) {

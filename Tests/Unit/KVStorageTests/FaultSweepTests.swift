@@ -38,7 +38,7 @@ struct FaultSweepTests {
             #expect(try harness.contents() == harness.model, "failure at \(operation)")
             if case .readOnly = harness.tablet.state {} else { #expect(writes == 60, "failure at \(operation)") }
 
-            // Time goes by and the fault is gone: what was passing passes, also where it only struck the last flush.
+            // Once the fault ends, transient states must clear, even if only the last flush failed.
             for _ in 0..<2 {
                 harness.world.run(until: harness.world.now + 5_000_000_000)
                 harness.tablet.maintain()
@@ -77,7 +77,7 @@ struct FaultSweepTests {
             base.disk.faults.failReadAt = nil
             #expect(base.tablet.state == .healthy)
         }
-        // Short reads are whole reads in the end.
+        // Short reads must be continued until they are complete.
         base.disk.faults.shortReadProbability = 0.5
         #expect(try base.contents() == base.model)
         // A compaction whose read fails is tried again.
@@ -110,7 +110,7 @@ struct FaultSweepTests {
                     harness.tablet.maintain()
                 }
             }
-            // A compaction that fails is dropped, which is no state; a flush that fails is.
+            // A failed flush changes the tablet's state, but a failed compaction does not.
             harness.tablet.flush()
             harness.run()
             #expect(harness.tablet.state != .healthy || harness.tablet.statistics.failures == 0)

@@ -9,12 +9,11 @@ import Testing
 
 @testable import KVStorage
 
-/// A tablet of format version 1, made once and kept in `Tests/Fixtures/tablet-1`: it has to be read for ever.
+/// Every release must read the tablet of format version 1 in `Tests/Fixtures/tablet-1`.
 ///
-/// It has a CURRENT, a MANIFEST with several edits, tables with and without compression, with deletions and range
-/// deletions, and a log that ends without being closed. What it holds follows from `write`.
+/// It has a MANIFEST with several edits, compressed and uncompressed tables, point and range deletions, and an unclosed
+/// log. `write` defines its content.
 struct FrozenFormatTests {
-    /// Where the fixture lies.
     static let folder = Project.file("Tests/Fixtures/tablet-1").path
 
     /// The 40 batches of the fixture: applied to a tablet, a model, or both.
@@ -155,7 +154,7 @@ struct FrozenFormatTests {
         try real.createDirectory(Self.folder + "/log")
         for path in harness.disk.allFiles() {
             guard path.hasPrefix("/t/"), let bytes = harness.disk.content(of: path) else { continue }
-            // What was made ahead and never written says nothing about the format.
+            // Drop the unused zeros at the end of log segments.
             let end = path.hasSuffix(".log") ? (bytes.lastIndex { $0 != 0 } ?? 0) + 64 : bytes.count
             try real.replace(Self.folder + path.dropFirst(2), with: Array(bytes.prefix(end)))
         }

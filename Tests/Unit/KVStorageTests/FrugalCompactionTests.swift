@@ -5,9 +5,9 @@ import Testing
 
 @testable import KVStorage
 
-/// Deletions on a disk on which no usual compaction has room: the space comes back all the same, as often as the disk fills up.
+/// Deletions must free space even if a normal compaction does not fit, however often the disk fills.
 struct FrugalCompactionTests {
-    /// A tablet of which most lies in one level, so that whatever reaches it overlaps much, on a disk of one mebibyte.
+    /// A tablet on a 1 MiB disk, with most data in one level, so that normal compactions are large.
     private struct FullDisk {
         let harness: TabletHarness
 
@@ -15,7 +15,7 @@ struct FrugalCompactionTests {
             let disk = SimulatedFileSystem(seed: seed)
             disk.faults.capacityBytes = 1 << 20
             harness = try TabletHarness(seed: seed, disk: disk) {
-                // Anew at each start, as a node does.
+                // Create the reserve at each start, as a node does.
                 let reserve = try? DiskReserve(disk, directory: "reserve")
                 $0.shared = SharedResources(blockCacheBytes: 64 << 10, tablesOpenMax: 8, reserve: reserve)
                 $0.memtableBytes = 16 << 10
@@ -28,14 +28,14 @@ struct FrugalCompactionTests {
             disk.setContent([], of: "other")
         }
 
-        /// How much another program takes.
+        /// Simulates another program that uses `bytes` of the disk.
         func takeElsewhere(_ bytes: UInt64) throws {
             let file = try harness.disk.open("other", .readWrite)
             try file.truncate(to: bytes)
             file.close()
         }
 
-        /// What a node does once a second.
+        /// Advances time, running maintenance once a second as a node does.
         func pass(_ seconds: Int) {
             for _ in 0..<seconds {
                 harness.world.run(until: harness.world.now + 1_000_000_000)

@@ -6,7 +6,7 @@ import Testing
 
 @testable import KVStorage
 
-/// What tools see of a tablet.
+/// Tests the offline inspection of tablets.
 struct InspectionTests {
     /// A tablet that was closed properly, and what it held.
     private static func makeClosed() throws -> (disk: SimulatedFileSystem, model: [[UInt8]: [UInt8]]) {
@@ -74,7 +74,7 @@ struct InspectionTests {
         #expect(throws: DecodingError.self) { try decode { $0.mark = TabletMark(appliedIndex: .max) } }
     }
 
-    /// A client chooses the bytes of a value: these look like the head of a long block at every sixteenth place.
+    /// A client controls a value's bytes; these imitate the header of a long block every sixteen bytes.
     @Test(.timeLimit(.minutes(30)))
     func `a value full of false blocks costs the search for blocks no more than other bytes`() throws {
         let (disk, _) = try Self.makeClosed()

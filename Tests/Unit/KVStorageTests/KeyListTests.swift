@@ -86,7 +86,7 @@ struct KeyListTests {
         case decimal
         case longPrefix
         case ofAnyLength
-        /// Nearly all begin alike.
+        /// Nearly all keys share a prefix.
         case withStrangers
 
         func key(_ number: UInt64) -> [UInt8] {
@@ -103,7 +103,7 @@ struct KeyListTests {
         }
     }
 
-    /// How keys follow one another.
+    /// The order in which keys are inserted.
     enum Arrival: CaseIterable {
         case up
         case down
@@ -139,7 +139,7 @@ struct KeyListTests {
             }
             #expect(at != 0 && at == found && list.key(at).array == key)
             #expect(index == 0 ? before == 0 : before != 0 && list.key(before).array == model[index - 1])
-            // What sorts right behind it.
+            // Search for the key's immediate successor.
             let after = (key + [0]).withView { (list.firstNotBefore($0, .max), list.find($0, .max)) }
             let next = index + 1 < model.count ? model[index + 1] : nil
             #expect((after.0 == 0 ? nil : list.key(after.0).array) == next)

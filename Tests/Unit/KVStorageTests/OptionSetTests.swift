@@ -6,8 +6,7 @@ import Testing
 
 @testable import KVStorage
 
-/// One history of operations, made from a seed alone, run under every option set: each answer is the sorted dictionary's, and so
-/// all sets give the same.
+/// Runs the same seeded operations under every option set, and compares each result with a sorted dictionary.
 struct OptionSetTests {
     enum Step: Sendable {
         case put([(key: Int, length: Int)])
@@ -73,7 +72,7 @@ struct OptionSetTests {
     }
 }
 
-/// A tablet and its model on their way through a script.
+/// Runs a script against a tablet and its model.
 private struct ScriptRun {
     typealias Model = [[UInt8]: [UInt8]]
 
@@ -180,7 +179,7 @@ private struct ScriptRun {
         if iterator.isValid { problem = "a scan shows \([UInt8](iterator.key)), which is not there" }
     }
 
-    /// Back and forth from a place, never off either end.
+    /// Moves an iterator back and forth from `start`, staying within the keys.
     private mutating func walk(_ start: [UInt8], _ moves: [Bool]) throws {
         let keys = harness.sortedKeys(harness.model)
         let iterator = try harness.tablet.makeIterator()

@@ -3,7 +3,7 @@ import Testing
 
 @testable import KVStorage
 
-/// Ways to set a tablet up that must make no difference to what it answers.
+/// A combination of tablet options, which must not affect any result.
 struct OptionSet: Sendable, CustomTestStringConvertible {
     let name: String
     let adjust: @Sendable (inout TabletOptions) -> Void

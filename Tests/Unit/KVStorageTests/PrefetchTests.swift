@@ -20,7 +20,7 @@ struct PrefetchTests {
                 var found: Set<Int> = []
                 let keys = (0..<count).map { Self.key(UInt64($0 * 31)) }
                 let present = Set((0..<UInt64(entries)).map { Self.key($0 &* 7919 % 3000) })
-                // The keys outlive the walk: it holds views.
+                // The walk holds unowned views, so the keys must outlive it.
                 let bytes = keys.flatMap { $0 }
                 bytes.withView { all in
                     var offset = 0

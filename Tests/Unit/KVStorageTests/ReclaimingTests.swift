@@ -4,7 +4,7 @@ import Testing
 
 @testable import KVStorage
 
-/// Space that deletions free comes back without a command: time passes and `maintain` is called, nothing else.
+/// Periodic maintenance alone must reclaim the space of deleted rows.
 struct ReclaimingTests {
     private func makeHarness(_ seed: UInt64, _ shared: SharedResources) throws -> TabletHarness {
         try TabletHarness(seed: seed) {
@@ -20,7 +20,7 @@ struct ReclaimingTests {
 
     private func key(_ number: Int) -> [UInt8] { Array(String(1_000_000 + number).utf8) }
 
-    /// What a node does once a second.
+    /// Advances time, running maintenance once a second as a node does.
     private func pass(_ seconds: Int, _ harness: TabletHarness) {
         for _ in 0..<seconds {
             harness.world.run(until: harness.world.now + 1_000_000_000)
@@ -76,7 +76,7 @@ struct ReclaimingTests {
         #expect(disk * 10 < live * 13, "\(disk) bytes on the disk for \(live) live ones")
         #expect(memory * 10 < live * 13, "\(memory) bytes in memory for \(live) live ones")
         #expect(try harness.contents() == harness.model)
-        // Then it rests.
+        // No further compactions may follow.
         let compactions = harness.tablet.statistics.compactions
         pass(60, harness)
         #expect(harness.tablet.statistics.compactions == compactions)

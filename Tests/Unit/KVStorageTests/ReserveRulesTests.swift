@@ -3,11 +3,11 @@ import Testing
 
 @testable import KVStorage
 
-/// When a disk counts as full, by numbers alone.
+/// Tests the pure rules for when a disk counts as full.
 struct ReserveRulesTests {
     private let mebibyte: UInt64 = 1 << 20
 
-    /// Rules for a disk of 16 GiB, with so much held.
+    /// Rules for a disk of 16 GiB, with `held` in reserve.
     private func rules(held: UInt64) -> ReserveRules {
         var rules = ReserveRules(totalBytes: 16 << 30)
         for _ in 0..<held { rules.add(mebibyte) }

@@ -204,14 +204,14 @@ struct BlockCacheTests {
         for number in 0..<100 {
             _ = shard.set(key(number), key(number).hash, to: .block(block(1000, UInt8(number))))
             #expect(shard.charge <= 10 * 1096)
-            // 0 is used all the time.
+            // Keep block 0 hot.
             #expect(shard.find(key(0), key(0).hash)?.bytes.first == 0)
         }
         #expect(shard.count == 10)
         #expect(shard.find(key(99), key(99).hash)?.bytes.first == 99)
     }
 
-    /// What was let go is told, so a model that believes it knows at any time what must be found.
+    /// The shard reports its evictions, so the model always knows which blocks must be cached.
     @Test(arguments: [5000, 40_000]) func `random use agrees with a model`(bytesMax: Int) {
         let shard = BlockCacheShard(bytesMax: bytesMax)
         var kept: [Int: Int] = [:]
@@ -291,7 +291,7 @@ struct IndexFencesTests {
     }
 }
 
-/// Blocks that are compressed by somebody else than the thread that writes the table.
+/// Tests block compression on helper threads.
 struct BlockPipelineTests {
     /// Takes jobs and never does one.
     private final class Idlers: WorkerPool {
@@ -315,7 +315,7 @@ struct BlockPipelineTests {
         let random = SeededRandomness(seed: 5)
         for number in 0..<12_000 {
             let key = Array("key:\(100_000 + number)".utf8)
-            // Some shrink and some do not; two are longer than all that may wait.
+            // Only some values are compressible, and two exceed the pipeline's queue limit.
             let isNoise = number % 5000 < 900
             let count = number % 5000 == 4000 ? 600_000 : number % 300
             let value = (0..<count).map { isNoise ? UInt8(truncatingIfNeeded: random.next()) : UInt8($0 & 7) }
@@ -391,7 +391,7 @@ struct FilterTests {
         #expect(bytes > 0)
         #expect(try !isFound(number))
         #expect(cache.bytes == bytes)
-        // What is there is worth its room at once.
+        // A block that contains the requested key is cached on its first read.
         #expect(try isFound(0) && isFound(3998))
         #expect(cache.bytes > bytes)
     }

@@ -5,7 +5,7 @@ import Testing
 
 @testable import KVStorage
 
-/// Random faults of every kind, random crashes, many lives of one tablet.
+/// Runs one tablet through many random faults, crashes and restarts.
 struct SoakTests {
     @Test(arguments: UInt64(1)...16)
     func `through random faults and crashes a tablet stays an exact prefix of what was written`(_ seed: UInt64) throws {

@@ -5,7 +5,7 @@ import Testing
 
 @testable import KVStorage
 
-/// Figures, not checks: run in release with `KV_MEASURE=1`.
+/// Benchmarks without assertions; run them in a release build with `KV_MEASURE=1`.
 @Suite(
     .enabled(
         if: ProcessInfo.processInfo.environment["KV_MEASURE"] != nil,

@@ -5,7 +5,7 @@ import Testing
 @testable import KVTLS
 
 @Suite struct CertificateFactsTests {
-    /// `extendedKeyUsage` as it stands in a certificate: its object id, whether it is critical, and the list.
+    /// Encodes an `extendedKeyUsage` extension: its object id, critical flag and purposes.
     private func usages(_ purposes: [[UInt8]], isCritical: Bool = false) -> [UInt8] {
         var list: [UInt8] = []
         for purpose in purposes { list += [0x06, UInt8(purpose.count)] + purpose }
@@ -25,7 +25,7 @@ import Testing
         }
         #expect(CertificateFacts.missingUsages(usages([[0x55, 0x1d, 0x25, 0]])) == [])
         #expect(CertificateFacts.missingUsages([1, 2, 3]) == [])
-        // Cut off anywhere, it says nothing wrong and does not trap.
+        // Truncated input must not trap.
         let whole = usages([server, client])
         for count in 0..<whole.count { _ = CertificateFacts.missingUsages(Array(whole.prefix(count))) }
     }

@@ -2,7 +2,7 @@ import Foundation
 import KVTLS
 import KVTestSupport
 
-/// An authority and nodes' certificates, made by the script that users have.
+/// A CA and node certificates, made by scripts/certificates.
 struct Certificates {
     let folder: URL
 
@@ -16,14 +16,14 @@ struct Certificates {
         try await make(nodes)
     }
 
-    /// Makes what is missing.
+    /// Creates the certificates that do not exist yet.
     func make(_ nodes: [String]) async throws {
         let process = Process()
         process.executableURL = Self.root.appending(path: "scripts/certificates")
         process.currentDirectoryURL = folder.deletingLastPathComponent()
         process.arguments = ["--out", folder.lastPathComponent] + nodes
         process.standardOutput = FileHandle.nullDevice
-        // Without holding up the threads that other tests run on.
+        // Wait asynchronously, so that other tests' threads are not blocked.
         let status = try await withCheckedThrowingContinuation { continuation in
             process.terminationHandler = { continuation.resume(returning: $0.terminationStatus) }
             do {
@@ -42,7 +42,7 @@ struct Certificates {
     }
 
     func remove() {
-        // What stays behind in the temporary folder harms no later run.
+        // Leftover files do not affect later runs.
         try? FileManager.default.removeItem(at: folder)
     }
 }

@@ -8,14 +8,13 @@ import Testing
 
 private let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
 
-/// Sends back what comes.
 private final class Echo: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
     func channelRead(context: ChannelHandlerContext, data: NIOAny) { context.writeAndFlush(data, promise: nil) }
 }
 
-/// Says `hello` and keeps what comes back, or why nothing does.
+/// Sends `hello`, and records the reply or the error.
 private final class Caller: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
@@ -72,7 +71,7 @@ struct TLSContextsTests {
         return try await promise.futureResult.get()
     }
 
-    /// A client that believes the authority, at a TLS version.
+    /// A client that trusts the CA and uses the given TLS version.
     private func client(
         _ certificates: Certificates,
         _ version: TLSVersion = .tlsv13
@@ -120,7 +119,7 @@ struct TLSContextsTests {
         }
         let one = try TLSContexts(certificates.files("n1"), logger: logger)
         let stranger = try TLSContexts(others.files("n2"), logger: logger)
-        // It believes our authority, and shows a certificate of its own.
+        // This peer trusts our CA, but presents a certificate from another.
         var half = others.files("n2")
         half.authority = certificates.path("ca.pem")
         let intruder = try TLSContexts(half, logger: logger)
@@ -140,13 +139,13 @@ struct TLSContextsTests {
         let server = try await listen { try one.secureAcceptedPeer($0) }
         let bare = try client(certificates)
         await #expect(throws: (any Error).self) { _ = try await call(server, bare) }
-        // In the clear it hears TLS's complaint at most.
+        // A plaintext client gets at most a TLS alert.
         let heard = try? await call(server) { _ in }
         #expect(heard != "hello")
         try await server.close()
     }
 
-    /// What a client hears that sends `text` in the clear to a port for clients, until the port closes.
+    /// Sends plaintext to a TLS client port, and returns everything received until the connection closes.
     private func heard(_ text: String) async throws -> String {
         let certificates = try await Certificates(["n1"])
         defer { certificates.remove() }
@@ -173,12 +172,12 @@ struct TLSContextsTests {
         #expect(http.hasPrefix("HTTP/1.1 400 Bad Request\r\n") && http.contains("this port speaks TLS"), "\(http)")
         #expect(try await heard("*1\r\n$4\r\nPING\r\n").hasPrefix("-ERR this port speaks TLS"))
         #expect(try await heard("PING\r\n").hasPrefix("-ERR this port speaks TLS"))
-        // A connection that HTTP/2 ends is one that was made: gRPC's clients would connect again without a pause.
+        // After an HTTP/2 error, gRPC clients would reconnect without backoff, so the refusal uses HTTP/1.
         let grpc = try await heard("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
         #expect(grpc.hasPrefix("HTTP/1.1 400 Bad Request\r\n") && grpc.contains("this port speaks TLS"), "\(grpc)")
     }
 
-    /// What stands behind TLS hears of errors.
+    /// Records the errors that reach the handlers after TLS.
     private final class Errors: ChannelInboundHandler {
         typealias InboundIn = ByteBuffer
         private let found: EventLoopPromise<[String]>

@@ -67,7 +67,7 @@ import Testing
             ("application/openmetrics-text;q=0.2,text/*;q=0.3", .prometheus),
             ("text/plain;q=0, application/openmetrics-text;q=0.1", .openMetrics),
             ("application/openmetrics-text;q=0.4 ;version=0.0.1 , text/plain; q=0.5", .prometheus),
-            // What Prometheus 2 and 3 send.
+            // The Accept headers of Prometheus 2 and 3.
             (
                 "application/openmetrics-text;version=1.0.0;q=0.5,application/openmetrics-text;version=0.0.1;q=0.4,"
                     + "text/plain;version=0.0.4;q=0.3,*/*;q=0.2", .openMetrics
@@ -99,7 +99,7 @@ import Testing
             let values = metric.labels.map(\.rawValue)
             _ = registry.instrument(metric, values)
         }
-        // By family: its own name and those of its numbers.
+        // For each family, its name and the names of its samples.
         var names: [String: Set<String>] = [:]
         var family = ""
         for line in registry.exposition(format).split(separator: "\n") where line != "# EOF" {

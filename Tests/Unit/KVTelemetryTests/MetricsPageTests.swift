@@ -3,7 +3,7 @@ import KVTelemetry
 import KVTestSupport
 import Testing
 
-/// Holds docs/operations/metrics.md against the code.
+/// Compares docs/operations/metrics.md with the code.
 @Suite struct MetricsPageTests {
     @Test func `the page has every metric as the code defines it`() throws {
         var page = try String(contentsOf: path, encoding: .utf8)

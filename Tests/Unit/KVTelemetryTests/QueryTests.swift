@@ -3,7 +3,7 @@ import KVTelemetry
 import KVTestSupport
 import Testing
 
-/// Holds the queries of dashboards and alerts against the kinds of the metrics that they name.
+/// Checks that the queries of dashboards and alerts suit the kinds of their metrics.
 @Suite struct QueryTests {
     private static let deploy = Project.file("deploy")
 
@@ -15,7 +15,7 @@ import Testing
         }
     }
 
-    /// The names of counters, and of the numbers of histograms, which only grow too.
+    /// The names of all monotonic series: counters and the samples of histograms.
     private static let growing = Set<String>(
         Metric.all.flatMap { metric -> [String] in
             switch metric.kind {

@@ -3,8 +3,8 @@ import KVClient
 
 /// Writes, reads, counts and lists on the local cluster: `make run` in one terminal, `swift run` here in another.
 ///
-/// KV_ENDPOINTS and KV_HTTP_ENDPOINTS name another one; with KV_CA, KV_USER and KV_PASSWORD it talks to the closed cluster of
-/// config/secure. scripts/check-quickstart builds it and runs it.
+/// Set KV_ENDPOINTS and KV_HTTP_ENDPOINTS to use another cluster, and KV_CA, KV_USER and KV_PASSWORD for a secured one.
+/// scripts/check-quickstart builds and runs this example.
 @main
 struct Quickstart {
     static func main() async throws {
@@ -23,8 +23,8 @@ struct Quickstart {
         let greeting = try await client.get("quickstart/greeting")
         print(String(decoding: greeting ?? [], as: UTF8.self))
 
-        // Many at once share one connection. Each is counted once, also where a node dies meanwhile: the client repeats a write
-        // under its number, and nodes do each number once.
+        // Concurrent requests share one connection. Each increment counts once even if a node dies, because nodes
+        // recognize a retried write by its sequence number.
         try await client.delete("quickstart/count")
         let highest = try await withThrowingTaskGroup(of: Int64.self) { group in
             for _ in 0..<10 { group.addTask { try await client.increment("quickstart/count") } }

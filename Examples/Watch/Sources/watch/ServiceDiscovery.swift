@@ -2,7 +2,8 @@ import KVClient
 
 /// Service discovery: each instance keeps a key alive, and watches the keys of all instances.
 ///
-/// If an instance dies or is cut off, its key expires. If the cluster is unreachable, the last known instances stay in use.
+/// If an instance dies or is cut off, its key expires. If the cluster is unreachable, the last known instances stay in
+/// use.
 func discover(_ client: KVClient, ownAddress: String) async {
     let (prefix, lease) = ("services/web/", Duration.seconds(3))
     let registration = Task {

@@ -2,7 +2,7 @@ import Foundation
 import KVClient
 import Synchronization
 
-/// Users of the client library who write and read all the time, each its own keys, and note every request that failed for good.
+/// Background KVClient users that write and read their own keys, and record requests that fail despite retries.
 final class ClientLoad: Sendable {
     private struct State {
         var isStopped = false
@@ -14,7 +14,7 @@ final class ClientLoad: Sendable {
     private let ended = DispatchSemaphore(value: 0)
     private let users: Int
 
-    /// Begins at once, over these ports of this machine.
+    /// Starts immediately, against these loopback ports.
     init(users: Int = 4, ports: [Int], httpPorts: [Int]) {
         self.users = users
         let client = KVClient(

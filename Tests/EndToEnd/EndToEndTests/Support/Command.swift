@@ -76,20 +76,20 @@ struct TemporaryFolder {
     func file(_ name: String) -> URL { url.appending(path: name) }
 
     func remove() {
-        // What stays behind in the temporary folder harms no later run.
+        // Leftover files do not affect later runs.
         try? FileManager.default.removeItem(at: url)
     }
 }
 
-/// Waits for what another process does.
+/// Polls for a condition that another process brings about.
 enum Poll {
-    /// Asks again and again; false where `condition` did not hold within `seconds`.
+    /// Asks again and again; false if `condition` did not hold within `seconds`.
     static func until(_ seconds: Double, _ condition: () throws -> Bool) rethrows -> Bool {
         let deadline = ContinuousClock.now + .seconds(seconds)
         while true {
             if try condition() { return true }
             guard ContinuousClock.now < deadline else { return false }
-            // Between two questions, so as not to take the processor from the one that is waited for.
+            // Sleep between polls, to leave the CPU to the process under test.
             usleep(10_000)
         }
     }

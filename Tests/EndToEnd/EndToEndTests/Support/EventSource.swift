@@ -36,7 +36,7 @@ final class EventSource {
         return String(decoding: bytes, as: UTF8.self)
     }
 
-    /// Reads changes until so many keys have changed and their page has ended; returns these keys, sorted.
+    /// Reads to the end of the page in which `count` keys have changed; returns those keys, sorted.
     func keys(_ count: Int) throws -> [String] {
         var keys: [String] = []
         let deadline = Date(timeIntervalSinceNow: 60)

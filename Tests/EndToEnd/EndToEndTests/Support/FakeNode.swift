@@ -1,9 +1,8 @@
 import Foundation
 import Synchronization
 
-/// Something that answers HTTP and the Redis protocol as it is told to, so that what kvctl prints is the same every time.
+/// Serves canned HTTP and Redis replies, so that kvctl's output is deterministic.
 final class FakeNode: Sendable {
-    /// What a request is answered with.
     struct Page {
         let status: Int
         let body: String
@@ -18,8 +17,9 @@ final class FakeNode: Sendable {
     let resp: Int
     private let listeners: [Listener]
 
-    /// `pages` has the answers by method and path without query, `words` by what a command begins with; a command without an answer, or
-    /// with an empty one, ends its connection.
+    /// `pages` maps a method and path to a response, and `words` maps a command prefix to a reply.
+    ///
+    /// A command with no reply, or an empty one, closes its connection.
     init(pages: [String: Page], words: [(prefix: String, answer: String)]) throws {
         let (web, redis) = (try Listener(), try Listener())
         (http, resp) = (web.port, redis.port)

@@ -1,22 +1,22 @@
 import Foundation
 import Testing
 
-/// Programs that others wrote, against which the protocols are held.
+/// Third-party clients that check protocol compatibility.
 enum ForeignClients {
-    /// The Python of scripts/python-environment; nil where it was not made.
+    /// The Python of scripts/python-environment; nil if it was not made.
     static let python: String? = {
         let path = Programs.root.appending(path: ".build/python/bin/python3").path
         return FileManager.default.isExecutableFile(atPath: path) ? path : nil
     }()
 
-    /// Whether that Python has grpcio and what makes stubs for it.
+    /// Whether the Python environment has grpcio and its stub generator.
     static let hasGRPC = canImport("grpc, grpc_tools, grpc_health, grpc_reflection, grpc_status")
 
     static let hasJobQueues = canImport("celery, rq")
 
     private static func canImport(_ modules: String) -> Bool {
         guard let python else { return false }
-        // One that cannot be asked has none.
+        // If Python fails to run, treat the modules as missing.
         return (try? Command.run(python, ["-c", "import \(modules)"]))?.code == 0
     }
 

@@ -9,9 +9,9 @@ struct HTTPExchange {
 
     var text: String { String(decoding: body, as: UTF8.self) }
 
-    /// The body as JSON object; empty where it is none.
+    /// The body as a JSON object; empty if it is not one.
     var object: [String: Any] {
-        // A body that is no JSON shows as missing members in the test that reads them.
+        // A body that is not JSON makes the test fail on missing members.
         (try? JSONSerialization.jsonObject(with: Data(body))) as? [String: Any] ?? [:]
     }
 

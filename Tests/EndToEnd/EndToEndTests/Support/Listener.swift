@@ -22,12 +22,12 @@ final class Listener: Sendable {
     func stop() { shutdown(descriptor, Int32(SHUT_RDWR)) }
 }
 
-/// A port on which somebody listens and never answers, for as long as this lives.
+/// Occupies a port with a listener that never answers.
 final class TakenPort {
     let port: Int
     private let descriptor: Int32
 
-    /// Takes a port; 0: one that is free.
+    /// Pass 0 for any free port.
     init(_ port: Int = 0) throws {
         (descriptor, self.port) = try Self.listen(on: port, backlog: 1)
     }
@@ -55,7 +55,8 @@ final class TakenPort {
 
     /// The ports of this process, which scripts/test sets as KV_PORTS=FROM-TO.
     ///
-    /// They are below those that Linux gives to outgoing connections: one of these could take a stopped node's port for good.
+    /// They are below those that Linux gives to outgoing connections: one of these could take a stopped node's port for
+    /// good.
     private static let choice: Range<Int> = {
         let ends = ProcessInfo.processInfo.environment["KV_PORTS"]?.split(separator: "-").compactMap { Int($0) } ?? []
         return ends.count == 2 ? ends[0]..<ends[1] : 20_000..<32_000

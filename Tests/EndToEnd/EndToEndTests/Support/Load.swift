@@ -1,15 +1,14 @@
 import Foundation
 import Synchronization
 
-/// Clients that write and read all the time, each its own keys, through the nodes that they are given, and note every request that
-/// failed.
+/// Background clients that write and read their own keys through the given nodes, and record every failure.
 final class Load: Sendable {
     private struct State {
         var ports: [Int]
         var isStopped = false
         var requests = 0
         var failures: [String] = []
-        /// What each key must hold.
+        /// The expected value of each key.
         var written: [String: String] = [:]
     }
 
@@ -17,7 +16,7 @@ final class Load: Sendable {
     private let ended = DispatchSemaphore(value: 0)
     private let clients: Int
 
-    /// Begins at once.
+    /// Starts the clients immediately.
     init(clients: Int = 4, ports: [Int]) {
         self.clients = clients
         state = Mutex(State(ports: ports))
@@ -27,7 +26,7 @@ final class Load: Sendable {
     /// From the next request on the clients go to these nodes.
     func move(to ports: [Int]) {
         state.withLock { $0.ports = ports }
-        // Each has finished what it did through the others.
+        // Wait until the requests to the previous nodes have finished.
         let before = requests
         _ = Poll.until(20) { requests >= before + clients * 4 }
     }

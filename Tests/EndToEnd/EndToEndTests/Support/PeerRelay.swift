@@ -4,16 +4,16 @@ import Synchronization
 
 @testable import KVPeer
 
-/// A port in front of a node's peer port: what others send to the node passes through it and can be harmed on the way.
+/// A proxy in front of a node's peer port that can corrupt incoming frames.
 ///
-/// Frames are read whole; the connection's other direction passes untouched.
+/// Traffic in the other direction passes unchanged.
 final class PeerRelay: Sendable {
-    /// What happens to every `every`th frame that carries log entries.
+    /// The damage done to every `every`th frame that carries log entries.
     enum Harm: Sendable {
         case none
-        /// A bit is turned over and the frame's checksum no longer fits.
+        /// Flips a bit, which breaks the frame's checksum.
         case flippedBit(every: Int)
-        /// An entry's payload is changed and the frame's checksum made to fit: only the entry's own checksum tells.
+        /// Changes an entry's payload and fixes the frame's checksum, so that only the entry's checksum detects it.
         case damagedEntry(every: Int)
     }
 
@@ -34,7 +34,7 @@ final class PeerRelay: Sendable {
         self.target = target
         Thread.detachNewThread { [self] in
             while let near = listener.accept() {
-                // Where the node is down, the caller's connection closes at once.
+                // If the node is down, the caller's connection is closed immediately.
                 guard let far = try? Socket(port: target, within: Self.patience) else { continue }
                 Thread.detachNewThread { self.passFrames(from: near, to: far) }
                 Thread.detachNewThread { Self.passBytes(from: far, to: near) }
@@ -62,7 +62,7 @@ final class PeerRelay: Sendable {
         decoder.frameBytesMax = 64 << 20
         var arrived = ByteBuffer()
         var isFirst = true
-        // What cannot be read or sent ends the connection, as a cable that is pulled.
+        // Any read or write error ends the connection.
         while let bytes = try? source.receive(), !bytes.isEmpty {
             arrived.writeBytes(bytes)
             var passed = ByteBuffer()

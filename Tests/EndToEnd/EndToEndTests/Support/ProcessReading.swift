@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// What a process takes of the system's memory and descriptors, and took of its processors.
+/// The memory, descriptors and CPU time that a process uses.
 struct ProcessReading: CustomStringConvertible {
     let residentBytes: Int
     let residentBytesPeak: Int
@@ -41,9 +41,9 @@ final class ConnectionCrowd {
 
     var count: Int { descriptors.count }
 
-    /// Connects so often, and sends each some bytes; stops where the system has no more.
+    /// Opens `count` connections and sends bytes on each; stops early if descriptors run out.
     ///
-    /// A listen queue that is full for a while is waited for, as long as a slow machine may take to work it off.
+    /// If the listen queue is full, it waits long enough for a slow machine to drain it.
     init(_ count: Int, port: Int, sending bytes: (Int) -> [UInt8] = { _ in [] }) {
         Self.raiseLimit()
         for number in 0..<count {
@@ -76,7 +76,7 @@ final class ConnectionCrowd {
 
     deinit { for descriptor in descriptors { close(descriptor) } }
 
-    /// How many the other end has closed, or sent something on.
+    /// The number of connections that the server has closed or replied on.
     var answeredCount: Int {
         descriptors.count { descriptor in
             var byte: UInt8 = 0

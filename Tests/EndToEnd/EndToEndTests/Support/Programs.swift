@@ -5,7 +5,7 @@ import KVTestSupport
 enum Programs {
     static let root = Project.root
 
-    /// Where this test program was built; the others stand beside it.
+    /// The folder of this test executable, which also holds the other built programs.
     private static let folder: URL = {
         let own = URL(filePath: "/proc/self/exe").resolvingSymlinksInPath().deletingLastPathComponent()
         let isBuild = FileManager.default.isExecutableFile(atPath: own.appending(path: "kvnode").path)
@@ -25,7 +25,7 @@ enum Programs {
 
     static let toolsExist = [sstdump, walreplay].allSatisfy { FileManager.default.isExecutableFile(atPath: $0) }
 
-    /// The path of a program of the system; nil where it is not installed.
+    /// The path of a program of the system; nil if it is not installed.
     static func installed(_ name: String) -> String? {
         let folders = (ProcessInfo.processInfo.environment["PATH"] ?? "/usr/bin:/bin").split(separator: ":")
         return folders.map { "\($0)/\(name)" }.first { FileManager.default.isExecutableFile(atPath: $0) }

@@ -17,7 +17,7 @@ final class SecureCluster {
     let nodes: [Node]
     private var processes: [Int: Process] = [:]
 
-    /// What the first administrator proves itself by.
+    /// The first administrator's credentials.
     var administrator: (name: String, password: String) {
         get throws {
             let text = try String(contentsOf: folder.file("certs/administrator"), encoding: .utf8)
@@ -111,7 +111,7 @@ final class SecureCluster {
         let (name, password) = try administrator
         for node in nodes {
             let isReady = Poll.until(40) {
-                // What does not answer yet is asked again. Attempts in vain are few before they have to wait, so those come last.
+                // Check readiness before logging in, because a few failed logins trigger rate limiting.
                 guard (try? curl(node.id, [], "/readyz")) == "200" else { return false }
                 return (try? curl(node.id, ["-u", "\(name):\(password)"], "/status")) == "200"
             }
@@ -160,7 +160,7 @@ final class SecureCluster {
         try ProcessReading(#require(processes[id]).processIdentifier)
     }
 
-    /// Has a node that does not run show another's certificate from its next start on.
+    /// Makes a stopped node use another node's certificate from its next start.
     func useCertificate(of other: Int, on id: Int) throws {
         let file = folder.file("n\(id).yaml")
         let text = try String(contentsOf: file, encoding: .utf8)
@@ -170,7 +170,7 @@ final class SecureCluster {
         .write(to: file)
     }
 
-    /// What tells kvctl of the cluster and of its administrator.
+    /// The environment that gives kvctl the cluster's endpoints and the administrator's credentials.
     var environment: [String: String] {
         get throws {
             let (name, password) = try administrator
@@ -198,7 +198,7 @@ final class SecureCluster {
         }
     }
 
-    /// What tells the transcripts of Python's clients, and the example of the client library, the same.
+    /// The endpoints and credentials for the Python clients and the KVClient example.
     var clientEnvironment: [String: String] {
         get throws {
             let (name, password) = try administrator
@@ -206,7 +206,7 @@ final class SecureCluster {
         }
     }
 
-    /// What redis-cli prints; the line breaks at its end are left out.
+    /// The output of redis-cli, without trailing newlines.
     func redis(_ id: Int, user: String? = nil, password: String = "", _ words: [String]) throws -> String {
         var arguments = ["-p", "\(nodes[id - 1].resp)", "--tls", "--cacert", authority]
         if let user { arguments += ["--user", user, "--pass", password, "--no-auth-warning"] }
@@ -234,7 +234,7 @@ final class SecureCluster {
     }
 
     func log(_ id: Int) -> String {
-        // A log that is not there has nothing to tell.
+        // A missing log counts as empty.
         String(decoding: (try? Data(contentsOf: folder.file("n\(id).log"))) ?? Data(), as: UTF8.self)
     }
 

@@ -15,10 +15,10 @@ struct SmallDisk {
         }
     }
 
-    /// Unmounts it; what is in it is gone.
+    /// Unmounts the disk, which discards its content.
     func remove() { umount2(folder.path, Int32(MNT_DETACH)) }
 
-    /// Makes the disk on a folder larger, as somebody does who adds room.
+    /// Enlarges the disk that is mounted on `folder`.
     static func grow(_ folder: String, to bytes: Int) throws {
         guard mount("tmpfs", folder, "tmpfs", UInt(MS_REMOUNT), "size=\(bytes)") == 0 else {
             throw Socket.Failure(description: "remount \(folder): \(String(cString: strerror(errno)))")
@@ -50,7 +50,7 @@ struct SmallDisk {
         return true
     }()
 
-    /// A file in a folder that takes all room that is left there.
+    /// Creates a file that uses all free space in `folder`.
     static func fill(_ folder: String) throws -> URL {
         let file = URL(filePath: folder).appending(path: "ballast")
         let descriptor = open(file.path, O_WRONLY | O_CREAT | O_APPEND, 0o600)

@@ -28,10 +28,10 @@ final class TestCluster: Sendable {
         known = Mutex(nodes)
     }
 
-    /// Runs `body` with a cluster that is ready, and ends it whatever happens.
+    /// Runs `body` with a ready cluster, and always stops the cluster afterwards.
     ///
-    /// Where `body` fails, the ends of the nodes' logs are attached to the failure. With `diskBytes`, each node's data has a
-    /// disk of that size of its own (see `SmallDisk`). `options` are passed to `scripts/cluster start`.
+    /// If `body` fails, the tails of the nodes' logs are attached to the failure. With `diskBytes`, each node gets a
+    /// `SmallDisk` of that size. `options` are passed to `scripts/cluster start`.
     static func run(
         nodes count: Int = 3,
         settings: [String] = [],
@@ -80,7 +80,7 @@ final class TestCluster: Sendable {
         return address
     }
 
-    /// Starts a node by hand, with more arguments than `scripts/cluster` gives it; who calls ends it.
+    /// Starts a node directly, with extra arguments; the caller must stop it.
     func launch(_ id: Int, _ arguments: [String]) throws -> Process {
         let process = Process()
         process.executableURL = URL(filePath: Programs.kvnode)
@@ -108,7 +108,7 @@ final class TestCluster: Sendable {
         return command.text.trimmingCharacters(in: .whitespacesAndNewlines)
     }
 
-    /// The same without expecting success.
+    /// Runs scripts/cluster without expecting success.
     func tryScript(_ arguments: String...) throws -> Command { try Self.script(folder, arguments, within: 90) }
 
     func node(_ id: Int) throws -> Node { try #require(nodes.first { $0.id == id }) }
@@ -119,7 +119,7 @@ final class TestCluster: Sendable {
         return try #require(Int(printed))
     }
 
-    /// Starts all nodes anew, without data, in such a way that they reach each other through relays, by node; stop these.
+    /// Restarts all nodes without data, with their peer traffic going through relays that the caller must stop.
     func putRelaysBetween() throws -> [Int: PeerRelay] {
         killAll()
         var relays: [Int: PeerRelay] = [:]
@@ -139,7 +139,7 @@ final class TestCluster: Sendable {
         return relays
     }
 
-    /// The node that says it leads the data group; nil where none does.
+    /// The node that says it leads the data group; nil if none does.
     func leader() throws -> Int? {
         struct Status: Decodable {
             struct Node: Decodable {
@@ -186,9 +186,9 @@ final class TestCluster: Sendable {
         }
     }
 
-    /// Whether the process is this node: numbers are used again.
+    /// Whether `pid` still belongs to this node, since process ids are reused.
     private func isOurs(_ pid: Int32, _ node: Node) -> Bool {
-        // Gone means not ours.
+        // The process has exited.
         guard let arguments = try? String(contentsOfFile: "/proc/\(pid)/cmdline", encoding: .utf8) else { return false }
         return arguments.contains(node.config)
     }
@@ -204,7 +204,7 @@ final class TestCluster: Sendable {
     }
 
     func appliedIndex(_ node: Node) -> Int64? {
-        // A node that does not answer has none.
+        // A node that does not answer has not caught up.
         guard let status = try? HTTPExchange.send("GET", "/status", port: node.http, within: 2),
             let groups = status.object["groups"] as? [[String: Any]],
             let group = groups.first(where: { "\($0["id"] ?? "")" == "1" })
@@ -212,12 +212,12 @@ final class TestCluster: Sendable {
         return Int64("\(group["appliedIndex"] ?? "")")
     }
 
-    /// Asks a node over RESP until it answers something that is no error; for use right after a failure.
+    /// Retries a RESP command until the reply is not an error; for use right after a failure.
     func askUntilServed(_ id: Int, _ words: [String], within seconds: Double = 30) throws -> RESPConnection.Answer {
         try askUntilServed(id, bytes: words.map { Array($0.utf8) }, within: seconds, eachWithin: 5)
     }
 
-    /// The same for words that are long, or are not text.
+    /// Retries a command with binary arguments until the reply is not an error.
     func askUntilServed(
         _ id: Int,
         bytes words: [[UInt8]],
@@ -246,7 +246,7 @@ final class TestCluster: Sendable {
 
     /// The end of a node's log.
     func log(_ id: Int, bytes: Int = 4_000) -> String {
-        // A log that is not there has nothing to tell.
+        // A missing log counts as empty.
         let text = (try? Data(contentsOf: folder.file("n\(id).log"))) ?? Data()
         return String(decoding: text.suffix(bytes), as: UTF8.self)
     }
@@ -261,7 +261,7 @@ final class TestCluster: Sendable {
         return try Command.run(Programs.kvctl, arguments, input: input, environment: environment, within: 60)
     }
 
-    /// By which kvctl finds the nodes.
+    /// The environment that gives kvctl the nodes' endpoints.
     var environment: [String: String] { Self.environment(nodes) }
 
     private static func environment(_ nodes: [Node]) -> [String: String] {

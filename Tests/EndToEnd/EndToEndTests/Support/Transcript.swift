@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// What clients get, as docs/use/transcripts shows it to readers.
+/// Compares the output of clients with docs/use/transcripts.
 enum Transcript {
     /// Expects that a page says what a program printed; names the first line that differs.
     static func expect(

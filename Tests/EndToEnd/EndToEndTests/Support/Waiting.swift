@@ -1,7 +1,7 @@
 import Dispatch
 import Synchronization
 
-/// Runs what awaits, from a test that does not, which keeps its thread meanwhile.
+/// Runs async code from a synchronous test, blocking the test's thread.
 func waiting(_ body: @escaping @Sendable () async throws -> Void) throws {
     let outcome = Outcome()
     Task {
@@ -15,7 +15,6 @@ func waiting(_ body: @escaping @Sendable () async throws -> Void) throws {
     try outcome.wait()
 }
 
-/// How it ended.
 private final class Outcome: Sendable {
     private let result = Mutex<Result<Void, any Error>?>(nil)
     private let ended = DispatchSemaphore(value: 0)

@@ -10,7 +10,7 @@ final class ApplicationWorkload {
     let caller: Caller
     private let transactions: TransactionWorkload
     private let queues: QueueWorkload
-    /// No round of the lane is made long before this moment.
+    /// The earliest time at which another round of the leader executor may be prolonged.
     private var nextLongRound: UInt64 = 0
 
     private var random: SeededRandomness { caller.random }
@@ -28,7 +28,7 @@ final class ApplicationWorkload {
         cluster.onProgram = { [weak self] in self?.prolongRound(at: $0) }
     }
 
-    /// Judges the run; call it when the clients are stopped and the faults have ended.
+    /// Checks the results; call it when the clients are stopped and the faults have ended.
     func audit(on hosts: @escaping () -> [SimulatedCluster.Host], wait: Wait) throws {
         caller.hosts = hosts
         try wait("the requests of applications end", 20) { caller.isIdle }

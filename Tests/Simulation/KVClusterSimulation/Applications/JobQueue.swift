@@ -7,7 +7,6 @@ package struct JobQueue: Hashable, Sendable {
     /// A list, a sorted set or a stream.
     package let type: ValueType
 
-    /// A queue with this key.
     package init(_ name: String, _ type: ValueType = .list) { (self.name, self.type) = (name, type) }
 
     /// The requests of BLPOP, BZPOPMIN or XREADGROUP for this key; with a `target`, those of BLMOVE.
@@ -44,7 +43,7 @@ package struct JobQueue: Hashable, Sendable {
 
     func move(to target: JobQueue) -> KeyCommand { .collection(.lmove, [name, target.name, "LEFT", "RIGHT"]) }
 
-    /// A program whose only part has the elements that nobody has taken; it gives up, so they stay.
+    /// A program that reads the remaining elements and then aborts, so that the queue is unchanged.
     var contents: RequestBatch {
         var batch = RequestBatch()
         let command =

@@ -1,6 +1,6 @@
 /// Accounts for every element that was pushed to a queue: it is delivered once, or it is still there.
 ///
-/// A wait whose node died, or whose client heard "unknown outcome", excuses the loss of one element of one of its queues.
+/// A wait whose node died, or whose client got "unknown outcome", excuses the loss of one element of one of its queues.
 package struct QueueLedger {
     /// The queues of a blocking command.
     package struct Wait: Sendable {
@@ -16,7 +16,6 @@ package struct QueueLedger {
     private var deliveries: [(element: Int, wait: Wait)] = []
     private var excuses: [Wait] = []
 
-    /// An empty ledger.
     package init() {}
 
     /// Notes a push that was not refused.
@@ -57,7 +56,7 @@ package struct QueueLedger {
         }
     }
 
-    /// Gives an element an excuse of its own, if need be by finding other excuses for earlier elements.
+    /// Matches a lost element to a wait that excuses it, reassigning earlier matches if necessary.
     private func findExcuse(
         for element: Int,
         _ places: [Int: JobQueue],

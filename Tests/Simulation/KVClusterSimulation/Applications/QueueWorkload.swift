@@ -4,9 +4,8 @@ import KVSimulation
 
 /// Producers, and consumers that block on one or several queues.
 ///
-/// On a busy queue, the next push hides a push that woke nobody. So there are also couples: one wait and one push, at about the
-/// same time, on a key of their own.
-///
+/// On a busy queue, the next push hides a missed wake-up. So the workload also runs pairs of one wait and one push on a
+/// private key.
 // SENDABLE: the simulator runs in one thread.
 final class QueueWorkload: @unchecked Sendable {
     private struct Blocked {
@@ -174,7 +173,7 @@ final class QueueWorkload: @unchecked Sendable {
 
     // MARK: At rest
 
-    /// Checks that nobody sleeps next to an element, withdraws all waits, and accounts for every element.
+    /// Checks that no client is blocked on a non-empty queue, withdraws all waits, and accounts for every element.
     func audit(_ wait: ApplicationWorkload.Wait) throws {
         func ofMembers() -> [Blocked] {
             let hosts = caller.hosts()

@@ -2,7 +2,8 @@ import KVBase
 import KVRequests
 import KVSimulation
 
-/// A client that sends `UnmodelledCommands` with keys of several slots to the databases 1 and 2, and sometimes clears one of them.
+/// A client that sends `UnmodelledCommands` with keys of several slots to the databases 1 and 2, and sometimes clears
+/// one of them.
 final class SpanningClient {
     private let caller: Caller
 

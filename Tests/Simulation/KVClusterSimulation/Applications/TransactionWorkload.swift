@@ -5,8 +5,9 @@ import KVSimulation
 
 /// Clients that append to lists, strings and streams of several shards and read them, for the `SerializabilityChecker`.
 ///
-/// A transaction is sent as a plain request, as a transaction over several slots, with a watched key, or as a program. Some steps
-/// take a detour through a key of another slot, so that RENAME, COPY and LMOVE across slots must keep every element.
+/// A transaction is sent as a plain request, as a transaction over several slots, with a watched key, or as a program.
+/// Some steps take a detour through a key of another slot, so that RENAME, COPY and LMOVE across slots must keep every
+/// element.
 final class TransactionWorkload {
     /// A key that only grows.
     private struct Log {

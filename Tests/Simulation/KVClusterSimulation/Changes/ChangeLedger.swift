@@ -20,7 +20,7 @@ struct ChangeLedger {
 
     var writes: [Write] = []
 
-    /// Checks that a stretch told each write that it covers, and returns how many those are.
+    /// Checks that a stretch reported every write in its range, and returns their number.
     func check(_ stretch: Stretch, _ filter: ChangeFilter) throws -> Int {
         let due = writes.filter {
             filter.matches(stored: $0.key) && $0.version > stretch.start[$0.shard]

@@ -38,7 +38,7 @@ final class ChangeWorkload: @unchecked Sendable {
 
     func count(_ event: ChangeCount) { counts[event, default: 0] += 1 }
 
-    /// Judges the run; call it when all other clients are stopped and the faults have ended.
+    /// Checks the results; call it when all other clients are stopped and the faults have ended.
     func audit(on hosts: @escaping () -> [SimulatedCluster.Host], wait: ApplicationWorkload.Wait) throws {
         caller.hosts = hosts
         try wait("the writers of watched keys end", 20) { caller.isIdle }
@@ -47,7 +47,8 @@ final class ChangeWorkload: @unchecked Sendable {
         try wait("the change stream is turned on", 40) { isOn }
         for consumer in consumers { consumer.isFinishing = true }
         var listed: [[UInt8]: ScanPage.Row]?
-        // The sweeper can still remove fields of a hash between the last page and the listing. A missed change stays missed.
+        // The sweeper can still remove fields of a hash between the last page and the listing. A missed change stays
+        // missed.
         for attemptsLeft in (0..<3).reversed() {
             try wait("the consumers catch up", 90) { consumers.allSatisfy(\.isFinished) }
             listed = nil
@@ -64,7 +65,7 @@ final class ChangeWorkload: @unchecked Sendable {
         }
     }
 
-    /// Keys that expire are left out, because they can go at any moment.
+    /// Keys with an expiry are left out, because they can disappear at any moment.
     private func compare(_ consumer: ChangeConsumer, with listed: [[UInt8]: ScanPage.Row]) throws {
         let keys = Set(listed.keys.filter { consumer.filter.matches(stored: $0) }).union(consumer.copy.keys)
         for key in keys.sorted(by: { $0.lexicographicallyPrecedes($1) }) {

@@ -10,7 +10,8 @@ enum CollectionAudit {
     /// The collector visits one shard of each group a second.
     private static let collectorSecondsMax = 30
 
-    /// Verifies every collection, and lets time pass until no orphaned page is left; call it when the clients have stopped.
+    /// Verifies every collection, and lets time pass until no orphaned page is left; call it when the clients have
+    /// stopped.
     static func run(
         on hosts: () -> [SimulatedCluster.Host],
         passSecond: () throws -> Void

@@ -8,7 +8,8 @@ import KVSimulation
 
 /// A cluster whose clients ask for collections while one member, chosen by the seed, does not support them yet.
 ///
-/// 1. Every node must refuse writes to collections and name that member. Strings must work, and no entry may use collections.
+/// 1. Every node must refuse writes to collections and name that member. Strings must work, and no entry may use
+///    collections.
 /// 2. The member is upgraded. Every node must then accept writes to collections.
 ///
 /// SENDABLE: the simulator runs in one thread.

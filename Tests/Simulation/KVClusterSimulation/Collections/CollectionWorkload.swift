@@ -4,8 +4,9 @@ import KVSimulation
 
 /// The requests on collections that all clients of a run draw from, and their histories.
 ///
-/// Models follow some hashes' fields, sets and sorted sets. These keys also get requests that must have no visible effect:
-/// transactions that roll back, programs that give up, and replacement by a copy. Other keys get `UnmodelledCommands`.
+/// Models follow some hashes' fields, sets and sorted sets. These keys also get requests that must have no visible
+/// effect: transactions that roll back, programs that give up, and replacement by a copy. Other keys get
+/// `UnmodelledCommands`.
 final class CollectionWorkload {
     /// A request that a client is about to send.
     struct Draft {

@@ -9,7 +9,7 @@ package enum LargeCollectionRun {
     package struct Outcome: Sendable {
         /// The parts of the reply to SMEMBERS.
         package var parts = 0
-        /// The members in these parts.
+        /// The members that SMEMBERS returned.
         package var members: [String] = []
         /// The pages that waited for the collector after the deletion, on all replicas together.
         package var orphanedPages = 0

@@ -1,7 +1,8 @@
 import KVRequests
 import KVSimulation
 
-/// Random commands whose replies no model predicts; `CollectionAudit` and the comparison of replicas judge what they store.
+/// Random commands whose replies no model predicts; `CollectionAudit` and the comparison of replicas judge what they
+/// store.
 struct UnmodelledCommands {
     private let types: [ValueType]
     private let random: SeededRandomness

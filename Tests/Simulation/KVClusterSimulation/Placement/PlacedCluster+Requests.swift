@@ -19,7 +19,8 @@ extension PlacedCluster {
         return try waitFor("node \(id) answers", seconds: 30) { answer.value }
     }
 
-    /// Asks the leader of group 0, and throws its refusal: `try placed.order { $0.change(.remove(id), completion: $1) }`.
+    /// Asks the leader of group 0, and throws its refusal: `try placed.order { $0.change(.remove(id), completion: $1)
+    /// }`.
     @discardableResult
     package func order<Value>(
         _ request: @escaping @Sendable (Node, @escaping @Sendable (Result<Value, ServiceError>) -> Void) -> Void

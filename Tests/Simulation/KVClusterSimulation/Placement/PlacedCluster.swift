@@ -68,7 +68,7 @@ package final class PlacedCluster: @unchecked Sendable {
 
     deinit { cluster.end() }
 
-    // MARK: Looking
+    // MARK: Inspection
 
     /// The newest state of group 0 that any node has applied.
     package var state: ControllerState { watch.state }

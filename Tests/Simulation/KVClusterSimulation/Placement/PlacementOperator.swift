@@ -29,7 +29,7 @@ final class PlacementOperator: @unchecked Sendable {
 
     private var state: ControllerState { placed.state }
 
-    /// Whether no order can take effect any more, and none holds the driver back.
+    /// Whether the operator has no request in flight, and no remaining order that restricts the placement driver.
     var isFinished: Bool {
         guard let control = placed.cluster.leader(of: .controller)?.node?.hostedReplica(of: .controller) else {
             return false
@@ -91,7 +91,7 @@ final class PlacementOperator: @unchecked Sendable {
         ask { $0.place(.move(shard, to: target), isDryRun: false, completion: $1) }
     }
 
-    /// Gives a group's shards to a twin, and tries to remove the group as early as possible.
+    /// Moves a group's shards to a co-located group, and tries to remove the group as early as possible.
     private func dissolve(_ group: GroupID) {
         if let colocated = colocated(of: group) {
             for shard in state.shardMap?.shards(of: group) ?? [] {

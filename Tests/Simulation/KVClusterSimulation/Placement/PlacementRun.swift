@@ -125,7 +125,7 @@ struct PlacementRun {
         placed.watch.trace("the cluster grows")
         if let dead = faults.dead, state.nodes[dead] != nil {
             placed.start(dead)
-            // The operator may have added the host anew. It then changes the cluster when it joins, a moment later.
+            // The operator may have added the host again. It then changes the cluster when it joins, a moment later.
             try placed.wait("the dead host returns") { placed.cluster.host(dead).node != nil }
             try rest()
         } else if let id = placed.cluster.hosts.map(\.id).first(where: { state.nodes[$0] == nil }) {
@@ -139,7 +139,8 @@ struct PlacementRun {
         let plan = try placed.order { $0.placementPlan(completion: $1) }
         try placed.run(for: .seconds(1))
         if plan.steps.isEmpty, before == (state, placed.watch.invariants.elections) { return }
-        // Wrong clocks are never repaired, and a leader that notices one resigns by itself. That must not keep recurring.
+        // Wrong clocks are never repaired, and a leader that notices one resigns by itself. That must not keep
+        // recurring.
         guard stepsAway > stepsAwayBefore, state == before.0, attempts > 1 else {
             let details = "it planned \(plan.steps.map(\.text))\n\(placed.watch.summary)"
             throw SimulationViolation("a driver at rest changes nothing", details)

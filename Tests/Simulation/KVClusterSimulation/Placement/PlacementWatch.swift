@@ -131,7 +131,7 @@ final class PlacementWatch {
         if let onEvent { cluster.world.after(0) { onEvent(event) } }
     }
 
-    // MARK: For people
+    // MARK: Diagnostics
 
     func trace(_ text: @autoclosure () -> String) {
         if cluster.options.logsEvents { print("\(cluster.world.now / 1_000_000) ms simulator: \(text())") }
