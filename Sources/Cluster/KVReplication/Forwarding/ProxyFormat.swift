@@ -1,23 +1,22 @@
 package import KVBase
 package import KVRequests
 
-// What stands in `ProxiedRequests.payload` and `ProxiedReplies.payload`. docs/formats/proxy.md
+// The format of `ProxiedRequests.payload` and `ProxiedReplies.payload`. docs/formats/proxy.md
 //
 //   requests   repeated: u8 flags · varint length · request (docs/formats/request.md)
 //              flags: bits 0…1 consistency · 4 joins the previous
 //   replies    those of ReplyFormat
 //
-// A reply's tag is the place of its request in the batch, from 0.
+// A reply's tag is the index of its request in the batch, from 0.
 
-/// The bounds of the format.
 package enum ProxyFormat {
-    /// The longest payload that is made, in bytes; what does not fit goes in a payload of its own.
+    /// The size limit of a payload, in bytes; further requests go into the next payload.
     package static let payloadBytesMax = Limits.entryBytesMax
-    /// The longest answers to one payload of requests, in bytes: what comes after them is answered "too large".
+    /// The limit on all replies to one payload of requests, in bytes; later requests are answered "too large".
     package static let repliesBytesMax = 48 << 20
-    /// Where a payload of replies is full, beyond its first, in bytes.
+    /// The size at which a payload of replies is full, in bytes; a single reply may be larger.
     package static let repliesPayloadBytes = 1 << 20
-    /// What surrounds a request at most.
+    /// The maximum size of a request's flags and length.
     package static let overheadBytesMax = 1 + 5
 
     static let consistencyMask: UInt8 = 3
@@ -31,10 +30,9 @@ package enum ProxyFormat {
         batch.bytes.withUnsafeBytes { payload.append(lengthPrefixed: UnsafeRawBufferPointer(rebasing: $0[range])) }
     }
 
-    /// Reads a payload of requests into a batch, tagged 0, 1, 2, ….
+    /// Decodes a payload of requests into a batch, with the tags 0, 1, 2 and so on.
     ///
-    /// - Throws: what is wrong with the first request that is none; internal operations are refused. The batch then holds what
-    ///   came before it.
+    /// - Throws: at the first malformed request or internal operation. The batch keeps the earlier requests.
     package static func decodeRequests(
         _ payload: UnsafeRawBufferPointer,
         into batch: inout RequestBatch
@@ -63,9 +61,9 @@ package enum ProxyFormat {
         ReplyFormat.append(reply, tag: tag, to: &payload)
     }
 
-    /// Hands over the replies of a payload one after the other, as views into it.
+    /// Calls `body` with each reply, as a view into the payload.
     ///
-    /// - Throws: what is wrong with the first reply that is none; those before it were handed over.
+    /// - Throws: at the first malformed reply, after delivering the earlier ones.
     package static func decodeReplies(
         _ payload: UnsafeRawBufferPointer,
         _ body: (_ tag: UInt64, _ reply: borrowing Reply) -> Void

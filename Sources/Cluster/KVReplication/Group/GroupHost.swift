@@ -4,45 +4,44 @@ package import KVRaft
 package import KVRequests
 package import KVShard
 
-/// What all groups of a node share.
+/// The resources that all groups of a node share.
 ///
-/// SENDABLE: the references never change; what they refer to says itself where it may be touched.
+/// SENDABLE: the references never change, and each referenced object documents its own threading rules.
 package final class GroupHost: @unchecked Sendable {
-    /// Files.
     package let fileSystem: any FileSystem
-    /// Where all state of groups is touched.
+    /// The scheduler that owns the state of all groups.
     package let home: any Scheduler
     /// Runs jobs that read blocks.
     package let readers: any WorkerPool
-    /// Runs jobs that read many rows, for which nothing else may have to wait.
+    /// Runs jobs that read many rows, so that they do not delay short reads.
     package let scanners: any WorkerPool
-    /// Where leaders search for expired rows.
+    /// Runs the leaders' searches for expired rows.
     package let sweepers: any WorkerPool
     let largeReads = LargeReads()
     /// Bounds the answers that readers and scanners hand to the home scheduler.
     let answerGate = AnswerGate()
     /// Nil if the node has no memory limit.
     package var replyBudget: ReplyBudget?
-    /// Time; the wall time is what the node takes for real.
+    /// The node's clock, whose wall time is corrected against the other nodes.
     package let clock: SteadyClock
     /// The nodes whose wall clocks are wrong, as far as a majority can tell; this one may be among them.
     package var wrongClocks: Set<NodeID> = []
-    /// Chance: election time-outs.
+    /// Randomizes election timeouts.
     package let randomness: any Randomness
     /// The log of all groups.
     package let log: NodeLog
-    /// What goes to other nodes at the end of the turn.
+    /// Collects the messages to send at the end of the turn.
     package let outbox: Outbox
-    /// Asks for the end of the turn.
+    /// Schedules the work at the end of the turn.
     package let turnEnd: TurnEnd
 
-    /// Where the time of requests goes.
+    /// Request latencies, by stage.
     package var timings = GroupTimings(slowNanoseconds: 0)
 
     /// How many expired keys the replicas on this node have removed or replaced.
     package internal(set) var expiredKeys: UInt64 = 0
 
-    /// When ticks pass.
+    /// The schedule of the node's ticks.
     package var pace = TickPace()
 
     /// Each group's share of the memory for recent log entries, in bytes.
@@ -68,7 +67,7 @@ package final class GroupHost: @unchecked Sendable {
     package var reportsHistory = false
     private var work: [NodeLogWork] = []
 
-    /// Queues a write of the log for the end of the turn: one hand-over for all groups.
+    /// Queues a log write, so that the writes of all groups are submitted together at the end of the turn.
     func queue(_ work: NodeLogWork) {
         self.work.append(work)
     }
@@ -80,7 +79,6 @@ package final class GroupHost: @unchecked Sendable {
         work.removeAll(keepingCapacity: true)
     }
 
-    /// A host with these parts.
     package init(
         fileSystem: any FileSystem,
         home: any Scheduler,
@@ -106,50 +104,47 @@ package final class GroupHost: @unchecked Sendable {
     }
 }
 
-/// What a group tells the node that hosts it.
-///
-/// Home scheduler.
+/// Callbacks from a group to its node, made on the home scheduler.
 package protocol GroupObserver: AnyObject {
     /// The role, term or leader changed.
     func groupChanged(_ group: GroupReplica)
     /// A configuration entry is being applied.
     func configurationChanged(_ group: GroupReplica)
-    /// A request that the group took and did nothing with, because it leads no more: route it anew.
+    /// Routes a request again; it had no effect because this replica is no longer the leader.
     func reroute(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin)
-    /// The group cannot go on: its data or log is damaged. It neither votes, acknowledges nor applies from here on.
+    /// The replica stopped because its data or log is damaged; it no longer votes, acknowledges or applies.
     func groupStopped(_ group: GroupReplica, reason: String)
-    /// The group stopped since the log lacks entries that were acknowledged: it is the log of the other groups, too.
+    /// The replica stopped because the log, which all groups share, lacks acknowledged entries.
     func groupLostLog(_ group: GroupReplica, reason: String)
-    /// The replica's state is void: it applies nothing, leads nobody and waits for a snapshot.
+    /// The replica's state is invalid, so it neither applies nor leads until it gets a snapshot.
     func groupQuarantined(_ group: GroupReplica, reason: String)
-    /// A snapshot took the place of the void state.
+    /// A snapshot replaced the quarantined state.
     func groupRebuilt(_ group: GroupReplica)
-    /// The leader hands leadership over because its own disk does not follow.
+    /// The leader is transferring leadership because it is unfit, for example because its disk is slow.
     func groupStepsAway(_ group: GroupReplica, to node: NodeID)
-    /// The first index that a snapshot on its way will be followed by; nil where none is under way.
+    /// The first log index that the receiver of a snapshot will need; nil if no snapshot is in transfer.
     func retainFrom(_ group: GroupReplica) -> LogIndex?
-    /// An entry was applied.
     func entryApplied(_ group: GroupReplica, _ entry: AppliedEntry)
     /// A follower needs the group's snapshot.
     func snapshotNeeded(_ group: GroupReplica, _ request: SnapshotRequest)
     /// A leader asks this replica to install the snapshot whose data it received before.
     func installSnapshot(_ group: GroupReplica, _ offer: SnapshotOffer)
-    /// Where the tablet is that another group's replica on this node froze under this epoch.
+    /// Finds the tablet that another group's replica on this node froze under this epoch.
     func source(of shard: ShardID, _ epoch: Epoch, in group: GroupID) -> ShardSource
     /// Whether another group's replica on this node is about to take a shard over from this one.
     func taking(_ shard: ShardID, _ epoch: Epoch, by group: GroupID) -> ShardTaking
-    /// A request whose shard moves, or has moved: nothing was done.
+    /// Takes back a request that had no effect because its shard is moving or has moved.
     func shardMoves(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin)
     /// Whether a large reply to a read may be delivered now; if not, the observer takes care of the read.
     func admitsReply(of bytes: Int, to request: RoutedRequest, _ origin: Origin) -> Bool
-    /// The shard map as it is now, for the lane; nil if there is none.
+    /// The current shard map, for the leader executor; nil if there is none.
     var shardLocator: ShardLocator? { get }
     /// Whether the feature level allows allowances and writes in parts.
     var hasLargeWrites: Bool { get }
     /// Returns `hasLargeWrites`, and asks for that level if it is false.
     /// - Throws: why the level cannot rise.
     func requestLargeWrites() throws(ServiceError) -> Bool
-    /// The lane ran this many requests that used keys of several slots.
+    /// The leader executor ran `count` requests that used keys of several slots.
     func spannedSlots(_ group: GroupReplica, count: Int)
     /// A write to a collection has joined the next entry while clients are blocked; the observer may add writes behind it.
     func collectionWriteQueued(_ bytes: UnsafeRawBufferPointer)
@@ -174,30 +169,25 @@ extension GroupObserver {
     package func keysChanged(_ group: GroupReplica, _ events: KeyEvents) {}
     package func historyChanged(_ group: GroupReplica) {}
 
-    /// Nothing is ever frozen here.
+    /// By default, no other group has frozen the shard.
     package func source(of shard: ShardID, _ epoch: Epoch, in group: GroupID) -> ShardSource { .awaited }
-    /// Nobody takes anything over.
+    /// By default, no other group is adopting the shard.
     package func taking(_ shard: ShardID, _ epoch: Epoch, by group: GroupID) -> ShardTaking { .settled }
-    /// It is tried again like one that found no leader.
+    /// By default, the request is rerouted as if it had found no leader.
     package func shardMoves(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin) {
         reroute(bytes, item: item, origin: origin)
     }
 }
 
-/// What tells an applied entry from another, for observers.
+/// The header of an applied entry, for observers.
 package struct AppliedEntry: Sendable, Equatable {
-    /// Its place.
     package let index: LogIndex
-    /// Its term.
     package let term: Term
-    /// Its time.
     package let time: UInt64
-    /// Its checksum.
     package let checksum: UInt32
-    /// Whether it has commands, by whose time keys expire.
+    /// Whether the entry has commands; only such entries advance the time by which keys expire.
     package let hasCommands: Bool
 
-    /// What tells `entry` from another.
     init(_ entry: Entry) {
         index = entry.index
         term = entry.term

@@ -59,16 +59,13 @@ package struct GroupMembership: Sendable, Equatable {
     /// The stamp of the newest change; nil until the group changes with placement on.
     package private(set) var stamp: Stamp?
 
-    /// A membership with these parts.
     package init(configuration: Configuration, nodes: [ReplicaID: NodeID]) {
         self.configuration = configuration
         self.nodes = nodes
     }
 
-    /// The node of a replica.
     package func node(of replica: ReplicaID) -> NodeID? { nodes[replica] }
 
-    /// The replica on a node.
     package func replica(on node: NodeID) -> ReplicaID? {
         nodes.filter { $0.value == node }.keys.max()
     }
@@ -113,7 +110,6 @@ package struct GroupMembership: Sendable, Equatable {
         return nodes
     }
 
-    /// The bytes that are stored.
     package var encoded: [UInt8] {
         var bytes: [UInt8] = []
         bytes.append(lengthPrefixed: configuration.encoded)
@@ -121,8 +117,8 @@ package struct GroupMembership: Sendable, Equatable {
         return bytes
     }
 
-    /// The membership that was stored as these bytes.
-    /// - Throws: what is wrong with them.
+    /// Decodes a stored membership.
+    /// - Throws: if the bytes are malformed.
     package init(decoding bytes: [UInt8]) throws(DecodingError) {
         self = try bytes.withUnsafeBufferPointer { (buffer) throws(DecodingError) in
             var reader = ByteReader(UnsafeRawBufferPointer(buffer))

@@ -22,7 +22,7 @@ extension GroupReplica {
             if isFromLeader { leadership.heardWhileStopped(fromLeader: node, term: message.term, ownTerm: core.term) }
             return
         }
-        // The sender's joining is not applied here yet, but it needs an answer.
+        // The change that adds the sender may not be applied here yet. Remember its node in order to reply.
         if membership.node(of: message.from) == nil {
             // Removed replicas also end up here, and must not crowd out a new leader.
             if unknownSenders.count >= Self.unknownSendersMax, let oldest = unknownSenders.keys.min() {

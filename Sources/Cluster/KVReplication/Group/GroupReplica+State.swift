@@ -2,18 +2,16 @@ package import KVBase
 package import KVRaft
 package import KVShard
 
-// What a replica is now, for its node and for tests.
+// Read-only access to a replica's state, for its node and for tests.
 
 extension GroupReplica {
     /// Whether a caller waits here for a write.
     package var hasWritesInFlight: Bool {
         !proposals.waiters.isEmpty || !proposals.filling.isEmpty || executor.holdsWrites
     }
-    /// Its role.
     package var role: Role { core.role }
-    /// Its term.
     package var term: Term { core.term }
-    /// Who has its vote in this term.
+    /// The candidate that this replica voted for in the current term.
     package var vote: ReplicaID? { core.vote }
     /// The highest index known to be committed.
     package var commitIndex: LogIndex { core.log.commit }
@@ -25,7 +23,7 @@ extension GroupReplica {
     package var lastIndex: LogIndex { core.log.lastIndex }
     /// The term of the last entry.
     package var lastTerm: Term { core.term(at: core.log.lastIndex) ?? 0 }
-    /// As leader: what it knows of each replica.
+    /// The progress of each replica; meaningful only on the leader.
     package var progress: [ReplicaProgress] { core.progress }
     /// The tablets that hold its state.
     package var tablets: [HostedTablet] { machine.tablets }

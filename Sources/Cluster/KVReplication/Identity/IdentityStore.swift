@@ -1,22 +1,21 @@
 package import KVBase
 package import KVEnvironment
 
-/// Keeps a data directory's identity and what it knows of its peers in `node.yaml`.
+/// Stores a data directory's identity and its peers' incarnations in `node.yaml`.
 ///
 /// SENDABLE: touched on the home scheduler only.
 package final class IdentityStore: @unchecked Sendable {
     /// Why a data directory cannot be used.
     package enum Failure: Error, Equatable, Sendable, CustomStringConvertible {
-        /// Another process has it open.
+        /// Another process has the directory open.
         case inUse(directory: String)
-        /// It belongs to another node or cluster than the configuration says.
+        /// The directory belongs to a different node or cluster than the configured one.
         case foreign(String)
-        /// Its identity cannot be read.
+        /// The directory's identity cannot be read.
         case damaged(String)
         /// A file operation failed.
         case file(FileError)
 
-        /// One line for a person, with what to do.
         package var description: String {
             switch self {
             case .inUse(let directory):
@@ -28,7 +27,7 @@ package final class IdentityStore: @unchecked Sendable {
         }
     }
 
-    /// The file that says that a directory is being restored from a backup, so that nobody takes it for a node's.
+    /// The file that marks a directory as being restored from a backup, so that no node starts from it.
     package static let restoringName = "RESTORING"
 
     private let durable: DurableState<NodeIdentity>
@@ -40,12 +39,12 @@ package final class IdentityStore: @unchecked Sendable {
         self.durable = durable
     }
 
-    /// Opens the identity of a data directory, or makes one with a new incarnation where the directory is new.
+    /// Opens a data directory's identity, or creates one with a new incarnation if the directory is new.
     ///
-    /// `isJoined` is what a new one says of itself. A directory that took part in its cluster says itself which that is, whatever list of nodes
-    /// the configuration makes `cluster` of by now: it is held against `name` alone, the cluster's.
-    /// - Throws: `foreign` where it is another node's or cluster's; `damaged`; `file`. A directory that holds data but no identity is
-    ///   `damaged`: it is never taken for a new one.
+    /// `isJoined` applies only to a new identity. Once a directory has taken part in its cluster, only `name` is
+    /// checked: `cluster` is derived from the configured list of nodes, which may have changed.
+    /// - Throws: `foreign` if the directory belongs to another node or cluster; `damaged`; `file`. A directory with
+    ///   data but no identity is `damaged`, never new.
     package static func open(
         _ directory: String,
         cluster: ClusterID,
@@ -140,9 +139,9 @@ package final class IdentityStore: @unchecked Sendable {
         durable.change({ $0.isRemoved = true }, completion: completion)
     }
 
-    /// Stores that the node is of another cluster from now on, in which it has met nobody.
+    /// Moves the node to another cluster id, and forgets all peers.
     ///
-    /// `completion` is called on the home scheduler after it is on stable storage.
+    /// `completion` runs on the home scheduler once the change is durable.
     package func changeCluster(to cluster: ClusterID, completion: @escaping @Sendable ((any Error)?) -> Void) {
         durable.change(
             {

@@ -1,41 +1,39 @@
 package import KVBase
 
-/// Who a data directory belongs to: the content of `node.yaml`, the one file of a data directory that is text.
+/// The identity of a data directory, stored as text in `node.yaml`.
 ///
 ///     format: 1
 ///     cluster: 32 hexadecimal digits
 ///     node: 1
 ///     incarnation: 16 hexadecimal digits
 ///     formed: true                      whether every member met this incarnation
-///     joined: true                      where the node joined a cluster that existed; else the line is absent
-///     removed: true                     where the node was told that it was removed; else the line is absent
-///     log: 32 hexadecimal digits        the cluster under which the log was begun, where it was another; else the line is absent
-///     peer.0: 16 hexadecimal digits     the digest of the cluster's name; no node is node 0, and older versions refuse unknown lines
+///     joined: true                      only if the node joined an existing cluster
+///     removed: true                     only if the node learned that it was removed
+///     log: 32 hexadecimal digits        the cluster id in the log's files, only if it differs
+///     peer.0: 16 hexadecimal digits     the digest of the cluster's name (older versions refuse new keys)
 ///     peer.2: 16 hexadecimal digits     the incarnation of each peer that was met
-///     peer.1: 16 hexadecimal digits     under the node's own id: the directory was restored, and has not met every member yet
+///     peer.1: 16 hexadecimal digits     under the node's own id: restored, and has not met every member yet
 ///     checksum: 8 hexadecimal digits    CRC32C of all lines before
 package struct NodeIdentity: Equatable, Sendable {
     /// The format of data directories that this version writes and reads.
     package static let format: UInt64 = 1
 
-    /// The cluster.
     package var cluster: ClusterID
-    /// The node.
     package var node: NodeID
-    /// The life of this directory.
+    /// Distinguishes this directory from earlier and later ones of the same node.
     package var incarnation: Incarnation
     /// Whether every member of the cluster met this incarnation, so that the node may vote and acknowledge.
     package var isFormed = false
-    /// Whether it joined a cluster that existed, so that its configuration does not say which.
+    /// Whether the node joined an existing cluster, so that the cluster id does not follow from its configuration.
     package var isJoined = false
-    /// Whether the cluster removed it: this life of the directory takes no part in it again.
+    /// Whether the cluster removed the node; this incarnation can never rejoin.
     package var isRemoved = false
-    /// The cluster under which the log was begun, which its files name; another one after a recovery.
+    /// The cluster id in the log's files, which differs from `cluster` after a recovery.
     package var logCluster: ClusterID
     /// The incarnations of the peers that were met.
     package var peers: [NodeID: Incarnation] = [:]
 
-    /// What the cluster was named when the directory was made, as `digest(ofName:)`; nil where an older version made it, or the node joined.
+    /// The digest of the cluster's name when the directory was created; nil for a joined node or an older version.
     package var nameDigest: UInt64? {
         get { peers[Self.nobody]?.rawValue }
         set { peers[Self.nobody] = newValue.map { Incarnation($0) } }
@@ -51,7 +49,7 @@ package struct NodeIdentity: Equatable, Sendable {
 
     private static let nobody = NodeID(0)
 
-    /// What tells a cluster's name from another.
+    /// The FNV-1a hash of a cluster's name.
     package static func digest(ofName name: String) -> UInt64 {
         name.utf8.reduce(0xcbf2_9ce4_8422_2325) { ($0 ^ UInt64($1)) &* 0x0000_0100_0000_01b3 }
     }
@@ -64,7 +62,7 @@ package struct NodeIdentity: Equatable, Sendable {
         self.incarnation = incarnation
     }
 
-    /// Why the directory is not for a node that is configured so, as the end of a sentence about it; nil where it is.
+    /// How the directory contradicts the configuration, worded to follow the directory's name; nil if it matches.
     package func mismatch(node: NodeID, cluster: ClusterID, nameDigest: UInt64?) -> String? {
         guard self.node == node else {
             return "belongs to node \(self.node), the configuration says node \(node): correct node.id or node.data_dir"
@@ -76,14 +74,14 @@ package struct NodeIdentity: Equatable, Sendable {
                 "\(text): cluster.name, cluster.shards and cluster.nodes must have their original values;"
                 + " correct them or node.data_dir"
         }
-        // Which nodes there are, and where, the cluster itself knows by now.
+        // The cluster now tracks its own members and addresses, so only the name must match.
         guard let own = self.nameDigest, let nameDigest, own != nameDigest else { return nil }
         return "\(text): cluster.name is not what the cluster was created with; correct it or node.data_dir"
     }
 
     /// Why a file is not an identity.
     package struct Malformed: Error, Equatable, Sendable, CustomStringConvertible {
-        /// What is wrong, with the line.
+        /// The problem and its line.
         package let description: String
     }
 
@@ -98,8 +96,8 @@ package struct NodeIdentity: Equatable, Sendable {
         return text + "checksum: \(Self.checksum(text))\n"
     }
 
-    /// The identity that a text says.
-    /// - Throws: `Malformed` where a line is missing, unknown, twice, or the checksum is another.
+    /// Parses `node.yaml`.
+    /// - Throws: `Malformed` if a line is missing, unknown or repeated, or the checksum is wrong.
     package init(parsing bytes: [UInt8]) throws(Malformed) {
         guard let text = String(validating: bytes, as: UTF8.self), let mark = text.range(ofLast: "checksum: ") else {
             throw Malformed(description: "no checksum line")
@@ -144,7 +142,7 @@ package struct NodeIdentity: Equatable, Sendable {
         }
     }
 
-    /// A line that is there only where it is true.
+    /// Reads a flag whose line is omitted when false.
     private static func takeFlag(_ key: String, _ values: inout [String: String]) throws(Malformed) -> Bool {
         switch values.removeValue(forKey: key) {
         case nil: return false

@@ -3,19 +3,17 @@ package import KVEnvironment
 package import KVLog
 package import KVStorage
 
-/// What a group's manifest says, as far as it reads.
+/// The readable contents of a group's manifest.
 package struct GroupManifestReport: Sendable {
-    /// The manifest.
     package var path: String
-    /// The state of the last record that reads; nil where none does.
+    /// The state in the last readable record, if any.
     package var state: GroupManifestState?
-    /// Who belongs to the group; nil where that does not read.
+    /// Nil if the membership cannot be decoded.
     package var membership: GroupMembership?
-    /// How many records read.
+    /// The number of readable records.
     package var recordCount = 0
-    /// What is wrong.
     package var findings: [InspectionFinding] = []
-    /// Where it ends in a write that was never acknowledged.
+    /// The position of an incomplete last write, which was never acknowledged.
     package var tornTail: LogLocation?
     /// Its size in bytes.
     package var size: UInt64 = 0

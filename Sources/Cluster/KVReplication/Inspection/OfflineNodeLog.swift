@@ -3,21 +3,21 @@ package import KVEnvironment
 package import KVLog
 package import KVRaft
 
-/// What one record of the log that all groups share says.
+/// A decoded record of the log that all groups share.
 package enum NodeLogRecord: Sendable {
-    /// Entries with consecutive indexes, which replace what the group's log had from the first one's index on.
+    /// Consecutive entries, which replace the group's log from their first index on.
     case entries(GroupID, [Entry])
     /// Term, vote and commit.
     case state(GroupID, HardState)
-    /// What each group's state was when the segment began.
+    /// Each group's state at the start of the segment.
     case segmentState([(group: GroupID, state: HardState, truncation: TruncationPoint)])
-    /// The group's log begins after the cut: what came before is void.
+    /// The group's log restarts after the truncation point; all its earlier entries are invalid.
     case reset(GroupID, TruncationPoint)
     /// The group's replica was deleted, so all earlier records of the group are void.
     case forgotten(GroupID)
 
-    /// The record of this kind with these bytes.
-    /// - Throws: what is wrong with them; a kind that no node's log holds is `invalid`.
+    /// Decodes a record.
+    /// - Throws: if the bytes are malformed, or the kind does not belong in a node's log.
     package init(_ kind: LogRecordKind, _ payload: UnsafeRawBufferPointer) throws(DecodingError) {
         var reader = ByteReader(payload)
         switch kind {
@@ -57,9 +57,9 @@ package enum NodeLogRecord: Sendable {
     }
 }
 
-/// A node's log as it lies on the disk, read by nobody's leave: for tools.
+/// A read-only view of a node's log files, for offline tools.
 ///
-/// Changes nothing. What stands behind damage is not in it.
+/// Records after the first damage are not included.
 package struct OfflineNodeLog: Sendable {
     /// The groups, as recovery would find them.
     package let groups: [GroupID: RecoveredLog.Group]
@@ -69,7 +69,7 @@ package struct OfflineNodeLog: Sendable {
     private let fileSystem: any FileSystem
     private let directory: String
 
-    /// The identity that the segments' headers carry in the log of such a node.
+    /// The identity bytes in the segment headers of this node's log.
     package static func identity(_ node: NodeIdentity) -> [UInt8] {
         var bytes: [UInt8] = []
         bytes.append(littleEndian: node.logCluster.high)
@@ -79,9 +79,9 @@ package struct OfflineNodeLog: Sendable {
         return bytes
     }
 
-    /// Reads the log in `directory`, to its end or its damage; `truncations` are those of the groups' manifests, where they matter.
+    /// Reads the log in `directory` up to its end or its first damage; `truncations` come from the groups' manifests.
     ///
-    /// - Throws: `foreign`, `unsupportedVersion`; a record that no owner writes is `damaged`.
+    /// - Throws: `foreign`, `unsupportedVersion`, or `damaged` for an invalid record.
     package init(
         _ fileSystem: any FileSystem,
         directory: String,
@@ -107,13 +107,13 @@ package struct OfflineNodeLog: Sendable {
         }
     }
 
-    /// What the log of a group lost, by the word of its manifest; nil where it holds what it has to.
+    /// The data that a group's log has lost, judging by its manifest; nil if none.
     package func loss(_ group: GroupID, _ truncation: ManifestTruncation) -> LogDamage? {
         LogReplay.loss(group, indexes[group] ?? GroupLogIndex(), truncation, contents.segments)
     }
 
-    /// Hands over a group's entries in force, from `low` through `high`, in order; `body` returns whether to go on.
-    /// - Throws: `unavailable` where the log does not hold `low`; `damaged`, `file`.
+    /// Calls `body` with a group's current entries from `low` through `high`, until it returns false.
+    /// - Throws: `unavailable` if the log does not hold `low`; `damaged`, `file`.
     package func forEachEntry(
         _ group: GroupID,
         from low: LogIndex,

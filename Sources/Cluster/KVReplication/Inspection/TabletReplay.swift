@@ -3,9 +3,9 @@ import KVRaft
 package import KVShard
 package import KVStorage
 
-/// Applies log entries to one shard's tablet outside a node, by the node's own state machine.
+/// Applies log entries to one shard's tablet offline, using the same state machine as a node.
 ///
-/// Single-threaded: `settle` runs the tablet's background work where an entry waits for it.
+/// Single-threaded: `settle` runs the tablet's background work when an entry waits for it.
 package final class TabletReplay {
     private let applier: EntryApplier<Tablet>
     private let shard: ShardID
@@ -20,7 +20,7 @@ package final class TabletReplay {
         applier = EntryApplier([ShardStateMachine(shard: shard, store: tablet, epoch: epoch)])
     }
 
-    /// How far the shard is.
+    /// The shard's progress so far.
     package var mark: TabletMark { applier[shard]?.mark ?? TabletMark() }
 
     /// Applies the next entry; one that the tablet holds already changes nothing.

@@ -2,22 +2,22 @@ import KVBase
 import KVLog
 import KVRaft
 
-/// What is known in memory of one group's log: its bounds, the terms, and where to start reading for an index.
+/// The in-memory index of one group's log: its bounds, its terms, and seek points for reading.
 ///
-/// Seek points are sparse: one for about every `seekPointBytes` of log. Invariants:
-/// 1. Seek points ascend by index, strictly; the first covers `firstIndex`.
-/// 2. From a seek point on, taking each next index of the group where it first appears gives the group's entries, up to the next seek point:
-///    an overwritten suffix drops the seek points in it and begins with a seek point of its own, and so does each segment.
+/// There is about one seek point for every `seekPointBytes` of log. Invariants:
+/// - Seek points ascend strictly by index, and the first covers `firstIndex`.
+/// - Between two seek points, the first occurrence of each index is the valid entry. To keep this true, overwriting a
+///   suffix drops its seek points and adds a new one. Each segment also starts a new one.
 struct GroupLogIndex {
     /// Where the log begins.
     private(set) var truncation = TruncationPoint()
-    /// The last entry; equal to the cut where there is none.
+    /// The index of the last entry, or of the truncation point if the log is empty.
     private(set) var lastIndex: LogIndex = 0
     private(set) var hardState = HardState()
     private(set) var seekPoints: [SeekPoint] = []
     private var terms: [TermStart] = []
 
-    /// Where the record stands that has `first` as its first entry worth reading.
+    /// The location of the record that holds the entry `first`.
     struct SeekPoint: Equatable {
         let first: LogIndex
         let record: LogRecordLocation
@@ -37,16 +37,16 @@ struct GroupLogIndex {
         hardState = state
     }
 
-    /// Takes the last entry's term for the replica's where a power loss came between entries and the state that was written behind them.
+    /// Raises the term to the last entry's, if a power loss kept entries but not the hard state written after them.
     ///
-    /// It has voted for nobody in it: a vote is synced before anybody hears of it.
+    /// The replica cannot have voted in that term, because votes are synced before they are sent.
     mutating func completeTerm() {
         guard lastTerm > hardState.term else { return }
         hardState = HardState(term: lastTerm, vote: nil, commit: hardState.commit)
     }
 
-    /// Takes a run of entries in: `runTerms` are the runs of equal terms in it.
-    /// - Returns: where an older suffix was replaced, its first index.
+    /// Adds consecutive entries, whose terms `runTerms` gives.
+    /// - Returns: the first overwritten index, if the entries replace a suffix.
     mutating func append(
         first: LogIndex,
         last: LogIndex,
@@ -56,7 +56,7 @@ struct GroupLogIndex {
         precondition(first > 0 && last >= first, "a run from \(first) to \(last)")
         var replaced: LogIndex?
         if first > lastIndex + 1 {
-            // Nothing before it is of use any more: a snapshot came between.
+            // A gap means that a snapshot was installed, so all earlier entries are obsolete.
             begin(after: TruncationPoint(index: first - 1, term: 0))
         } else if first <= lastIndex {
             replaced = first
@@ -74,7 +74,7 @@ struct GroupLogIndex {
             terms.append(TermStart(first: run.first, term: run.term))
         }
         lastIndex = last
-        // Entries that reach behind the cut (a leader sends them again) change nothing there.
+        // Entries that a leader resends from before the truncation point do not affect the applied state.
         return replaced
     }
 
@@ -98,7 +98,7 @@ struct GroupLogIndex {
         terms.removeFirst(keptTerm)
     }
 
-    /// The term of an entry, or of the cut; nil where it is not known.
+    /// The term of an entry or of the truncation point; nil if unknown.
     func term(at index: LogIndex) -> Term? {
         if index == truncation.index { return truncation.term }
         guard index > truncation.index, index <= lastIndex else { return nil }

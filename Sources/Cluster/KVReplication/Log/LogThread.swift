@@ -4,24 +4,24 @@ import KVLog
 import KVRaft
 import Synchronization
 
-/// The log thread: takes everything that waits, writes it with one call, syncs once, reports once.
+/// Writes the node's log with group commit: one write, one sync and one report for all queued work.
 ///
-/// What arrives while a write or a sync is under way joins the next batch: batching follows the load by itself, and no timer
-/// delays anything. Work is done strictly in the order it was given; where the next segment cannot be made, work waits.
-// SENDABLE: `writer`, `states` and what follows them are touched on the lane's scheduler only; the queue is under its mutex.
+/// Work that arrives meanwhile joins the next batch, so batches adapt to the load without a timer. Work is done
+/// strictly in order, and waits if the next segment cannot be created.
+// SENDABLE: `writer`, `states` and the fields after them are confined to `scheduler`; a mutex guards the queue.
 final class LogThread: @unchecked Sendable {
-    /// One thing to do, in order.
+    /// One queued operation.
     enum Work: Sendable {
         case append(NodeLogWork)
-        /// The group's log begins anew after the cut.
+        /// Discards the group's entries and restarts its log after the truncation point.
         case reset(GroupID, TruncationPoint, completion: @Sendable () -> Void)
-        /// What the next segment's opening record is to say; nothing is written now.
+        /// Sets the truncation point for the next segment's opening record; nothing is written now.
         case truncatePrefix(GroupID, TruncationPoint)
         case forget(GroupID, completion: @Sendable () -> Void)
         case close(completion: @Sendable (LogError?) -> Void)
     }
 
-    /// What became of a batch.
+    /// The result of writing one batch.
     struct Batch: Sendable {
         struct Run: Sendable {
             let group: GroupID
@@ -36,27 +36,26 @@ final class LogThread: @unchecked Sendable {
             case forget(GroupID, completion: @Sendable () -> Void)
         }
         var done: [Done] = []
-        /// Segments that were begun, with the position of their first byte and the room that they have; all their opening records are
-        /// durable.
+        /// The new segments, with their start positions and capacities; their opening records are durable.
         var begun: [(number: UInt32, start: UInt64, bytes: UInt64)] = []
-        /// When its write began, when the system had taken it, and when it was durable, in monotonic nanoseconds.
+        /// When the write began, returned and was synced, in monotonic nanoseconds.
         var times: (began: UInt64, written: UInt64, synced: UInt64) = (0, 0, 0)
-        /// How many bytes it added to the log.
+        /// The number of bytes added to the log.
         var bytes: UInt64 = 0
-        /// Whether everything in it is durable.
+        /// Whether the whole batch is durable.
         var isSynced = false
         var end: UInt64 = 0
         var error: LogError?
         /// Why work waits for room on the disk.
         var waitsFor: FileError?
-        /// Whether the segment itself cannot be written, although it had its room: so it is where nothing is overwritten on the disk.
+        /// Whether even the preallocated segment cannot be written, as on a full copy-on-write file system.
         var isStuck = false
         var closed: (@Sendable (LogError?) -> Void)?
     }
 
     private struct Queue {
         var work: [Work] = []
-        /// Whether something is framed and not written.
+        /// Whether encoded records are waiting for disk space.
         var isStuck = false
         var isScheduled = false
     }
@@ -72,7 +71,7 @@ final class LogThread: @unchecked Sendable {
     private var isClosed = false
     private var syncCount = 0
     private var isMarkPending = false
-    /// What was framed and waits for room to be written; nothing else is done before it.
+    /// An encoded batch that waits for disk space, and blocks all later work.
     private var unwritten: Batch?
 
     init(
@@ -89,14 +88,10 @@ final class LogThread: @unchecked Sendable {
         self.report = report
     }
 
-    /// Puts work at the end of the queue.
-    ///
-    /// Any thread; bounded by the caller.
+    /// Queues work, from any thread; the caller limits the amount.
     func submit(_ work: Work) { submit([work]) }
 
-    /// Puts pieces of work at the end of the queue together, so that one write and one sync serve them.
-    ///
-    /// Any thread; bounded by the caller.
+    /// Queues several operations to share one write and one sync, from any thread; the caller limits the amount.
     func submit(_ work: [Work]) {
         let mustWake = queue.withLock { queue in
             queue.work.append(contentsOf: work)
@@ -119,7 +114,7 @@ final class LogThread: @unchecked Sendable {
         if mustWake { scheduler.execute { [self] in drain() } }
     }
 
-    // MARK: On the lane
+    // MARK: On the log thread
 
     private func drain() {
         let taken = queue.withLock { queue in
@@ -138,7 +133,7 @@ final class LogThread: @unchecked Sendable {
         let waiting = taken[encodedCount...]
         closeWithoutRoom(waiting, &batch)
         if hasFailed || isClosed {
-            // Nothing is ever written again: what waits will not be answered.
+            // The log will never be written again, so the waiting work cannot complete.
             queue.withLock { queue in queue = Queue() }
             refuse(waiting, &batch)
         } else {
@@ -154,7 +149,7 @@ final class LogThread: @unchecked Sendable {
         scheduleMark()
     }
 
-    /// Writes what could not be written before, if there is room now.
+    /// Retries the batch that was waiting for disk space.
     private func writeRest() {
         guard var batch = unwritten else { return }
         unwritten = nil
@@ -163,7 +158,7 @@ final class LogThread: @unchecked Sendable {
         if unwritten == nil { report(batch) }
     }
 
-    /// What the owner hears while `batch` cannot be written.
+    /// The report to `NodeLog` while `batch` cannot be written.
     private static func stuck(_ batch: Batch) -> Batch {
         var told = Batch()
         told.waitsFor = batch.waitsFor
@@ -171,7 +166,7 @@ final class LogThread: @unchecked Sendable {
         return told
     }
 
-    /// Work that waits for room does not keep the log from ending: it was not acknowledged.
+    /// Closes the log even though work is waiting for disk space; that work was never acknowledged.
     private func closeWithoutRoom(_ waiting: ArraySlice<Work>, _ batch: inout Batch) {
         guard batch.waitsFor != nil, !hasFailed else { return }
         let mustClose = waiting.contains { if case .close = $0 { true } else { false } }
@@ -192,7 +187,7 @@ final class LogThread: @unchecked Sendable {
         }
     }
 
-    /// Frames as much as can be framed; returns how many pieces of work were.
+    /// Encodes the work into log records until an operation fails or finds no space; returns the number encoded.
     private func encode(_ taken: [Work], _ batch: inout Batch) -> Int {
         guard !hasFailed, !isClosed else { return 0 }
         for (number, work) in taken.enumerated() {
@@ -217,7 +212,7 @@ final class LogThread: @unchecked Sendable {
         case .append(let work):
             var runs: [Batch.Run] = []
             var rest = work.entries[...]
-            // Room for the whole piece is found first, or a piece could be half written when the disk is full.
+            // Reserve room for the whole append first, so that a full disk cannot leave it half written.
             try makeRoom(work.size, &batch)
             while !rest.isEmpty { runs.append(try appendRun(work.group, &rest, &batch)) }
             if let hardState = work.hardState {
@@ -239,7 +234,7 @@ final class LogThread: @unchecked Sendable {
             batch.done.append(.forget(group, completion: completion))
         case .close(let completion):
             try writer.close()
-            // Without it the next start is as after a crash.
+            // If the end marker is missing, the next start recovers as after a crash.
             try? writer.recordEnd()
             isClosed = true
             batch.closed = completion
@@ -281,7 +276,7 @@ final class LogThread: @unchecked Sendable {
         )
     }
 
-    /// Goes on in a new segment where `count` bytes do not fit; it opens with every group's state.
+    /// Starts a new segment if `count` bytes do not fit; its first record holds every group's state.
     private func makeRoom(_ count: Int, _ batch: inout Batch) throws(LogError) {
         guard writer.wouldRoll(count) else { return }
         try writer.roll()
@@ -291,7 +286,7 @@ final class LogThread: @unchecked Sendable {
 
     private var now: UInt64 { options.clock?.monotonicNanoseconds ?? 0 }
 
-    /// One write and one sync for all that was framed.
+    /// Writes and syncs all encoded records.
     private func settle(_ batch: inout Batch) {
         guard !hasFailed, !isClosed else {
             batch.isSynced = isClosed
@@ -300,7 +295,7 @@ final class LogThread: @unchecked Sendable {
         }
         do throws(LogError) {
             if options.plantedBugs.contains(.logCompletesBeforeSync) && !batch.done.isEmpty {
-                // The planted bug: the owner hears of it before it is durable.
+                // A planted bug: report the batch before it is durable.
                 try writer.flush()
                 batch.isSynced = true
                 batch.end = writer.position
@@ -328,7 +323,7 @@ final class LogThread: @unchecked Sendable {
 
     // MARK: When idle
 
-    /// When nothing came for a while, a mark proves the last batch.
+    /// Schedules a sync mark for when the log is idle, so that damage to the last batch is not taken for a torn tail.
     private func scheduleMark() {
         guard !isMarkPending, !hasFailed, !isClosed else { return }
         isMarkPending = true
@@ -343,7 +338,7 @@ final class LogThread: @unchecked Sendable {
         do throws(LogError) {
             try writer.markSynced()
         } catch .segmentUnavailable(_) {
-            // The mark is in the buffer, and goes with the next batch.
+            // The mark stays in the buffer and is written with the next batch.
         } catch {
             hasFailed = true
             var batch = Batch()

@@ -1,10 +1,10 @@
 package import KVBase
 
-/// What writing the log costs: fed once a batch on the home scheduler, read when somebody asks.
+/// Metrics of log writes, updated once per batch on the home scheduler.
 package struct LogTimings: Sendable {
-    /// From taking what waits until the system had it.
+    /// From dequeuing a batch until its write returned.
     package var writes = Distribution.latency
-    /// The syncs that followed.
+    /// The duration of each sync.
     package var syncs = Distribution.latency
     /// Entries that one write and one sync served.
     package var entriesPerSync = Distribution.count

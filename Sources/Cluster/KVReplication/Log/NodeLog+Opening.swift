@@ -3,31 +3,29 @@ package import KVEnvironment
 package import KVLog
 package import KVRaft
 
-/// Through where a group's manifest says that its tablets hold everything.
+/// The truncation point in a group's manifest; the tablets hold all entries through it.
 package struct ManifestTruncation: Equatable, Sendable {
-    /// The place.
     package var point: TruncationPoint
-    /// Whether a snapshot that was installed made it so: then the log may end before it, and is void.
+    /// Whether the point comes from an installed snapshot; a log that ends earlier is then obsolete, not damaged.
     package var isInstalled: Bool
 
-    /// A cut.
     package init(_ point: TruncationPoint, isInstalled: Bool = false) {
         self.point = point
         self.isInstalled = isInstalled
     }
 }
 
-/// What a node's log held when it was opened.
+/// The state of a node's log when it was opened.
 package struct RecoveredLog: Sendable {
-    /// What one group's log held.
+    /// The state of one group's log.
     package struct Group: Sendable, Equatable {
-        /// Term, vote and commit; the commit may be past the last entry where entries were cut or a snapshot came.
+        /// Term, vote and commit; after a truncation or a snapshot, the commit may be past the last entry.
         package var hardState: HardState
         /// Where the log begins.
         package var truncation: TruncationPoint
-        /// The last entry's index; the cut's where there is none.
+        /// The index of the last entry, or of the truncation point if the log is empty.
         package var lastIndex: LogIndex
-        /// The last entry's term; the cut's where there is none.
+        /// The term at `lastIndex`.
         package var lastTerm: Term
     }
 
@@ -38,21 +36,19 @@ package struct RecoveredLog: Sendable {
     /// The segments that were read.
     package var segments: [LogSegment]
 
-    /// Where a tail was cut: no group on this node votes until it has met its leader's log.
-    ///
-    /// Nil where none was.
+    /// The position at which a torn tail was removed, if any.
     package var tornTail: LogLocation? {
         if case .tornTail(let location) = verdict { location } else { nil }
     }
 }
 
 extension NodeLog {
-    /// Opens the log in `directory`, made if absent: reads all of it, begins a new segment and returns what was found.
+    /// Opens or creates the log in `directory`, replays it, starts a new segment and returns the recovered state.
     ///
-    /// `truncations` are those of the groups' manifests. Where a group's log ends before its manifest's cut, or has another term there, and a
-    /// snapshot made that cut, its installation was under way: the log of that group is voided. Where no snapshot did, the cut was in
-    /// the log once: entries are lost, and ones behind it that were acknowledged may be.
-    /// - Throws: `damaged` where the log cannot be believed (every group on this node stops voting), `foreign`,
+    /// `truncations` come from the groups' manifests. A group's log may end before its truncation point, or have
+    /// another term there. If the point comes from a snapshot, the installation was interrupted, and the group's
+    /// entries are discarded. Otherwise entries were lost, possibly acknowledged ones.
+    /// - Throws: `damaged` if the log cannot be trusted (every group on this node stops voting), `foreign`,
     ///   `unsupportedVersion`, `file`, `segmentUnavailable`.
     package static func open(
         _ fileSystem: any FileSystem,
@@ -98,7 +94,7 @@ extension NodeLog {
             preparer: preparer,
             bypassesCache: true
         )
-        // Each new segment begins with a record of the log's own.
+        // The log thread rolls segments itself, because each must begin with the groups' states.
         writer.rollsByItself = false
         writer.waitsForRoom = true
         let states = replay.groups.mapValues { GroupLogState(hardState: $0.hardState, truncation: $0.truncation) }
@@ -145,7 +141,9 @@ extension NodeLog {
         return (log, recovered)
     }
 
-    /// What somebody cut off the log; without it this node might elect a leader that lacks acknowledged writes.
+    /// The backup file left by a manual truncation of the log, if any.
+    ///
+    /// Without the removed entries, this node might elect a leader that lacks acknowledged writes.
     private static func backupOfTruncatedSegment(
         _ fileSystem: any FileSystem,
         _ directory: String
@@ -155,7 +153,7 @@ extension NodeLog {
         }
     }
 
-    /// Makes the directory durable and removes files that were in the making.
+    /// Creates the directory durably, and removes unfinished files.
     private static func prepareDirectory(_ fileSystem: any FileSystem, _ directory: String) throws(LogError) {
         do throws(FileError) {
             try fileSystem.createDurableDirectory(directory)
@@ -169,13 +167,13 @@ extension NodeLog {
     }
 }
 
-/// Lets the preparer's callback name the log that is made after it.
+/// Lets the preparer's callback refer to the log, which is created after the preparer.
 // SENDABLE: written once, before `open` returns; read on the home scheduler, later.
 private final class WeakNodeLog: @unchecked Sendable {
     weak var log: NodeLog?
 }
 
-/// Puts what the records say together, in their order.
+/// Rebuilds the groups' indexes from the log's records, in order.
 struct LogReplay {
     var groups: [GroupID: GroupLogIndex] = [:]
     var segments = NodeLogSegments()
@@ -229,7 +227,7 @@ struct LogReplay {
         }
     }
 
-    /// What the log lost, by the word of the groups' manifests; nil where it holds what it has to.
+    /// The data that the log has lost, judging by the groups' manifests; nil if none.
     func loss(_ truncations: [GroupID: ManifestTruncation], _ segments: [LogSegment]) -> LogDamage? {
         for (group, known) in truncations.ordered(by: { $0.key < $1.key }) {
             if let loss = Self.loss(group, groups[group] ?? GroupLogIndex(), known, segments) { return loss }
@@ -237,10 +235,10 @@ struct LogReplay {
         return nil
     }
 
-    /// What the log of a group lost.
+    /// The data that one group's log has lost; nil if none.
     ///
-    /// Segments go once every cut is past them, so a group that rests may have no entry left, and its cut is past all that the log says
-    /// of it. Where it has one, all later ones are there too; and where no segment ever went, all are.
+    /// An idle group's entries may all have been dropped with old segments, so its log may end before its truncation
+    /// point. That is a loss only if the group still has an entry, or if no segment was ever dropped.
     static func loss(
         _ group: GroupID,
         _ index: GroupLogIndex,
@@ -259,7 +257,7 @@ struct LogReplay {
         return nil
     }
 
-    /// Brings the groups to their manifests' cuts; returns those whose entries are void.
+    /// Applies the manifests' truncation points; returns the groups whose entries were discarded.
     mutating func apply(_ truncations: [GroupID: TruncationPoint]) -> Set<GroupID> {
         var voided: Set<GroupID> = []
         for (group, truncation) in truncations {
@@ -279,7 +277,7 @@ struct LogReplay {
 }
 
 extension LogVerdict {
-    /// The verdict over a log that ends like this although more was in it.
+    /// Turns this verdict into one of damage, because the log is known to have held more.
     func lost(_ damage: LogDamage) -> LogVerdict {
         guard case .cleanEnd(let location, _) = self else {
             guard case .tornTail(let location) = self else { return self }

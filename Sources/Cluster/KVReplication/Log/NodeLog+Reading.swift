@@ -7,17 +7,17 @@ import KVRaft
 package enum LogReadError: Error, Equatable, Sendable {
     /// The log does not have the index any more, or not yet.
     case unavailable(LogIndex)
-    /// The bytes are not what was written.
+    /// The stored bytes are corrupt.
     case damaged(LogLocation)
     /// The disk could not be read.
     case file(FileError)
 }
 
 extension NodeLog {
-    /// Reads durable entries from `low` up to but not including `high`, at least one, then as many as fit in `bytesMax`.
+    /// Reads durable entries in `low..<high`: at least one, then as many as fit in `bytesMax`.
     ///
-    /// The work is done on the worker pool; `completion` runs on the home scheduler. An entry that is overwritten
-    /// meanwhile may come in its old form: whoever asks compares terms.
+    /// A worker reads them, and `completion` runs on the home scheduler. The caller must compare terms, because an
+    /// entry may be overwritten during the read.
     package func read(
         _ group: GroupID,
         from low: LogIndex,
@@ -49,9 +49,7 @@ extension NodeLog {
         }
     }
 
-    /// Reads durable entries from `low` to the end of the group's log, here and now; for recovery.
-    ///
-    /// `body` returns whether to go on.
+    /// Synchronously calls `body` with the durable entries from `low` on, until it returns false; for recovery.
     package func forEachEntry(
         _ group: GroupID,
         from low: LogIndex,
@@ -68,7 +66,7 @@ extension NodeLog {
     }
 }
 
-/// Where to read entries, made on the home scheduler and carried out on any thread.
+/// The file positions of some entries; built on the home scheduler and read on any thread.
 struct EntryReadPlan: Sendable {
     struct Step: Sendable {
         let from: LogIndex
@@ -81,7 +79,7 @@ struct EntryReadPlan: Sendable {
     let group: GroupID
     let steps: [Step]
 
-    /// A plan for the entries from `low` up to but not including `high`, as far as there are; nil where `low` is not there.
+    /// Plans a read of the existing entries in `low..<high`; nil if the log does not hold `low`.
     init?(
         _ fileSystem: any FileSystem,
         directory: String,
@@ -129,13 +127,13 @@ struct EntryReadPlan: Sendable {
             reader.start = step.location.position - step.location.offset
             return reader
         } catch {
-            // It was dropped since: what a follower needs of it comes as a snapshot.
+            // The segment was dropped meanwhile, so a follower that needs it gets a snapshot.
             if error.reason == .notFound { throw .unavailable(step.from) }
             throw .file(error)
         }
     }
 
-    /// Reads one step's entries; false where the caller has enough.
+    /// Reads one step's entries; returns false if the caller wants no more.
     private func read(
         _ step: Step,
         _ reader: LogSegmentReader,

@@ -3,53 +3,50 @@ package import KVEnvironment
 package import KVLog
 package import KVRaft
 
-/// How a node's log behaves.
+/// The settings of a node's log.
 package struct NodeLogOptions: Sendable {
     /// The size of a segment, in bytes.
     package var segmentBytes: UInt64 = 64 << 20
-    /// The size of a segment for which a full disk still has room: a sixteenth of a whole one, unless these are tiny.
+    /// The size of the small segments used on a full disk: a sixteenth of a normal one, or 0 if those are tiny.
     var spareBytes: UInt64 { segmentBytes < 32 << 10 ? 0 : max(8 << 10, segmentBytes / 16) }
-    /// How many small segments a full disk's log has, at most; then deletions wait until it is cut.
+    /// The limit on small segments; once it is reached, deletions wait until the log is truncated.
     static let smallSegmentsMax = 4
-    /// How much of the disk a new segment leaves to others, at this moment; small ones are made all the same.
+    /// Returns the disk space that a new segment must leave free; small segments ignore it.
     package var bytesToLeave: (@Sendable () -> UInt64)?
-    /// Takes the file of a segment that is dropped, for its room; false where it is to be removed.
+    /// Offered the file of each dropped segment, to reuse its space; the file is deleted if this returns false.
     package var keepsFile: (@Sendable (String) -> Bool)?
-    /// From how many bytes under way `isOverloaded` holds.
+    /// The number of queued bytes above which `isOverloaded` is true.
     package var queueBytesMax = 64 << 20
-    /// How many bytes of log are kept for slow followers although every group's cut is past them.
+    /// The bytes of log kept for slow followers, even though every group has truncated them.
     package var retainedBytes: UInt64 = 512 << 20
-    /// How many entries of each group are enough for slow followers: what is older goes although `retainedBytes` would keep it; 0: any number.
+    /// The number of entries per group after which older ones are dropped despite `retainedBytes`; 0 for no limit.
     package var retainedEntries: UInt64 = 0
     /// How long entries are kept for slow followers, in nanoseconds; 0: for ever.
     package var retainedNanoseconds: UInt64 = 0
-    /// How long the log is idle before a mark proves the last batch.
+    /// How long the log must be idle before a sync mark records that the last batch is durable.
     package var idleMarkNanoseconds: UInt64 = 25_000_000
     /// How long the node waits before it tries again to make a segment for which there was no room.
     package var retryNanoseconds: UInt64 = 500_000_000
-    /// By what the time of writes and syncs is taken; without one it counts as none.
+    /// Times writes and syncs; without a clock, their durations are zero.
     package var clock: (any Clock)?
     /// Bugs that a test switched on; empty in production.
     package var plantedBugs: PlantedBugs = []
 
-    /// The defaults.
     package init() {}
 }
 
-/// What one group has to make durable at once.
+/// One group's entries and hard state, to be made durable together.
 package struct NodeLogWork: Sendable {
-    /// Whose it is.
     package let group: GroupID
-    /// Entries with consecutive indexes; they replace what the group's log has from the first one's index on.
+    /// Consecutive entries, which replace the group's log from their first index on.
     package let entries: [Entry]
     /// The new term, vote and commit, if they changed.
     package let hardState: HardState?
     /// Runs on the home scheduler once all of it is durable; never after a failure.
     package let completion: @Sendable () -> Void
-    /// What it takes in the log, in bytes, about.
+    /// The approximate size in the log, in bytes.
     let size: Int
 
-    /// A piece of work.
     package init(
         group: GroupID,
         entries: [Entry] = [],
@@ -66,19 +63,18 @@ package struct NodeLogWork: Sendable {
     }
 }
 
-/// What a node's log tells its owner, on the home scheduler.
+/// Callbacks from a node's log, made on the home scheduler.
 package struct NodeLogEvents: Sendable {
-    /// A write or sync failed: nothing is durable from now on, no completion comes any more; the node has to stop.
+    /// A write or sync failed; no further work completes, and the node must stop.
     package var failed: @Sendable (LogError) -> Void
-    /// There is no room for the next segment (with the reason), or there is again (nil).
+    /// Called with the error when the next segment finds no disk space, and with nil when space is back.
     ///
-    /// Ordinary writes are to be refused meanwhile: what is left of the current segment, and a few small ones, are for deletions, terms,
-    /// votes and configurations.
+    /// Ordinary writes must be refused meanwhile. The rest of the current segment and a few small ones are reserved for
+    /// deletions, terms, votes and configurations.
     package var spaceChanged: @Sendable (FileError?) -> Void
     /// A segment was dropped: `firstIndex` of groups may have grown.
     package var dropped: @Sendable () -> Void
 
-    /// Handlers.
     package init(
         failed: @escaping @Sendable (LogError) -> Void = { _ in },
         spaceChanged: @escaping @Sendable (FileError?) -> Void = { _ in },
@@ -90,11 +86,10 @@ package struct NodeLogEvents: Sendable {
     }
 }
 
-/// Which group keeps the oldest segment from being dropped.
+/// A group that keeps the oldest segment from being dropped.
 package struct PinnedLog: Equatable, Sendable {
-    /// The group.
     package var group: GroupID
-    /// Its cut has to reach this index.
+    /// The index that the group's truncation point must reach.
     package var throughIndex: LogIndex
     /// How many bytes the log holds.
     package var bytes: UInt64
@@ -102,17 +97,17 @@ package struct PinnedLog: Equatable, Sendable {
 
 /// The log that all groups of a node share.
 ///
-/// 1. `append` queues a group's entries and state. The log lane takes everything queued, writes once, syncs once, and posts all
-///    completions to the home scheduler as one job.
-/// 2. Where each entry stands is kept in memory, sparsely; `read` fetches old entries on the worker pool.
-/// 3. Each segment opens with every group's term, vote, commit and cut, so that the oldest can go once every group's cut is past
-///    it (`truncation`) and more than `retainedBytes` are held. Segments go one at a time, oldest first, each removal synced.
-/// 4. After a failure nothing completes any more.
+/// - `append` queues a group's entries and state. The log thread writes and syncs everything queued together, and posts
+///   all completions to the home scheduler as one job.
+/// - A sparse index of entry positions is kept in memory; `read` fetches old entries on the worker pool.
+/// - Each segment opens with every group's term, vote, commit and truncation point. The oldest segment is dropped once
+///   every group has truncated past it and the log exceeds `retainedBytes`. Each removal is synced before the next.
+/// - After a failure, no further work completes.
 ///
-/// Everything but `open` is called on the home scheduler.
-// SENDABLE: what changes is touched on the home scheduler only; lane and pool work on their own state and post back.
+/// Everything except `open` is called on the home scheduler.
+// SENDABLE: mutable state is confined to the home scheduler; the log thread and workers have their own and post back.
 package final class NodeLog: @unchecked Sendable {
-    /// Why the log takes nothing any more; nil while it works.
+    /// The error that stopped the log; nil while it works.
     package private(set) var failure: LogError?
     /// Why the next segment cannot be made; nil where there is room.
     package private(set) var spaceFailure: FileError?
@@ -128,7 +123,6 @@ package final class NodeLog: @unchecked Sendable {
     package private(set) var batchCount = 0
     /// How many pieces of work became durable.
     package private(set) var workCount = 0
-    /// What writing costs.
     package private(set) var timings = LogTimings()
     /// When the write whose completions run now began and ended, in monotonic nanoseconds.
     package private(set) var lastWrite: (began: UInt64, ended: UInt64) = (0, 0)
@@ -138,7 +132,7 @@ package final class NodeLog: @unchecked Sendable {
     let pool: any WorkerPool
     let home: any Scheduler
     var groups: [GroupID: GroupLogIndex]
-    /// Through where each group let its entries go.
+    /// The index through which each group has released its entries.
     private var released: [GroupID: LogIndex] = [:]
     private let options: NodeLogOptions
     private let preparer: SegmentPreparer
@@ -146,7 +140,7 @@ package final class NodeLog: @unchecked Sendable {
     private var events: NodeLogEvents
     private var thread: LogThread?
     private var isShortOfRoom = false
-    /// Whether the segment that is written now cannot be written for want of room.
+    /// Whether the current segment cannot be written for lack of disk space.
     private var isStuck = false
     private var isDropping = false
     private var isRetrying = false
@@ -182,7 +176,7 @@ package final class NodeLog: @unchecked Sendable {
         }
     }
 
-    /// Sets who hears of failures and of room; until then nobody does.
+    /// Sets the callbacks, and reports any failure that occurred earlier.
     package func setEvents(_ events: NodeLogEvents) {
         self.events = events
         if let failure { events.failed(failure) }
@@ -191,15 +185,12 @@ package final class NodeLog: @unchecked Sendable {
 
     // MARK: Writing
 
-    /// Whether so much is under way that proposals are to be refused.
+    /// Whether so many bytes are queued that proposals must be refused.
     package var isOverloaded: Bool { queuedBytes > options.queueBytesMax }
 
-    /// Whether a full disk keeps entries out, `bytes` of them: what is left then is for terms and votes.
+    /// Whether a full disk forces the log to refuse `bytes` of entries, to keep room for terms and votes.
     ///
-    /// - Parameters:
-    ///   - bytes: The size of the entries.
-    ///   - areOrdinary: Whether there may be ever more of them, as of a leader that takes writes: the small segments are not for these.
-    /// - Returns: true where they would find no room, or take what is kept.
+    /// `areOrdinary` marks regular client writes, which may not use the small segments because they could fill them.
     package func takesNoEntries(_ bytes: Int, areOrdinary: Bool = false) -> Bool {
         guard isDiskFull else { return false }
         let smallCount = segments.smallCount(options.segmentBytes)
@@ -215,9 +206,9 @@ package final class NodeLog: @unchecked Sendable {
     /// - Precondition: on the home scheduler; the entries' indexes are consecutive.
     package func append(_ work: NodeLogWork) { append([work]) }
 
-    /// Queues several pieces of work together: one write and one sync serve them.
+    /// Queues several appends to share one write and one sync.
     ///
-    /// - Precondition: as for one.
+    /// - Precondition: on the home scheduler; each append's indexes are consecutive.
     package func append(_ work: [NodeLogWork]) {
         home.preconditionIsCurrent("the node's log")
         guard failure == nil, !isClosing else { return }
@@ -233,16 +224,16 @@ package final class NodeLog: @unchecked Sendable {
         thread?.submit(work.map { .append($0) })
     }
 
-    /// Voids everything of a group: its log begins after `truncation`, where a snapshot was installed.
+    /// Discards a group's entries after a snapshot was installed, and restarts its log after `truncation`.
     ///
-    /// The completion runs once that is durable. Appends that follow are kept.
+    /// The completion runs once that is durable. Later appends are kept.
     package func reset(_ group: GroupID, to truncation: TruncationPoint, completion: @escaping @Sendable () -> Void) {
         home.preconditionIsCurrent("the node's log")
         guard failure == nil, !isClosing else { return }
         thread?.submit(.reset(group, truncation, completion: completion))
     }
 
-    /// Lets a group's entries up to and including `truncation` go; the group's manifest has recorded the cut, durably.
+    /// Releases a group's entries through `truncation`, which its manifest must have recorded durably.
     ///
     /// They stay readable until their segment is dropped.
     package func truncatePrefix(_ group: GroupID, to truncation: TruncationPoint) {
@@ -262,8 +253,9 @@ package final class NodeLog: @unchecked Sendable {
         thread?.submit(.forget(group, completion: completion))
     }
 
-    /// Ends the log cleanly after everything queued; `completion` runs on the home scheduler, with an error where the end is not on
-    /// the disk.
+    /// Closes the log after all queued work.
+    ///
+    /// `completion` runs on the home scheduler, with an error if the log did not end cleanly.
     package func close(completion: @escaping @Sendable (LogError?) -> Void) {
         home.preconditionIsCurrent("the node's log")
         guard failure == nil, !isClosing else { return home.execute { [failure] in completion(failure ?? .closed) } }
@@ -272,20 +264,20 @@ package final class NodeLog: @unchecked Sendable {
         thread?.submit(.close(completion: completion))
     }
 
-    // MARK: What is there
+    // MARK: Contents
 
-    /// The first index that can be read of the group's log.
+    /// The first readable index of the group's log.
     package func firstIndex(_ group: GroupID) -> LogIndex { groups[group]?.firstIndex ?? 1 }
 
     /// The last durable index of the group's log.
     package func lastIndex(_ group: GroupID) -> LogIndex { groups[group]?.lastIndex ?? 0 }
 
-    /// The term of a durable entry, or of the cut; nil where the log has it no more, or not yet.
+    /// The term of a durable entry or of the truncation point; nil if the index is outside the log.
     package func term(_ group: GroupID, at index: LogIndex) -> Term? {
         (groups[group] ?? GroupLogIndex()).term(at: index)
     }
 
-    /// Through where the log says, durably, that the group is committed.
+    /// The group's durable commit index.
     package func commit(_ group: GroupID) -> LogIndex { groups[group]?.hardState.commit ?? 0 }
 
     /// How many bytes of log are held.
@@ -297,14 +289,14 @@ package final class NodeLog: @unchecked Sendable {
     /// How many bytes are kept for slow followers.
     private var retainedBytesMax: UInt64 { isShortOfRoom || isDiskFull ? 0 : options.retainedBytes }
 
-    /// Which groups keep the oldest segment although more is held than is kept for followers; their tablets are to be flushed.
+    /// The groups that pin the oldest segment while the log exceeds its retention; their tablets should be flushed.
     package var oldestPinned: [PinnedLog] {
         guard segments.bytes > retainedBytesMax, segments.segments.count > 1 || takesNoEntries(0) else { return [] }
         return segments.pins { releasedThrough($0) }
             .map { PinnedLog(group: $0.group, throughIndex: $0.through, bytes: segments.bytes) }
     }
 
-    /// Through where a group's entries may go.
+    /// The index through which a group's entries may be dropped.
     private func releasedThrough(_ group: GroupID) -> LogIndex {
         max(released[group] ?? 0, groups[group]?.truncation.index ?? 0)
     }
@@ -374,16 +366,16 @@ package final class NodeLog: @unchecked Sendable {
 
     // MARK: Room
 
-    /// Says whether the disk is full, for the log or for tables, and then how many bytes memtables need to become tables; nil: it is not.
+    /// Reports a full disk, with the bytes needed to flush the memtables; nil means that the disk has room.
     ///
-    /// Only what is in tables may be cut off the log, so they come first: until there is room for both, the log begins no further file. Nor
-    /// is anything kept for slow followers, who get a snapshot.
+    /// Flushes come first, because only flushed entries can be truncated. The log creates no new file until both fit.
+    /// It also retains nothing for slow followers, which get a snapshot instead.
     package func noteFullDisk(_ neededBytes: UInt64?) {
         isShortOfRoom = neededBytes != nil
         preparer.leaveRoom(neededBytes ?? 0)
     }
 
-    /// A file for the next segment is ready (nil), could not be made, or was given up.
+    /// Called with nil when the next segment's file is ready, or with the reason why it is not.
     func preparerChanged(_ reason: FileError?) {
         if isStuck, reason != nil { thread?.retry() }
         spaceChanged(reason)
@@ -409,15 +401,16 @@ package final class NodeLog: @unchecked Sendable {
                 return scheduleRetry()
             }
             preparer.prepare()
-            // Where a file was ready all along, the preparer says nothing.
+            // The preparer does not call back if its file was already ready.
             if preparer.isReady { spaceChanged(nil) } else { scheduleRetry() }
         }
     }
 
     // MARK: Dropping
 
-    /// Drops the oldest segment if it may go, and then the next: one removal is durable before the next begins, or a crash could leave
-    /// a gap in the log.
+    /// Drops the oldest segments that are no longer needed.
+    ///
+    /// Each removal is durable before the next begins; otherwise a crash could leave a gap in the log.
     private func dropSegments() {
         guard !isDropping, failure == nil, !isClosing, segments.bytes > retainedBytesMax || isOldestDispensable
         else {
@@ -430,12 +423,12 @@ package final class NodeLog: @unchecked Sendable {
             guard let term = groups[group]?.term(at: last) else { continue }
             groups[group]?.advance(to: TruncationPoint(index: last, term: term))
         }
-        // From now on nobody gets its entries, whatever becomes of the file.
+        // The segment's entries are unavailable from now on, even if removing the file fails.
         events.dropped()
         remove(directory + "/" + LogFormat.segmentName(segment.number))
     }
 
-    /// Removes a segment's file, in as many tries as it takes: nothing newer may be removed before it.
+    /// Removes a segment's file, retrying as needed, because no newer segment may be removed first.
     private func remove(_ path: String) {
         pool.submit { [self] in
             let error: FileError?
@@ -450,10 +443,10 @@ package final class NodeLog: @unchecked Sendable {
         }
     }
 
-    /// Drops what is older than it is to be kept; to be called now and then.
+    /// Drops the segments that are past their retention time; call periodically.
     package func dropExpired() { dropSegments() }
 
-    /// Whether the newer segments hold as many entries as are to be kept, or the oldest is older than that.
+    /// Whether `retainedEntries` or `retainedNanoseconds` allows dropping the oldest segment.
     private var isOldestDispensable: Bool {
         if options.retainedEntries > 0,
             segments.hasEntriesBehindOldest(options.retainedEntries, { groups[$0]?.lastIndex ?? 0 })
@@ -468,7 +461,7 @@ package final class NodeLog: @unchecked Sendable {
         guard failure == nil, !isClosing else { return }
         if let error {
             if error.operation == .synchronize, error.reason == .inputOutput {
-                // Another try may say that all is well when it is not: then a crash could leave a gap once newer ones are removed.
+                // A retry could falsely report success. A crash after removing newer segments would then leave a gap.
                 failure = .file(error)
                 preparer.stop()
                 return events.failed(.file(error))

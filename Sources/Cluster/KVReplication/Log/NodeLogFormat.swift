@@ -2,14 +2,13 @@ package import KVBase
 import KVLog
 import KVRaft
 
-/// Where a group's log begins: everything up to `index` is in the tablets, durable.
+/// The position after which a group's log begins; all entries through `index` are durable in the tablets.
 package struct TruncationPoint: Sendable, Equatable {
-    /// The last index that is gone; 0: none is.
+    /// The last truncated index; 0 for none.
     package var index: LogIndex
-    /// The term of the entry there.
+    /// The term of the entry at `index`.
     package var term: Term
 
-    /// A cut after `index`, whose entry had `term`.
     package init(index: LogIndex = 0, term: Term = 0) {
         self.index = index
         self.term = term
@@ -22,7 +21,7 @@ enum NodeLogFormat {
     static let entryHeaderBytes = 8 + 1 + 8 + 4 + 4
     static let stateBytes = 4 + 8 + 8 + 8
     static let groupStateBytes = stateBytes + 8 + 8
-    /// A run of entries is split where its record passes this, so that a reader of old entries reads little that it does not need.
+    /// Longer runs of entries are split into several records, so that reading old entries wastes little I/O.
     static let runBytesMax = 1 << 20
 
     static func size(of entry: Entry) -> Int { entryHeaderBytes + entry.payload.count }
@@ -34,7 +33,7 @@ enum NodeLogFormat {
         return bytes
     }
 
-    /// Entries with consecutive indexes as the payload of one record; nothing for none.
+    /// Encodes consecutive entries as one record's payload; empty if there are no entries.
     static func encodeRun(_ group: GroupID, _ entries: [Entry]) -> [UInt8] {
         guard let first = entries.first else { return [] }
         var bytes: [UInt8] = []
@@ -115,7 +114,7 @@ enum NodeLogFormat {
     }
 }
 
-/// What a segment's opening record says of a group.
+/// A group's state in a segment's opening record.
 struct GroupLogState: Equatable, Sendable {
     var hardState = HardState()
     var truncation = TruncationPoint()

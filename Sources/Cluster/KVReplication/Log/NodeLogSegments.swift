@@ -1,36 +1,36 @@
 import KVBase
 import KVLog
 
-/// Which segments the log has and what keeps each from being dropped.
+/// The log's segments, and the groups that pin each one.
 ///
-/// A segment may go when it is the oldest, is not the newest, the next one's opening state is durable, and every group's cut is past
-/// the last entry it has there. An overwritten entry pins nothing.
+/// The oldest segment may be dropped once the next one's opening record is durable, and every group has truncated the
+/// entries in it. Overwritten entries pin nothing.
 struct NodeLogSegments {
     struct Segment: Equatable {
         let number: UInt32
         let start: UInt64
-        /// When its first byte was written, in monotonic nanoseconds; 0 for one of before the process.
+        /// When the segment was started, in monotonic nanoseconds; 0 if by an earlier process.
         var begunAt: UInt64 = 0
-        /// How many bytes it has room for; 0 for one of before the process.
+        /// In bytes; 0 for a segment from an earlier process.
         var capacity: UInt64 = 0
         /// The last index of each group that has entries here.
         var lastIndexes: [GroupID: LogIndex] = [:]
     }
 
-    /// Oldest first; the last one is written now.
+    /// Oldest first; the last one is being written.
     private(set) var segments: [Segment] = []
     /// The position after the last byte of the log, as far as is known.
     private(set) var end: UInt64 = 0
-    /// Segments before this one may go: this one's opening state is durable.
+    /// The newest segment whose opening record is durable; only earlier segments may be dropped.
     private(set) var openedThrough: UInt32 = 0
 
     /// How many bytes the segments hold together.
     var bytes: UInt64 { end - (segments.first?.start ?? end) }
 
-    /// How many bytes the segment has that is written now.
+    /// The bytes written to the current segment.
     var bytesInNewest: UInt64 { end - (segments.last?.start ?? end) }
 
-    /// Takes over what the log was found to hold, segments without records too; what was noted of them stays.
+    /// Adopts the segments found on disk, including empty ones, and keeps the indexes already noted for them.
     mutating func adopt(_ contents: LogContents) {
         let noted = Dictionary(uniqueKeysWithValues: segments.map { ($0.number, $0.lastIndexes) })
         segments = contents.segments.map {
@@ -40,13 +40,13 @@ struct NodeLogSegments {
         openedThrough = segments.last?.number ?? 0
     }
 
-    /// How many bytes are left in the segment that is written now.
+    /// The free bytes in the current segment.
     var bytesLeftInNewest: UInt64 {
         let capacity = segments.last?.capacity ?? 0
         return capacity - min(capacity, bytesInNewest)
     }
 
-    /// How many segments there are that have less room than `segmentBytes`, since the disk had none for a whole one.
+    /// The number of segments smaller than `segmentBytes`, which were created on a full disk.
     func smallCount(_ segmentBytes: UInt64) -> Int {
         segments.count { $0.capacity > 0 && $0.capacity < segmentBytes }
     }
@@ -65,7 +65,7 @@ struct NodeLogSegments {
         end = max(end, position)
     }
 
-    /// Notes a run of entries; where it replaced a suffix, the older segments hold nothing of the group from there on.
+    /// Records a run of entries; older entries from `replaced` on no longer pin their segments.
     mutating func note(_ group: GroupID, last: LogIndex, in number: UInt32, replacing replaced: LogIndex?) {
         guard let position = segments.lastIndex(where: { $0.number == number }) else { return }
         if let replaced {
@@ -76,12 +76,12 @@ struct NodeLogSegments {
         segments[position].lastIndexes[group] = last
     }
 
-    /// Notes that a group's log begins anew: nothing written so far holds anything of it.
+    /// Unpins all segments from a group whose entries were discarded.
     mutating func forget(_ group: GroupID) {
         for index in segments.indices { segments[index].lastIndexes[group] = nil }
     }
 
-    /// The groups that keep the oldest segment, by their cuts; empty where it may go.
+    /// The groups that have unreleased entries in the oldest segment.
     func pins(_ releasedThrough: (GroupID) -> LogIndex) -> [(group: GroupID, through: LogIndex)] {
         guard let oldest = segments.first else { return [] }
         return oldest.lastIndexes.filter { $0.value > releasedThrough($0.key) }.map {
@@ -90,19 +90,18 @@ struct NodeLogSegments {
         .ordered { $0.group < $1.group }
     }
 
-    /// Whether the oldest segment may go.
     func canDropOldest(_ releasedThrough: (GroupID) -> LogIndex) -> Bool {
         guard segments.count > 1, segments[1].number <= openedThrough else { return false }
         return pins(releasedThrough).isEmpty
     }
 
-    /// When the last byte of the oldest segment was written, about; nil where it is written now or that is not known.
+    /// Roughly when the oldest segment was last written; nil if unknown or if it is the current segment.
     var endOfOldest: UInt64? {
-        // What was there when the process started ended before any segment that it began.
+        // Segments from an earlier process ended before this process started its first.
         segments.dropFirst().first { $0.begunAt > 0 }?.begunAt
     }
 
-    /// Whether each group that has entries in the oldest segment has `count` newer ones behind it.
+    /// Whether each group with entries in the oldest segment has at least `count` newer entries.
     func hasEntriesBehindOldest(_ count: UInt64, _ lastIndex: (GroupID) -> LogIndex) -> Bool {
         guard segments.count > 1, let oldest = segments.first, !oldest.lastIndexes.isEmpty else { return false }
         return oldest.lastIndexes.allSatisfy { group, last in lastIndex(group) >= last + count }

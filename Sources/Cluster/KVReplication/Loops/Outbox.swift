@@ -1,8 +1,7 @@
 package import KVBase
 package import KVTransport
 
-/// What one turn of the home scheduler wants to tell other nodes, collected so that everything for a node leaves in one frame:
-/// the heartbeats of all groups, appends, proxied requests and their replies.
+/// Collects one turn's outgoing messages, so that each peer gets them in a single frame.
 ///
 /// SENDABLE: touched on the home scheduler only.
 package final class Outbox: @unchecked Sendable {
@@ -23,16 +22,14 @@ package final class Outbox: @unchecked Sendable {
         queued[node, default: []].append(message)
     }
 
-    /// Hands one message to the transport at once; returns whether it took it.
-    ///
-    /// For bulk data, which waits for room.
+    /// Sends one message immediately, for bulk data that needs backpressure; returns whether the transport accepted it.
     package func sendNow(_ message: PeerMessage, to node: NodeID) -> Bool {
         transport?.send([message], to: node) ?? false
     }
 
-    /// Hands everything to the transport; what it does not take is lost, as on a network.
+    /// Hands all queued messages to the transport.
     ///
-    /// Messages that it did not take are reported, because then it is certain that they were not delivered.
+    /// Messages that it refuses are dropped and passed to `undelivered`, since they certainly did not arrive.
     package func flush(undelivered: (NodeID, PeerMessage) -> Void) {
         guard !queued.isEmpty else { return }
         let leaving = queued

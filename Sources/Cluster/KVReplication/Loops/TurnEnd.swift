@@ -1,33 +1,32 @@
 package import KVEnvironment
 
-/// Runs one job at the end of the current turn of a scheduler, however often it is asked for: what many connections brought
-/// in one turn becomes one proposal, one read round and one frame a peer.
+/// Runs one job at the end of a scheduler's current turn, however often it is requested.
+///
+/// This batches the input of many connections into one proposal, one read round and one frame per peer.
 ///
 /// SENDABLE: touched on its scheduler only; `job` is set once before use.
 package final class TurnEnd: @unchecked Sendable {
-    /// So many turns in a row may follow one another at once.
+    /// The number of turns that may run back to back before a pause.
     static let successiveMax = 8
-    /// How long a scheduler then has nothing to run, in nanoseconds: an event loop hears its sockets only when no job is left.
+    /// The pause after `successiveMax` turns; an event loop polls its sockets only when it has no jobs.
     static let pauseNanoseconds: UInt64 = 20_000
 
     private let scheduler: any Scheduler
     private var isAsked = false
     private var isRunning = false
-    /// How many turns followed because the one before had asked.
+    /// The number of consecutive turns that were requested by the previous turn.
     private var successive = 0
     private var job: (() -> Void)?
 
-    /// Ends the turns of `scheduler`.
     package init(_ scheduler: any Scheduler) {
         self.scheduler = scheduler
     }
 
-    /// Sets what runs.
     package func onEnd(_ job: @escaping () -> Void) {
         self.job = job
     }
 
-    /// The job will run after the events that are already queued; where it asks for itself again and again, after what others sent, too.
+    /// Schedules the job after the queued events; if the job keeps requesting itself, pauses let I/O through.
     package func ask() {
         guard !isAsked else { return }
         isAsked = true
@@ -42,14 +41,14 @@ package final class TurnEnd: @unchecked Sendable {
         successive = isAsked ? successive + 1 : 0
         guard isAsked else { return }
         if successive % Self.successiveMax == 0 {
-            // The last act of the turn, or it would be due before the loop looks at its sockets.
+            // Schedule last, or the timer could be due before the loop polls its sockets.
             _ = scheduler.schedule(afterNanoseconds: Self.pauseNanoseconds, run)
         } else {
             scheduler.execute(run)
         }
     }
 
-    /// Nothing runs any more.
+    /// Prevents further runs of the job.
     package func stop() {
         job = nil
     }

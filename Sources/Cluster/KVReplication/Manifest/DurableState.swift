@@ -1,8 +1,9 @@
 import KVEnvironment
 import KVLog
 
-/// A small state that is kept on stable storage: changes are made on the home scheduler, written whole by a worker one after the
-/// other, and changes that come while one is being written share the next write.
+/// A small durable value that is changed on the home scheduler and written whole by a worker.
+///
+/// Changes made during a write share the next write.
 ///
 /// SENDABLE: touched on the home scheduler only; `write` runs on one worker at a time.
 final class DurableState<State: Sendable>: @unchecked Sendable {
@@ -21,9 +22,9 @@ final class DurableState<State: Sendable>: @unchecked Sendable {
     private var isWriting = false
     private var last: (work: @Sendable () -> Void, completion: @Sendable () -> Void)?
 
-    /// A state that is durable as it is; `write` returns after the state is on stable storage.
+    /// Wraps a state that is already durable; `write` must sync before it returns.
     ///
-    /// Where `write` finds no space and the state `waitsForRoom`, it is called again, until there is room or the state is finished.
+    /// With `waitsForRoom`, a write that finds the disk full is retried until it succeeds or `finish` is called.
     init(
         _ state: State,
         workers: any WorkerPool,
@@ -38,7 +39,7 @@ final class DurableState<State: Sendable>: @unchecked Sendable {
         self.waitsForRoom = waitsForRoom
     }
 
-    /// Changes the state; `completion` is called on the home scheduler when it is durable, or with why it may not be.
+    /// Changes the state; `completion` runs on the home scheduler once the change is durable or has failed.
     func change(_ body: (inout State) -> Void, completion: @escaping Completion) {
         body(&state)
         waiting.append(completion)

@@ -1,33 +1,30 @@
 package import KVBase
 
-/// What a group's manifest says: which tablets are the group's, where its log is cut, and who belongs to it.
-/// docs/formats/group-manifest.md
+/// A group's manifest: its tablets, its log's truncation point and its membership.
 ///
-/// A record holds all of it as fields of a tag, a length and bytes; the last whole record counts. A reader skips odd tags that it does not
-/// know and refuses even ones.
+/// Each record holds the whole state as tag-length-value fields, and the last complete record counts.
+/// A reader skips unknown odd tags and refuses unknown even ones. See docs/formats/group-manifest.md.
 ///
 ///      2  membership (GroupMembership)           varint index · bytes
-///      4  cut                                    varint index · varint term
+///      4  truncation point                       varint index · varint term
 ///      6  tablet, once for each                  varint shard · varint epoch · varint number
 ///      8  next tablet number                     varint
 ///     10  dropped shard, once for each           varint shard · varint epoch · varint index
 ///     12  highest epoch seen, once for each      varint shard · varint epoch
 ///     14  installed                             varint index
-///     16  own replica, where not 0              varint replica
+///     16  own replica, if not 0                 varint replica
 ///     17  the file is padded                    nothing
 ///     19  versions continue, once recovered      varint index · varint microseconds since 1970
 ///     30  recovered with placement on           varint lowest new replica · varint term
 package struct GroupManifestState: Equatable, Sendable {
     /// A tablet's directory.
     package struct TabletName: Hashable, Sendable {
-        /// The shard whose data it holds.
         package var shard: ShardID
-        /// The epoch for which it was made.
+        /// The shard's epoch when the tablet was created.
         package var epoch: Epoch
-        /// A number that no other directory of the group had.
+        /// Unique among all tablet directories that the group ever had.
         package var number: UInt64
 
-        /// A name with these parts.
         package init(shard: ShardID, epoch: Epoch, number: UInt64) {
             self.shard = shard
             self.epoch = epoch
@@ -40,25 +37,25 @@ package struct GroupManifestState: Equatable, Sendable {
 
     /// A shard that left the group.
     package struct Dropped: Equatable, Sendable {
-        /// The epoch that it had here.
+        /// The shard's last epoch in this group.
         package var epoch: Epoch
-        /// Where in the log it left.
+        /// The log index at which the shard left.
         package var index: LogIndex
     }
 
-    /// Who belongs to the group, encoded.
+    /// The encoded `GroupMembership`.
     package var membership: [UInt8] = []
-    /// The index of the entry that made it so.
+    /// The index of the entry that set `membership`.
     package var membershipIndex: LogIndex = 0
-    /// Through where the tablets hold everything durably: entries up to here are not needed for recovery.
+    /// The index through which all entries are durable in the tablets, so that recovery does not need them.
     package var truncatedIndex: LogIndex = 0
-    /// The term of the entry there.
+    /// The term of the entry at `truncatedIndex`.
     package var truncatedTerm: Term = 0
-    /// The index of the snapshot that was installed last: a log that ends before it is not lost but void.
+    /// The index of the last installed snapshot; a log that ends before it is obsolete, not damaged.
     package var installedIndex: LogIndex = 0
-    /// This node's replica, where it is not the one that the first membership puts on this node; else 0.
+    /// This node's replica id, or 0 if it is the one in the initial membership.
     package var replica: UInt64 = 0
-    /// After a recovery: the index of the entry from which on versions continue from `versionsFrom`, since higher ones may have been given out.
+    /// After a recovery: the index at which versions jump to `versionsFrom`, past any that the lost replicas issued.
     package var versionsIndex: LogIndex = 0
     /// The moment of the recovery, in microseconds since 1970.
     package var versionsFrom: UInt64 = 0
@@ -66,7 +63,7 @@ package struct GroupManifestState: Equatable, Sendable {
     package var peerReplicaMin: UInt64 = 0
     /// After a recovery with placement on: the term from which this replica resumed.
     package var recoveryTerm: Term = 0
-    /// Whether the size of the file tells that it was cut short (`LogFormat.isPadded`): what the file says of itself, not of the group.
+    /// Whether the manifest file is padded, so that its size reveals truncation (`LogFormat.isPadded`).
     package var isFilePadded = false
     /// The live tablets; other directories are left-overs.
     package var tablets: [TabletName] = []
@@ -77,7 +74,6 @@ package struct GroupManifestState: Equatable, Sendable {
     /// The highest epoch that was seen of each shard.
     package var highestEpoch: [ShardID: Epoch] = [:]
 
-    /// A group of nothing.
     package init() {}
 
     private enum Tag {
@@ -123,8 +119,8 @@ package struct GroupManifestState: Equatable, Sendable {
         return bytes
     }
 
-    /// The state that a record holds.
-    /// - Throws: what is wrong with the bytes.
+    /// Decodes a record.
+    /// - Throws: if the bytes are malformed.
     package init(_ bytes: UnsafeRawBufferPointer) throws(DecodingError) {
         var reader = ByteReader(bytes)
         while !reader.isAtEnd {

@@ -2,15 +2,15 @@ import KVBase
 package import KVEnvironment
 import KVLog
 
-/// A group's directory: its manifest, a record log whose last whole record is the group's state, and its tablets beside it.
+/// A group's directory, which holds its tablets and its manifest, a log of `GroupManifestState` records.
 ///
 ///     groups/<group>/MANIFEST
 ///     groups/<group>/<shard>-<epoch>-<number>/
 ///
-/// Opening writes the manifest anew, so a torn end of the last process never stands before new records, and removes
-/// directories that it does not name, but for the tables of a snapshot that did not arrive whole.
+/// Opening rewrites the manifest, so that new records never follow a torn tail. It also removes the directories that
+/// the manifest does not list, except for the tables of an interrupted snapshot.
 ///
-/// SENDABLE: touched on the home scheduler, but for the manifest's file, which one worker at a time writes.
+/// SENDABLE: touched on the home scheduler, except for the manifest's file, which one worker at a time writes.
 package final class GroupStore: @unchecked Sendable {
     /// Why a group's directory cannot be opened.
     package enum Failure: Error, CustomStringConvertible {
@@ -19,7 +19,6 @@ package final class GroupStore: @unchecked Sendable {
         /// A file operation failed.
         case file(FileError)
 
-        /// One line for a person.
         package var description: String {
             switch self {
             case .damaged(let text): "group manifest \(text); run 'walreplay verify' on the data directory"
@@ -41,7 +40,7 @@ package final class GroupStore: @unchecked Sendable {
     /// The path of something in the group's directory.
     package func path(_ name: String) -> String { directory + "/" + name }
 
-    /// Opens or makes the directory of a group; `initial` says what a new one starts with.
+    /// Opens a group's directory, or creates it with the state `initial`.
     ///
     /// - Throws: `damaged`, `file`.
     package static func open(
@@ -55,14 +54,14 @@ package final class GroupStore: @unchecked Sendable {
             try fileSystem.createDirectory(directory)
             let path = directory + "/MANIFEST"
             let isNew = !fileSystem.exists(path)
-            // The manifest is durable before the first tablet is made: tablets without it are a loss, not left-overs.
+            // The manifest is durable before the first tablet is created, so tablets without one mean data loss.
             if isNew, let name = try fileSystem.list(directory).first(where: { !$0.hasPrefix("MANIFEST") }) {
                 throw Failure.damaged("\(path) is missing although \(directory)/\(name) exists")
             }
             let state = isNew ? initial() : try read(path, fileSystem)
             let file = ManifestFile(fileSystem: fileSystem, directory: directory)
             try file.rewrite(state)
-            // Also where it is not new: the process that made it may have ended before this.
+            // Sync even if the directory existed: its creator may have crashed before syncing.
             try fileSystem.synchronizeDirectory(parentDirectory(of: directory))
             try removeStrays(directory, state, fileSystem)
             let durable = DurableState(state, workers: workers, home: home, waitsForRoom: true) { try file.append($0) }
@@ -76,7 +75,7 @@ package final class GroupStore: @unchecked Sendable {
         }
     }
 
-    /// Writes the manifest of a group whose tablets are there or come before anybody opens it; durable when this returns.
+    /// Durably writes a group's manifest; its tablets must exist by the time the group is opened.
     /// - Throws: `FileError` or `LogError`.
     package static func write(
         _ state: GroupManifestState,
@@ -96,9 +95,9 @@ package final class GroupStore: @unchecked Sendable {
         self.file = file
     }
 
-    /// Changes the state in one synced edit; where the disk is full, once it has room.
+    /// Changes the state in one synced edit, waiting for space if the disk is full.
     ///
-    /// `completion` is called on the home scheduler.
+    /// `completion` runs on the home scheduler.
     package func change(
         _ body: (inout GroupManifestState) -> Void,
         completion: @escaping @Sendable ((any Error)?) -> Void
@@ -106,10 +105,10 @@ package final class GroupStore: @unchecked Sendable {
         durable.change(body, completion: completion)
     }
 
-    /// Ends the manifest cleanly once every change so far is written, so that damage to any byte of it shows.
+    /// Closes the manifest cleanly after all pending changes, so that later damage to any byte is detected.
     ///
-    /// `completion` is called on the home scheduler. A failure is nobody's business: what was changed is durable, and the next opening
-    /// writes the file anew.
+    /// `completion` runs on the home scheduler. Failures are ignored: the changes are durable, and opening rewrites the
+    /// file.
     package func close(completion: @escaping @Sendable () -> Void) {
         durable.finish({ [file] in file.close() }, completion: completion)
     }
@@ -137,7 +136,7 @@ package final class GroupStore: @unchecked Sendable {
         _ state: GroupManifestState,
         _ fileSystem: any FileSystem
     ) throws(FileError) {
-        // The next snapshot needs tables that the last one brought.
+        // Keep the tables of an interrupted snapshot, which the next transfer can reuse.
         let live = Set(state.tablets.map(\.directory) + [ReceivedSSTables.folderName])
         for name in try fileSystem.list(directory) where !name.hasPrefix("MANIFEST") && !live.contains(name) {
             try fileSystem.removeTree(directory + "/" + name)
@@ -156,7 +155,7 @@ private final class ManifestFile: @unchecked Sendable {
     private var writer: LogWriter?
     private var recordCount = 0
 
-    /// After how many records the file is written anew.
+    /// The number of records after which the file is rewritten.
     private static let recordsMax = 4_096
 
     init(fileSystem: any FileSystem, directory: String) {
@@ -164,7 +163,7 @@ private final class ManifestFile: @unchecked Sendable {
         self.directory = directory
     }
 
-    /// Adds a record and syncs; where that fails, writes the file anew.
+    /// Appends and syncs a record; if that fails, rewrites the file.
     func append(_ state: GroupManifestState) throws {
         guard let writer, recordCount < Self.recordsMax else { return try rewrite(state) }
         do {
@@ -185,7 +184,7 @@ private final class ManifestFile: @unchecked Sendable {
         return state.encoded
     }
 
-    /// Ends the file; what failed before ended it already.
+    /// Closes the file, unless an earlier failure has closed it.
     func close() {
         do throws(LogError) { try writer?.close() } catch {}
         writer = nil

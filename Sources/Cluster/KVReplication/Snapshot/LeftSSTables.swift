@@ -1,20 +1,19 @@
 import KVBase
 
-/// Tables of a snapshot that was not installed, and how long they are worth their room.
+/// The tables left by an interrupted snapshot, which are kept while the next transfer may reuse them.
 struct LeftSSTables {
-    /// How many bytes they take.
     let bytes: UInt64
-    /// Where the replica's log ended when they were left.
+    /// The replica's last log index when the transfer ended.
     let lastIndex: LogIndex
-    /// When that was.
+    /// When the transfer ended, in monotonic nanoseconds.
     let since: UInt64
 
-    /// A leader that needs longer for its next snapshot begins anew.
+    /// How long the tables are kept; a later snapshot is sent in full.
     private static let usefulNanoseconds: UInt64 = 3_600_000_000_000
 
-    /// Whether the next snapshot may still need them.
+    /// Whether the next snapshot may still reuse the tables.
     func areUseful(appliedIndex: LogIndex, isDiskFull: Bool, now: UInt64) -> Bool {
-        // A replica that applies what came after follows the log again.
+        // A replica that has applied later entries is following the log again.
         appliedIndex <= lastIndex && !isDiskFull && now < since + Self.usefulNanoseconds
     }
 }

@@ -6,13 +6,12 @@ import KVStorage
 ///
 ///     groups/<group>/incoming-tables/<uid>-<size>
 ///
-/// Tables never change, and a later snapshot of the group shares most of them with the one before: a transfer that was given up is not in
-/// vain, also where this node was started anew since. A table gets its name here when all of it is on stable storage. There are only those of
-/// the last snapshot that was offered.
+/// Tables are immutable and successive snapshots share most of them, so an aborted transfer can be resumed, even after
+/// a restart. A table is added once it is complete and durable. Only the latest offered snapshot's tables are kept.
 ///
-/// Worker threads.
+/// Used on worker threads.
 struct ReceivedSSTables: Sendable {
-    /// The name of their folder in a group's directory.
+    /// The name of the tables' folder in a group's directory.
     static let folderName = "incoming-tables"
 
     let fileSystem: any FileSystem
@@ -20,17 +19,16 @@ struct ReceivedSSTables: Sendable {
     /// Every job of a receiver carries this struct, and with it the lease.
     private let lease: GroupDirectory.Lease?
 
-    /// The tables of the group whose directory this is.
     init(_ fileSystem: any FileSystem, ofGroupIn directory: String, lease: GroupDirectory.Lease? = nil) {
         self.lease = lease
         self.fileSystem = fileSystem
         folder = directory + "/" + Self.folderName
     }
 
-    /// What the table with this uid and size is called here.
+    /// The file name of the table with this UID and size.
     static func name(uid: UInt64, size: UInt64) -> String { "\(hexadecimal(uid))-\(size)" }
 
-    /// How many bytes are here.
+    /// The total size of the tables.
     func bytes() throws(FileError) -> UInt64 {
         guard fileSystem.exists(folder) else { return 0 }
         return try fileSystem.list(folder).reduce(0) { $0 + (Self.size($1) ?? 0) }
@@ -38,7 +36,9 @@ struct ReceivedSSTables: Sendable {
 
     private static func size(_ name: String) -> UInt64? { name.split(separator: "-").last.flatMap { UInt64($0) } }
 
-    /// Says which of these tables are here, and moves all others into `strays`, a new folder that is to be removed, with so many bytes in it.
+    /// Keeps only the named tables, and moves the others to the new folder `strays` for deletion.
+    ///
+    /// Returns the names that are present and the size of the moved tables.
     func keep(
         only names: Set<String>,
         strays: String
@@ -65,13 +65,13 @@ struct ReceivedSSTables: Sendable {
         try fileSystem.synchronizeDirectory(folder)
     }
 
-    /// Puts a table where its snapshot has it; here it stays until that is installed, if the disk knows hard links.
+    /// Hard-links a table to its path in the snapshot, or moves it there if linking fails.
     func link(_ name: String, at path: String) throws(FileError) {
         let held = folder + "/" + name
         do throws(FileError) { try fileSystem.link(held, to: path) } catch { try fileSystem.rename(held, to: path) }
     }
 
-    /// Removes them all; `strays` is a new folder in which they go at once, before their space is free.
+    /// Deletes all tables, first renaming their folder to `strays` so that they disappear atomically.
     func removeAll(strays: String) throws(FileError) {
         guard fileSystem.exists(folder) else { return }
         try fileSystem.rename(folder, to: strays)

@@ -4,21 +4,18 @@ package import KVRaft
 import KVStorage
 package import KVTransport
 
-/// Snapshots of groups on their way from and to this node.
+/// Manages this node's incoming and outgoing snapshot transfers.
 ///
-/// The data travels beside Raft: the leader's host cuts all tablets of the group at one index, sends their files over
-/// the bulk connection, and tells its core when they arrived; the follower's core then asks its host to switch over.
+/// The data bypasses Raft. The leader's host checkpoints the group's tablets, sends the files over the bulk connection,
+/// and tells its core when they have arrived. The follower's core then asks its host to install them.
 ///
 /// SENDABLE: touched on the home scheduler only.
 package final class SnapshotCoordinator: @unchecked Sendable {
-    /// A follower: a group's replica, by the node that it is on.
+    /// A follower, identified by group and node.
     package struct Target: Hashable, Comparable, Sendable {
-        /// The group.
         package let group: GroupID
-        /// The node.
         package let node: NodeID
 
-        /// Groups first.
         package static func < (left: Target, right: Target) -> Bool {
             (left.group, left.node) < (right.group, right.node)
         }
@@ -28,14 +25,14 @@ package final class SnapshotCoordinator: @unchecked Sendable {
     private let workers: any WorkerPool
     private let fileSystem: any FileSystem
     private var outgoing: [Target: SnapshotSender] = [:]
-    /// What is cut now, and at which index.
+    /// The checkpoints being created, with their indexes.
     private var preparing: [Target: LogIndex] = [:]
     private var incoming: [GroupID: SnapshotReceiver] = [:]
     private var groups: [GroupID: GroupReplica] = [:]
     private var lastTransfer: UInt64
     /// How many snapshots were installed here.
     package private(set) var installedCount: UInt64 = 0
-    /// How many snapshots were sent and installed there.
+    /// The number of snapshots that this node sent and their receivers installed.
     package private(set) var sentCount: UInt64 = 0
     /// How many transfers to others were given up or refused.
     package private(set) var failedCount: UInt64 = 0
@@ -53,25 +50,24 @@ package final class SnapshotCoordinator: @unchecked Sendable {
     /// How many transfers are under way, from here and to here.
     package var transferCount: Int { outgoing.count + preparing.count + incoming.count }
 
-    /// A transfer on which nothing moved for this long is given up.
+    /// A transfer without progress for this long is aborted.
     private static let patienceNanoseconds: UInt64 = 30_000_000_000
-    /// So long the log behind an installed snapshot is kept for the receiver to follow.
+    /// How long the entries after an installed snapshot are kept, so that the receiver can catch up.
     private static let lingerNanoseconds: UInt64 = 30_000_000_000
 
-    /// What went wrong with followers that need a snapshot; until one arrives.
+    /// The retry state of followers whose snapshot failed; cleared when one is delivered.
     private var retries: [Target: SnapshotRetries] = [:]
-    /// What receivers of installed snapshots ask the log for first, and until when it is kept for them.
+    /// For each receiver of an installed snapshot: the first index that it needs, and how long to keep it.
     private var lingering: [Target: (first: LogIndex, until: UInt64)] = [:]
-    /// Followers of groups that this node leads which need a snapshot and do not get it, and why; until one arrives.
+    /// The followers to which this node keeps failing to deliver a snapshot, with the reasons.
     package var givenUp: [Target: String] { retries.filter(\.value.isAlarming).mapValues(\.reason) }
     /// Tables of snapshots that were not installed here.
     private var leftTables: [GroupID: LeftSSTables] = [:]
-    /// What is wrong with the tables of groups that this node leads and nobody else could, and who was to get them.
+    /// Damaged tables found while sending, in groups that have no other possible leader, with the intended receiver.
     private var damages: [GroupID: (text: String, receiver: NodeID)] = [:]
-    /// Hears of each follower that joins `givenUp`, and again with each new reason.
+    /// Called when a follower is added to `givenUp`, or its reason changes.
     package var onGivenUp: ((Target, String) -> Void)?
 
-    /// A coordinator without transfers.
     package init(host: GroupHost, workers: any WorkerPool, fileSystem: any FileSystem) {
         self.host = host
         self.fileSystem = fileSystem
@@ -82,7 +78,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
     /// Makes a group known, so that its snapshots can be received.
     package func host(_ group: GroupReplica) {
         groups[group.id] = group
-        // What cannot be looked at is found when a snapshot comes.
+        // A read error is ignored here, and surfaces when a snapshot arrives.
         if let bytes = try? tables(of: group).bytes(), bytes > 0 { leave(bytes, of: group) }
     }
 
@@ -96,9 +92,9 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         lingering = lingering.filter { $0.key.group != id }
     }
 
-    /// Whether a name in a group's directory is that of a snapshot on its way; of an earlier life's it is a left-over.
+    /// Whether a name in a group's directory belongs to a snapshot or backup, and so is a leftover after a restart.
     ///
-    /// Tables that arrived are kept for the next one, unless the disk is full.
+    /// Received tables count only if the disk is full; otherwise they are kept for the next snapshot.
     package static func isUnderWay(_ name: String, isDiskFull: Bool) -> Bool {
         (isDiskFull || name != ReceivedSSTables.folderName)
             && ["incoming-", "outgoing-", "backup-"].contains { name.hasPrefix($0) }
@@ -106,9 +102,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
 
     // MARK: Sending
 
-    /// Makes a snapshot and sends it to a follower; one at a time to each.
-    ///
-    /// Returns whether it begins with one.
+    /// Creates a snapshot and sends it to a follower, one at a time; returns whether a new one was started.
     package func send(_ group: GroupReplica, _ request: SnapshotRequest) -> Bool {
         guard let node = group.node(of: request.replica) else { return false }
         let target = Target(group: group.id, node: node)
@@ -118,16 +112,16 @@ package final class SnapshotCoordinator: @unchecked Sendable {
             return false
         }
         if let other = replicas[target], other != request.replica {
-            // Its host has another life now: nobody is there to take the old one's.
+            // The node has a new replica now, so abort the transfer to the old one.
             end(target, group, other, succeeded: false)
         }
         guard preparing[target] == nil else {
-            // Perhaps for an earlier replica of that node: it is asked for again.
+            // The checkpoint in progress may be for the node's earlier replica. The core will ask again.
             group.snapshotFailed(to: request.replica)
             return false
         }
         if let sender = outgoing[target], sender.isDelivered {
-            // It may not have heard that all is there; or it was started anew since, and has nothing of it.
+            // The follower may have missed the announcement, so repeat it once. Then assume that it restarted.
             if sender.wasToldAgain {
                 sender.beginAgain(now: host.clock.monotonicNanoseconds)
             } else {
@@ -174,10 +168,10 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         )
     }
 
-    /// What it means that a snapshot could not be made.
+    /// Classifies a failure to create a snapshot.
     private static func setback(_ error: any Error) -> SnapshotRetries.Setback {
         switch error {
-        // These pass by themselves, as soon as the group has applied or flushed something.
+        // These errors clear as soon as the group has applied or flushed something.
         case is SnapshotReceiver.Refusal, StorageError.memtablesFull, StorageError.closed:
             .postponed("the snapshot cannot be created: \(error)")
         default: .refused("the snapshot cannot be created: \(error)")
@@ -233,7 +227,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
             let until = host.clock.monotonicNanoseconds + Self.lingerNanoseconds
             lingering[target] = (sender.manifest.index + 1, until)
             retries[target] = nil
-            // All of its tables were read.
+            // All tables were read successfully.
             damages[target.group] = nil
         } else if sender.wasAnswered || !host.isPlacementOn {
             // An unanswered offer may only have waited for its turn.
@@ -247,16 +241,16 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         if !succeeded, let group, let replica { group.snapshotFailed(to: replica) }
     }
 
-    /// A leader's own table is damaged: it is rebuilt where another can lead meanwhile.
+    /// Handles a damaged table on the leader, which is quarantined if another replica can lead.
     ///
-    /// Until one can, it goes on serving what is whole, and checks its tables for this receiver anew after a while.
+    /// Otherwise it keeps serving its intact data, and retries the transfer later.
     private func judge(_ damage: String, _ group: GroupReplica, _ target: Target) {
         guard group.isLeader, !group.hasHeir(besides: target.node) else { return group.quarantine(damage) }
         damages[group.id] = (damage, target.node)
         note(.damaged(damage), target)
     }
 
-    /// The receiver said how far it is.
+    /// Handles a receiver's progress report.
     package func receive(_ progress: SnapshotProgress, from node: NodeID) {
         let target = Target(group: progress.group, node: node)
         guard let sender = outgoing[target], sender.transfer == progress.transfer else { return }
@@ -287,7 +281,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         if isToBeHeard { onGivenUp?(target, retry.reason) }
     }
 
-    /// Whether it is still this node's to bring that follower a snapshot: who leads next finds out for itself.
+    /// Whether this node still leads the group, and the follower is still a member.
     private func isOwed(_ target: Target) -> Bool {
         guard let group = groups[target.group], group.isLeader else { return false }
         return group.configuration.replicas.contains { group.node(of: $0) == target.node }
@@ -308,15 +302,15 @@ package final class SnapshotCoordinator: @unchecked Sendable {
             known.receive(chunk, now: now)
             return
         }
-        // Only the first piece of a transfer begins one; what is left of an older one is forgotten.
+        // Only a manifest starts a transfer; leftover chunks of an older transfer are dropped.
         guard chunk.file == SnapshotManifest.fileName else {
-            // This node was started anew meanwhile, or gave the transfer up: the sender is to begin it again.
+            // This node restarted or aborted the transfer, so tell the sender to start over.
             let nothing = SnapshotProgress(group: chunk.group, transfer: chunk.transfer, state: .receiving, chunks: 0)
             host.outbox.add(.snapshotProgress(nothing), to: node)
             host.turnEnd.ask()
             return
         }
-        // One that leads no more would take the place of what the new leader sends, again and again.
+        // A deposed leader must not keep displacing the new leader's transfer.
         if incoming[chunk.group] != nil, let leader = group.leaderNode, leader != node { return }
         // The sender repeats a manifest that gets no answer.
         let bytes = chunk.announcedBytes
@@ -371,7 +365,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         leftTables[group.id] = nil
         lastTransfer += 1
         let (tables, strays) = (tables(of: group), group.store.path("incoming-old-\(lastTransfer)"))
-        // What cannot be removed now is removed with the next snapshot, or when the group is opened.
+        // Any leftovers are removed with the next snapshot, or when the group is opened.
         workers.submit { try? tables.removeAll(strays: strays) }
     }
 
@@ -390,11 +384,11 @@ package final class SnapshotCoordinator: @unchecked Sendable {
 
     private func discard(_ folder: String) {
         let fileSystem = fileSystem
-        // What cannot be removed now is removed when the group is opened.
+        // Any leftovers are removed when the group is opened.
         workers.submit { try? fileSystem.removeTree(folder) }
     }
 
-    /// The core asks to switch over to a snapshot that it heard of.
+    /// Installs a received snapshot at the core's request.
     package func install(_ group: GroupReplica, _ offer: SnapshotOffer) {
         guard let receiver = incoming[group.id], receiver.isComplete, let manifest = receiver.manifest,
             manifest.index == offer.index, manifest.term == offer.term
@@ -420,25 +414,24 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         }
     }
 
-    // MARK: What is shown
+    // MARK: Status
 
-    /// A snapshot that a follower of a group is to get from here.
+    /// The status of an outgoing snapshot.
     package struct Delivery: Sendable {
-        /// The follower.
         package let target: Target
-        /// How many bytes the snapshot has; 0 before it is made.
+        /// The snapshot's size; 0 until it is created.
         package var totalBytes: UInt64 = 0
-        /// How many of them the follower has.
+        /// The bytes that the follower has so far.
         package var arrivedBytes: UInt64 = 0
-        /// How many of those it had before.
+        /// The bytes that the follower already had from earlier transfers.
         package var heldBytes: UInt64 = 0
-        /// How fast it gets them, since the transfer began.
+        /// The average rate since the transfer began.
         package var bytesPerSecond: UInt64 = 0
-        /// Why nothing is sent; empty where it is.
+        /// Why nothing is being sent; empty if there is no problem.
         package var problem = ""
     }
 
-    /// All snapshots that followers get now, or need and do not get, by follower.
+    /// All running and failing outgoing snapshots, ordered by follower.
     package var deliveries: [Delivery] {
         let now = host.clock.monotonicNanoseconds
         let targets = Set(outgoing.keys).union(preparing.keys).union(retries.keys)
@@ -459,7 +452,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
 
     // MARK: Time
 
-    /// Gives up what does not move, and goes on where the transport had no room.
+    /// Aborts stalled transfers, and resumes those that waited for room in the transport.
     package func tick(now: UInt64) {
         for target in outgoing.keys.ordered() {
             guard let sender = outgoing[target] else { continue }
@@ -484,7 +477,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
             damages[group] = nil
             replica.quarantine(damage)
         }
-        // Also one that is all there: its sender may have found that it is not needed, and says nothing more.
+        // Complete transfers expire too: the sender may have found the snapshot unnecessary without saying so.
         for (group, receiver) in incoming where now > receiver.lastHeard + Self.patienceNanoseconds {
             incoming[group] = nil
             discard(receiver.folder)
@@ -493,7 +486,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         removeLeftTables(now: now)
     }
 
-    /// The lowest index that a follower under way with a snapshot of the group will ask the log for; nil where none is.
+    /// The lowest log index that any receiver of the group's snapshots will need; nil if there is no receiver.
     package func retainFrom(_ group: GroupID) -> LogIndex? {
         let sending = outgoing.filter { $0.key.group == group }.values.map { $0.manifest.index + 1 }
         guard let group = groups[group], host.log.retainedBytes <= group.settings.snapshotLogBytesMax else {

@@ -1,6 +1,6 @@
 import KVBase
 
-/// What a group's snapshot consists of: the first thing that is sent. docs/formats/peer-frame.md
+/// The list of a snapshot's contents, which is sent first. docs/formats/peer-frame.md
 ///
 ///     varint version (1) · varint index · varint term · varint length · membership ·
 ///     varint tablets × (varint shard · varint epoch · varint files × (varint length · name · varint size))
@@ -16,9 +16,7 @@ struct SnapshotManifest: Equatable, Sendable {
     struct File: Equatable, Sendable {
         let name: String
         let size: UInt64
-        /// The uid of the table that it is; 0 for another file, and where it is not known.
-        ///
-        /// Sent beside the manifest.
+        /// The table's UID, sent next to the manifest; 0 if unknown or if the file is not a table.
         var tableUID: UInt64 = 0
     }
 
@@ -32,7 +30,7 @@ struct SnapshotManifest: Equatable, Sendable {
     }
 
     static let version: UInt64 = 1
-    /// The name under which it is sent.
+    /// The file name of the chunk that carries the manifest.
     static let fileName = "manifest"
     private static let partsMax: UInt64 = 100_000
     private static let filesMax: UInt64 = 1_000_000
@@ -106,7 +104,7 @@ struct SnapshotManifest: Equatable, Sendable {
         for _ in 0..<count {
             let start = reader.offset
             let name = String(decoding: try reader.readLengthPrefixed(), as: UTF8.self)
-            // It becomes part of a path: nothing but the names that tablets use.
+            // The name becomes part of a path, so allow only the characters that tablets use.
             let isPlain = !name.isEmpty && name.utf8.allSatisfy(Self.isNameByte) && name != "." && name != ".."
             guard isPlain else { throw .invalid(offset: start, what: "file name \(name)") }
             files.append(File(name: name, size: try reader.readVarint()))

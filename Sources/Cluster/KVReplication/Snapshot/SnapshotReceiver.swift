@@ -23,7 +23,7 @@ final class SnapshotReceiver: @unchecked Sendable {
     let sender: NodeID
     let folder: String
     private(set) var manifest: SnapshotManifest?
-    /// Whether all of it is on stable storage.
+    /// Whether the whole snapshot is durable.
     private(set) var isComplete = false
     private(set) var chunks: UInt64 = 0
     /// How many bytes of tables are here already, those of earlier transfers included.
@@ -38,7 +38,7 @@ final class SnapshotReceiver: @unchecked Sendable {
     private let report: (SnapshotProgress) -> Void
     private var queue: Deque<SnapshotChunk> = []
     private var isWriting = false
-    /// Whether the sender was told that this cannot go on.
+    /// Whether a refusal has been sent to the sender.
     private(set) var isRefused = false
     private var heldFiles: [UInt32] = []
     private let state: FileState
@@ -58,12 +58,12 @@ final class SnapshotReceiver: @unchecked Sendable {
         var manifest: SnapshotManifest?
         /// All files of the snapshot.
         var paths: Set<String> = []
-        /// Those that are to come, in order, each with the name that it gets among the tables.
+        /// The expected files, in order; tables also have their name in `ReceivedSSTables`.
         var files: [(file: SnapshotManifest.SentFile, table: String?)] = []
         var next = 0
-        /// Places in the manifest of the files that are here already.
+        /// The manifest indexes of the files that this node already has.
         var heldFiles: [UInt32] = []
-        /// The tables that are here, and where the snapshot has them.
+        /// The tables that this node has, with their paths in the snapshot.
         var held: [(table: String, path: String)] = []
         var tableBytes: UInt64 = 0
 
@@ -94,11 +94,10 @@ final class SnapshotReceiver: @unchecked Sendable {
         lastHeard = now
     }
 
-    /// A chunk arrived.
     func receive(_ chunk: SnapshotChunk, now: UInt64) {
         guard !isRefused else { return }
         lastHeard = now
-        // That all is there did not reach the sender.
+        // The sender missed the final acknowledgement, so repeat it.
         guard !isComplete else { return reportProgress() }
         guard queue.count < Self.queueMax else {
             return refuse("more than \(Self.queueMax) chunks are waiting to be written")
@@ -136,10 +135,9 @@ final class SnapshotReceiver: @unchecked Sendable {
         }
     }
 
-    /// What became of a chunk.
     private enum Taken {
         case written
-        /// It is there already, or one before it is missing: the sender hears how far this is and goes on from there.
+        /// The chunk is a duplicate or follows a gap; the sender resumes from the reported progress.
         case outOfOrder
     }
 
@@ -163,10 +161,10 @@ final class SnapshotReceiver: @unchecked Sendable {
         }
     }
 
-    /// Removes what the snapshot does not have: long files take their time, and the sender waits for none of them.
+    /// Deletes the tables that this snapshot does not use, in the background so that the sender need not wait.
     private func removeStrays() {
         let (fileSystem, folder) = (fileSystem, Self.strays(folder))
-        // What cannot be removed now is removed when the group is opened.
+        // Any leftovers are removed when the group is opened.
         workers.submit { try? fileSystem.removeTree(folder) }
     }
 
@@ -200,7 +198,7 @@ final class SnapshotReceiver: @unchecked Sendable {
         guard let file = state.file else { throw Refusal(reason: "\(chunk.file) cannot be written") }
         try chunk.bytes.withUnsafeBytes { try file.write($0, at: chunk.offset) }
         state.offset += UInt64(chunk.bytes.count)
-        // Left to the sync at the file's end, all of it would come to the disk at once, before what logs wait for.
+        // Start writeback now; flushing the whole file in the final sync would delay the log's syncs.
         file.startWriteback(chunk.offset..<state.offset)
         if chunk.endsFile {
             guard state.offset == expected.size else {
@@ -223,7 +221,7 @@ final class SnapshotReceiver: @unchecked Sendable {
         return .written
     }
 
-    /// Puts a table that is all here among those that outlast this transfer.
+    /// Moves a complete table to `ReceivedSSTables`, where it outlasts this transfer.
     private static func take(
         _ file: SnapshotManifest.SentFile,
         as table: String,
@@ -268,10 +266,10 @@ final class SnapshotReceiver: @unchecked Sendable {
         state.manifest = manifest
     }
 
-    /// Where tables of earlier snapshots go that this one does not have.
+    /// The folder for earlier snapshots' tables that this snapshot does not use.
     private static func strays(_ folder: String) -> String { folder + "-strays" }
 
-    /// Finds out which files are here and which are to come, and how many bytes are here in vain.
+    /// Determines which files are already here, which must be sent, and how many kept bytes are obsolete.
     private static func sort(
         _ files: [SnapshotManifest.SentFile],
         uids: [UInt64],
@@ -280,7 +278,7 @@ final class SnapshotReceiver: @unchecked Sendable {
     ) throws -> UInt64 {
         var names: [String?] = Array(repeating: nil, count: files.count)
         var all: Set<String> = []
-        // An older sender names no tables: then all of them come, and none is kept.
+        // Older senders give no UIDs, so all their tables are sent and none is kept for reuse.
         for (fileIndex, uid) in uids.enumerated() where uids.count == files.count && uid != 0 {
             let name = ReceivedSSTables.name(uid: uid, size: files[fileIndex].size)
             if SSTableCheck.isTable(files[fileIndex].path), all.insert(name).inserted { names[fileIndex] = name }

@@ -1,42 +1,42 @@
-/// When a follower that did not get its snapshot is sent the next, and what people hear of it meanwhile.
+/// Decides when to retry a failed snapshot to a follower, and when to raise an alarm.
 ///
-/// 1. A transfer that ended since the log behind it grew is followed by the next one at once, as long as each has clearly less to send than the
-///    one before: the receiver keeps its tables. Where that ends, the next one waits, and there is an alarm.
-/// 2. The first refusal is followed by another try at once, the next ones by growing waits and an alarm: each costs a flush.
-/// 3. What passes by itself, such as a group without a state to copy, raises an alarm once it has lasted.
+/// - If the log outgrew its limit, the retry follows promptly as long as each attempt has clearly less left to send,
+///   since the receiver keeps its tables. Otherwise it waits and raises an alarm.
+/// - The first refusal is retried immediately. Further ones back off and raise an alarm, since each costs a flush.
+/// - A transient problem, such as a group with no state to copy yet, raises an alarm only if it persists.
 struct SnapshotRetries {
-    /// What ended a transfer, or kept one from beginning.
+    /// The reason why a transfer failed or could not start.
     enum Setback: Equatable {
-        /// The receiver refused it, or it could not be made here.
+        /// The receiver refused the snapshot, or it could not be created.
         case refused(String)
-        /// The log behind it grew past its bound, with so many bytes still to come.
+        /// The log retained for the transfer exceeded its limit, with `bytesLeft` still to send.
         case outgrown(bytesLeft: UInt64, String)
-        /// It cannot begin now.
+        /// The transfer cannot start yet.
         case postponed(String)
         /// A table of this leader is damaged.
         case damaged(String)
     }
 
-    /// Until when no snapshot is sent there.
+    /// The earliest time for the next attempt.
     private(set) var restsUntil: UInt64 = 0
-    /// What went wrong last.
+    /// The reason for the last failure.
     private(set) var reason = ""
-    /// Whether it goes on by itself no longer, or not soon.
+    /// Whether the problem is unlikely to clear soon by itself.
     private(set) var isAlarming = false
     private var notedAt: UInt64 = 0
     private var refusals = 0
     private var bytesLeftMin: UInt64?
     private var postponedSince: UInt64?
 
-    /// So long nothing is sent after a transfer in vain, at most.
+    /// The longest backoff after a failed transfer.
     static let restNanosecondsMax: UInt64 = 60_000_000_000
     private static let firstRestNanoseconds: UInt64 = 2_000_000_000
-    /// So long the log has to come back under its bound, or a group to have a state to copy, before it is looked at again.
+    /// The delay before checking again whether the log has shrunk, or the group has a state to copy.
     private static let pauseNanoseconds: UInt64 = 1_000_000_000
-    /// So long that may take before people hear of it.
+    /// How long a transfer may be postponed before an alarm is raised.
     private static let patienceNanoseconds: UInt64 = 30_000_000_000
 
-    /// Takes note of a setback; returns whether people are to hear of it.
+    /// Records a failure; returns whether to report it to the operator.
     mutating func note(_ setback: Setback, now: UInt64) -> Bool {
         var rest: UInt64 = 0
         notedAt = now
@@ -50,7 +50,7 @@ struct SnapshotRetries {
             isAlarming = true
         case .outgrown(let bytesLeft, let text):
             reason = text
-            // A tenth less each time, or it would take for ever.
+            // Each attempt must leave a tenth less to send, or the retries might never finish.
             let isNearer = bytesLeftMin.map { bytesLeft < $0 - $0 / 10 } ?? true
             bytesLeftMin = min(bytesLeft, bytesLeftMin ?? .max)
             isAlarming = !isNearer
@@ -74,9 +74,8 @@ struct SnapshotRetries {
         return isAlarming
     }
 
-    /// A transfer begins.
     mutating func begin() { postponedSince = nil }
 
-    /// Whether the follower needs no snapshot any more, as it seems: none was tried since.
+    /// Whether nothing has failed for so long that the follower presumably needs no snapshot.
     func isForgotten(now: UInt64) -> Bool { !isAlarming && now > notedAt + 2 * Self.restNanosecondsMax }
 }

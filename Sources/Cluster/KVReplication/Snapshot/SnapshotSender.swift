@@ -3,12 +3,13 @@ import KVEnvironment
 import KVStorage
 import KVTransport
 
-/// Sends one snapshot of a group to one node: a window of chunks at a time, each read from its file by a worker when there is room, each table
-/// after a look at its checksums: what is damaged here is not handed on.
+/// Sends one snapshot to one node, with a window of chunks in flight.
 ///
-/// Chunks are numbered; the receiver says how many it has in order. What got lost with a connection is sent again from there, and from
-/// the start to a receiver that knows nothing of the transfer any more: the snapshot itself is made once. Its answer to the manifest says which
-/// tables it has from earlier transfers: they are left out.
+/// A worker reads each chunk, and first verifies each table's checksums so that damage does not spread.
+///
+/// The receiver acknowledges the number of chunks received in order. Lost chunks are resent from there, or from the
+/// start if the receiver has forgotten the transfer; the snapshot is created only once. Tables that the receiver lists
+/// in its answer to the manifest are skipped.
 ///
 /// SENDABLE: touched on the home scheduler; the workers' jobs carry their own copies.
 final class SnapshotSender: @unchecked Sendable {
@@ -17,13 +18,13 @@ final class SnapshotSender: @unchecked Sendable {
     let target: NodeID
     let manifest: SnapshotManifest
     let folder: String
-    /// When the receiver last said that it got on.
+    /// When the receiver last reported progress.
     private(set) var lastHeard: UInt64
-    /// When chunks were sent again last.
+    /// When chunks were last resent.
     private var lastRewound: UInt64
-    /// Whether the receiver has everything and its core was told.
+    /// Whether the receiver has all data, and the snapshot was announced to its core.
     private(set) var isDelivered = false
-    /// Whether the receiver's core was told a second time.
+    /// Whether the announcement to the receiver's core has been repeated.
     var wasToldAgain = false
 
     private let chunkBytes: Int
@@ -39,24 +40,24 @@ final class SnapshotSender: @unchecked Sendable {
     private var isOver = false
     private var unsent: SnapshotChunk?
     private var position: (file: Int, offset: UInt64) = (0, 0)
-    /// Where each chunk that may be sent again begins, by its number; the first is the manifest.
+    /// The start of each chunk that may need resending, by chunk number; the first chunk is the manifest.
     private var positions: [UInt64: (file: Int, offset: UInt64)] = [:]
-    /// Grows when chunks are sent again, so that a read of before is not taken for the next.
+    /// Incremented on each rewind, so that the results of earlier reads are discarded.
     private var reading: UInt64 = 0
-    /// What is sent: all files but those that the receiver has.
+    /// The files to send, which exclude those that the receiver has.
     private var files: [SnapshotManifest.SentFile]
-    /// How many bytes are before each file that is sent, and in the end all of them.
+    /// Prefix sums of the sizes of `files`; the last element is the total.
     private var bytesBefore: [UInt64] = []
     private var total: UInt64?
     /// When the transfer began.
     let began: UInt64
     /// How many bytes the snapshot has.
     let totalBytes: UInt64
-    /// How many of them the receiver had before.
+    /// The bytes that the receiver already had from earlier transfers.
     private(set) var heldBytes: UInt64 = 0
-    /// How many were sent, counted again where they were sent again.
+    /// The bytes sent, including resends.
     private(set) var sentBytes: UInt64 = 0
-    /// How many the receiver has.
+    /// The bytes that the receiver has so far.
     var arrivedBytes: UInt64 {
         let next = positions[acknowledged] ?? position
         return heldBytes + bytesBefore[next.file] + next.offset
@@ -67,7 +68,7 @@ final class SnapshotSender: @unchecked Sendable {
 
     /// How many chunks may be on their way.
     private static let window: UInt64 = 8
-    /// After so long without a sign of the receiver what it has not acknowledged is sent again.
+    /// Unacknowledged chunks are resent after this long without progress.
     private static let resendNanoseconds: UInt64 = 3_000_000_000
 
     init(
@@ -105,10 +106,10 @@ final class SnapshotSender: @unchecked Sendable {
         leaveOut([])
     }
 
-    /// Leaves out the files at these places of the manifest.
+    /// Skips the files with these indexes in the manifest.
     private func leaveOut(_ held: [UInt32]) {
         let held = Set(held)
-        // Only tables are known to be the same.
+        // Only tables can be skipped, because only they have a UID.
         files = manifest.files.enumerated().filter { index, file in
             file.tableUID == 0 || !held.contains(UInt32(index))
         }.map(\.element)
@@ -131,10 +132,10 @@ final class SnapshotSender: @unchecked Sendable {
         if isAll { total = 1 }
     }
 
-    /// The receiver got on; `held` are the places of the files that it has, said in answer to the manifest.
+    /// Handles an acknowledgement; the one for the manifest lists in `held` the files that the receiver already has.
     func progressed(chunks: UInt64, held: [UInt32], now: UInt64) {
         guard !isOver, chunks <= sentCount, !isDelivered else { return }
-        // Nothing at all: it was started anew, and knows nothing of this transfer.
+        // Zero chunks means that the receiver restarted and has forgotten this transfer.
         if chunks == 0, acknowledged > 0 { return rewind(to: 0, now: now) }
         if chunks > acknowledged { lastHeard = now }
         if acknowledged == 0, chunks > 0 { leaveOut(held) }
@@ -147,7 +148,7 @@ final class SnapshotSender: @unchecked Sendable {
         sendMore()
     }
 
-    /// Tries again what the transport did not take, and reads on where there is room.
+    /// Retries a chunk that the transport refused, and reads the next one if the window has room.
     func sendMore() {
         guard !isOver else { return }
         if let chunk = unsent {
@@ -155,12 +156,12 @@ final class SnapshotSender: @unchecked Sendable {
             leave(chunk)
             guard unsent == nil else { return }
         }
-        // The answer to the manifest says what is to be sent.
+        // Wait for the answer to the manifest, which determines the files to send.
         guard !isReading, total == nil, acknowledged > 0, sentCount - acknowledged < Self.window else { return }
         readNext()
     }
 
-    /// Sends again what was not acknowledged for long; then tries to go on.
+    /// Resends chunks whose acknowledgement is overdue, then continues sending.
     func tick(now: UInt64) {
         guard !isOver else { return }
         let quietSince = max(lastHeard, lastRewound)
@@ -199,7 +200,7 @@ final class SnapshotSender: @unchecked Sendable {
         sendMore()
     }
 
-    /// Nothing is sent any more.
+    /// Stops sending.
     func end() {
         isOver = true
     }
@@ -274,7 +275,7 @@ final class SnapshotSender: @unchecked Sendable {
         of path: String,
         _ fileSystem: any FileSystem
     ) throws -> [UInt8] {
-        // A table whose bits turned over would take the place of a good one.
+        // Verify the table first, so that a corrupt copy cannot replace the follower's good one.
         if offset == 0, SSTableCheck.isTable(path) { try SSTableCheck.run(fileSystem, path) }
         let file = try fileSystem.open(path, .read)
         defer { file.close() }

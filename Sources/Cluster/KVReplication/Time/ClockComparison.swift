@@ -1,16 +1,16 @@
 package import KVBase
 
-/// What the wall clocks of a cluster's hosts say about each other.
+/// Compares the wall clocks of a cluster's hosts.
 ///
-/// One clock alone cannot be judged. If a majority of the members show the same time, give or take the tolerance, that time is taken for right,
-/// and a clock that is further away for wrong.
+/// If a majority of the members agree within the tolerance, their time counts as right, and clocks outside the
+/// tolerance as wrong. A single clock cannot be judged.
 package struct ClockComparison: Sendable, Equatable {
     /// By how much clocks may differ, in milliseconds.
     ///
     /// A whole second exceeds this even if a reading is inexact.
     package static let toleranceMilliseconds: Int64 = 950
 
-    /// What the majority's clocks show; nil if there is no majority, or too few clocks are known.
+    /// The majority's time; nil if there is no majority, or too few clocks are known.
     package private(set) var majority: Int64?
     /// How far ahead of the majority each wrong clock is, in milliseconds; below 0 if it is behind.
     package private(set) var wrong: [NodeID: Int64] = [:]
@@ -28,11 +28,7 @@ package struct ClockComparison: Sendable, Equatable {
         return readings.count < quorum ? nil : readings[readings.count - quorum]...readings[quorum - 1]
     }
 
-    /// Compares what clocks showed at the same moment, in milliseconds; any common zero will do.
-    ///
-    /// - Parameters:
-    ///   - clocks: The clocks that are known.
-    ///   - memberCount: How many members the cluster has.
+    /// Compares simultaneous readings of the known clocks, in milliseconds from any common origin.
     package init(_ clocks: [NodeID: Int64], memberCount: Int) {
         let sorted = clocks.values.ordered()
         readings = sorted

@@ -1,33 +1,32 @@
-/// Decides the time that a group's next entry carries: real time, but never less than what was logged.
+/// Chooses the time of a group's next entry: real time, but never less than the last logged time.
 ///
-/// Logged time may be ahead of real time, since an earlier leader's clock was. It then goes on by the monotonic clock, a hundredth slower than real
-/// time until that has caught up. So new keys live nearly as long as they are to, however far logged time is ahead.
+/// An earlier leader's clock may have put the logged time ahead. It then advances with the monotonic clock, 1% slower,
+/// until real time catches up. So new keys still expire after nearly the right duration.
 package struct LogClock: Sendable {
     /// The highest time that was logged, in milliseconds since 1970.
     private var logged: UInt64 = 0
-    /// From what time on, and since when on the monotonic clock, it goes on by itself.
+    /// The logged time from which this clock extrapolates, and the monotonic time at which it began to.
     private var start: UInt64 = 0
     private var startedAt: UInt64 = 0
 
     private static let slowdownDivisor: UInt64 = 100
-    /// How far its own course may be ahead of what other leaders log: monotonic clocks differ a little.
+    /// How far the extrapolated time may run ahead of other leaders' entries; monotonic clocks drift apart.
     private static let leadMillisecondsMax: UInt64 = 1_000
 
-    /// A clock of a group that logged nothing.
     package init() {}
 
-    /// An entry with this time is in the log, or will be; it was learnt `now`, in monotonic nanoseconds.
+    /// Records an entry's time, seen at `now` in monotonic nanoseconds.
     package mutating func note(_ time: UInt64, at now: UInt64) {
         guard time > logged else { return }
         logged = time
         let own = ownCourse(at: now)
-        // A leader's own entries do not begin its course anew: that would round the slowness away.
+        // A leader's own entries must not restart the extrapolation, or rounding would cancel the slowdown.
         guard time > own || own - time > Self.leadMillisecondsMax else { return }
         start = time
         startedAt = now
     }
 
-    /// The time of an entry that is logged `now`, if real time is `real`; never less than what was noted.
+    /// The time for an entry logged at `now`, given the real time; never less than any recorded time.
     package func time(at now: UInt64, real: UInt64) -> UInt64 { max(logged, ownCourse(at: now), real) }
 
     private func ownCourse(at now: UInt64) -> UInt64 {

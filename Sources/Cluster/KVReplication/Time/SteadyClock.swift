@@ -1,12 +1,12 @@
 package import KVEnvironment
 import Synchronization
 
-/// A host's clock as its node believes it: the wall time is that of `SteadyTime`.
+/// A host's clock, with the wall time corrected by `SteadyTime`.
 package final class SteadyClock: Clock {
     private let host: any Clock
     private let offset: Atomic<Int64>
 
-    /// A clock that shows what the host's shows until it is told otherwise.
+    /// Starts with the host's wall time.
     package init(_ host: any Clock) {
         self.host = host
         offset = Atomic(Self.offset(of: host))
@@ -20,7 +20,7 @@ package final class SteadyClock: Clock {
     /// The host's wall time minus monotonic time, in milliseconds.
     package var hostOffset: Int64 { Self.offset(of: host) }
 
-    /// Shows this many milliseconds beyond monotonic time from now on.
+    /// Sets wall time to monotonic time plus `offset` milliseconds.
     package func set(_ offset: Int64) { self.offset.store(offset, ordering: .relaxed) }
 
     package var monotonicNanoseconds: UInt64 { host.monotonicNanoseconds }

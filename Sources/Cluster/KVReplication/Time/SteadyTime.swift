@@ -1,15 +1,13 @@
 package import KVTransport
 
-/// Decides what a node takes for real time.
+/// Estimates real time for a node.
 ///
-/// Time passes with the monotonic clock. A node that starts takes over the time of a running peer, so that a change of
-/// leader does not move it. Wall clocks only correct it:
+/// Time advances with the monotonic clock. A starting node adopts a running peer's time, so that a change of leader
+/// does not move it. Wall clocks only correct the estimate:
 ///
-/// | known clocks | correction |
-/// |---|---|
-/// | those of a majority | toward their median: slowly, or immediately if that is over ten seconds away |
-/// | only the own, and the node is alone or has just started | toward that clock: slowly, or by a jump after ten minutes |
-/// | too few, and the node has compared clocks before | none, except for that jump |
+/// - If a majority's clocks are known, it slews toward their median, or jumps if that is over ten seconds away.
+/// - If the node is alone or has just started, it slews toward the local clock, and follows a jump after ten minutes.
+/// - If the node has compared clocks before but knows too few now, it only follows such a jump.
 ///
 /// If all nodes have just started and no majority agrees, they begin with the clock nearest to the last logged time.
 package struct SteadyTime: Sendable {
@@ -18,7 +16,7 @@ package struct SteadyTime: Sendable {
         let offset: Int64
         let confidence: TimeConfidence
 
-        /// `offset` is that time minus this host's monotonic time, in milliseconds.
+        /// `offset` is the peer's time minus this host's monotonic time, in milliseconds.
         package init(offset: Int64, confidence: TimeConfidence) {
             self.offset = offset
             self.confidence = confidence
@@ -30,24 +28,23 @@ package struct SteadyTime: Sendable {
 
     /// Real time minus monotonic time, in milliseconds.
     package private(set) var offset: Int64
-    /// The support for `offset`.
     package private(set) var confidence = TimeConfidence.unchecked
-    /// Until when the offset was adjusted, in monotonic nanoseconds.
+    /// When the offset was last adjusted, in monotonic nanoseconds.
     private var adjustedAt: UInt64
-    /// Where the own clock jumped to, and when.
+    /// The local clock's offset after a jump, and when it jumped.
     private var jump: (offset: Int64, since: UInt64)?
     /// The offset of a clock that continues from the last logged time.
     private var loggedOffset = Int64.min
 
-    /// How long the own clock must stay where it jumped to before it is believed.
+    /// How long a jump of the local clock must persist before it is adopted.
     private static let jumpNanosecondsMin: UInt64 = 600_000_000_000
-    /// Small differences are made up for by a hundredth of the time that passes.
+    /// Small errors are corrected at 1% of the elapsed time.
     private static let slewDivisor: UInt64 = 100
     private static let adjustNanosecondsMin: UInt64 = 1_000_000_000
     /// Times count as equal up to this difference.
     private static let noiseMillisecondsMax: UInt64 = 20
 
-    /// At the start the own clock is believed; `own` is what it shows minus monotonic time, in milliseconds.
+    /// Starts from the local clock; `own` is its wall time minus monotonic time, in milliseconds.
     package init(own: Int64, now: UInt64) {
         offset = own
         adjustedAt = now
@@ -59,7 +56,7 @@ package struct SteadyTime: Sendable {
         loggedOffset = max(loggedOffset, logged)
     }
 
-    /// Takes over a peer's time if that has better support than the own.
+    /// Adopts a peer's time if its confidence is higher.
     package mutating func learn(from peer: Peer, now: UInt64) {
         guard peer.confidence > confidence else { return }
         confidence = peer.confidence
@@ -69,7 +66,7 @@ package struct SteadyTime: Sendable {
     /// Takes a comparison of clocks that were read as wall time minus this host's monotonic time.
     package mutating func observe(_ clocks: ClockComparison, peers: [Peer] = [], own: Int64, now: UInt64) {
         if confidence == .unchecked, clocks.readings.count > 1 {
-            // The log is the only other witness. The smallest jump from its time puts the fewest keys at risk.
+            // The log is the only other evidence. The clock nearest to its time puts the fewest keys at risk.
             confidence = .guessed
             set(Self.nearest(of: clocks.readings, to: loggedOffset), now)
         }
@@ -89,7 +86,7 @@ package struct SteadyTime: Sendable {
 
     private mutating func follow(_ median: ClosedRange<Int64>, peers: [Peer], _ now: UInt64) {
         let times = peers.filter { $0.confidence == confidence }.map(\.offset)
-        // All nodes must choose the same end, so the earliest time decides. Going back expires no key.
+        // All nodes must choose the same end of the range, so the earliest time decides. Going back expires no key.
         let target = Self.nearest(of: [median.lowerBound, median.upperBound], to: times.reduce(offset, min))
         if confidence < .confirmed, Self.isSame(median.lowerBound, median.upperBound) {
             confidence = .confirmed

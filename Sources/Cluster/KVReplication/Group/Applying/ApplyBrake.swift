@@ -1,9 +1,9 @@
 /// Decides when applying pauses for lack of memory.
 ///
-/// Short entries can have large effects. A follower gets them at the leader's pace, and a restarted node all together.
+/// Short entries can use much memory. A follower gets them at the leader's pace, and a restarted node in one burst.
 struct ApplyBrake {
     static let stepNanoseconds: UInt64 = 5_000_000
-    /// Clients get this long to read, because the whole group waits for them.
+    /// The limit on steps spent waiting for clients to read their replies, since the whole group waits too.
     static let replyStepsMax = 30
     private static let growthBytesMin = 1 << 20
 

@@ -9,7 +9,7 @@ import KVStorage
 ///
 /// An entry may need several attempts, because it can wait for the disk or for another group.
 struct ApplyPipeline {
-    /// What a replica does after a failed attempt.
+    /// The reaction to a failed attempt.
     enum Recovery {
         /// The failure may be transient: try again after `retryNanoseconds`.
         case retry
@@ -31,7 +31,7 @@ struct ApplyPipeline {
     private(set) var isInstalling = false
     /// The callers of the first entry; nil until its first attempt.
     private(set) var origins: [Origin]?
-    /// Their requests, in the same order.
+    /// The requests of `origins`, in the same order.
     private(set) var items: [RequestBatch.Item] = []
     /// The bytes of the entries that a loop has applied in this turn.
     var bytesInRounds = 0
@@ -73,7 +73,7 @@ struct ApplyPipeline {
         return wait
     }
 
-    /// Returns false if that wait is obsolete.
+    /// Ends the wait with this number; returns false if the wait is obsolete.
     mutating func unblock(_ number: UInt64) -> Bool {
         guard number == wait else { return false }
         isBlocked = false

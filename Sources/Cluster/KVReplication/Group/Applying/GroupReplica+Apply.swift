@@ -7,7 +7,7 @@ import KVStorage
 // Applies committed entries to the tablets and answers their callers.
 
 extension GroupReplica {
-    /// Applies what is committed and serves the reads that waited for it: the second half of a turn's end.
+    /// Applies committed entries and serves the reads that waited for them; called after `endTurn`.
     package func apply() {
         guard stopReason == nil else { return }
         applyCommitted(bytesMax: settings.applyBytesMax - exchange(&pipeline.bytesInRounds, with: 0))
@@ -148,7 +148,7 @@ extension GroupReplica {
     private func returnMoving(_ positions: Set<Int>, _ entry: Entry, _ origins: [Origin]) {
         entry.payload.withUnsafeBytes { payload in
             var reader = EntryReader(payload)
-            // It was applied, so it can be read.
+            // The entry was applied, so decoding cannot fail.
             while let command = try? reader.next() {
                 let position = Int(command.ordinal)
                 guard positions.contains(position) else { continue }
@@ -199,7 +199,7 @@ extension GroupReplica {
     }
 
     private func applyConfiguration(_ entry: Entry) {
-        // After a restart the manifest may be ahead of what is applied again.
+        // After a restart, the manifest may already include a replayed change.
         guard entry.index > store.state.membershipIndex else { return }
         do {
             let context = try GroupMembership.Context(decoding: ConfigurationChange(decoding: entry.payload).context)

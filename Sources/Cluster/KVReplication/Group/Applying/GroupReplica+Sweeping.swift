@@ -27,7 +27,7 @@ extension GroupReplica {
             let shards = machine as? ShardGroupMachine
         else { return expirySweep.reset() }
         expirySweep.applied(through: core.log.applied)
-        // The lane waits until the whole log is applied, so removals follow its entry, like other writes.
+        // The leader executor waits until the whole log is applied, so removals must wait, like other writes.
         if !executor.holdsWrites { proposeRemovals() }
         guard expirySweep.wantsRound else { return }
         let seeds = shards.seeds.values.filter { TabletRows.expiry.applies(to: $0.mark) }.ordered {
@@ -60,7 +60,7 @@ extension GroupReplica {
     /// Calls with `isGoingOn` may come five times as often. They only continue a shard that had many orphans.
     package func collectOrphans(on workers: any WorkerPool, isGoingOn: Bool) {
         if isGoingOn, !orphanSearch.hasBacklog { return }
-        // If this replica leads again, it must not report what it counted long before.
+        // Discard the counts, which would be stale if this replica leads again.
         if core.role != .leader { orphanSearch.census = TypeCensus() }
         guard core.role == .leader, stopReason == nil, !orphanSearch.isRunning,
             let shards = machine as? ShardGroupMachine

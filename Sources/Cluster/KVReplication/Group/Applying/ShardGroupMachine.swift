@@ -26,7 +26,6 @@ package final class ShardGroupMachine: GroupStateMachine {
     /// How long an entry waits for memtables to be flushed before it is tried again.
     static let stallNanoseconds: UInt64 = 5_000_000
 
-    /// A machine over these tablets.
     package init(_ tablets: [HostedTablet], readers: any WorkerPool, home: any Scheduler) {
         self.tablets = tablets
         activeTablets = tablets
@@ -59,7 +58,7 @@ package final class ShardGroupMachine: GroupStateMachine {
     private static func dropSessions(of tablet: Tablet) {
         var batch = WriteBatch()
         batch.deleteRange(RecordRows.resultPrefix, RecordRows.tokenPrefix)
-        // Only ever in tests, with memtables that are empty.
+        // Runs only in tests, in which the memtables are empty.
         try? tablet.write(batch, mark: tablet.mark)
     }
 
@@ -70,9 +69,7 @@ package final class ShardGroupMachine: GroupStateMachine {
         for machine in applier.shards { machine.plantedBugs = bugs }
     }
 
-    /// Puts a tablet that came from another group in the place of what the group had of the shard.
-    ///
-    /// Between two entries.
+    /// Adds a tablet from another group, replacing any earlier tablet of its shard; call between entries.
     func take(_ arrived: HostedTablet) {
         let position = tablets.firstIndex { $0.shard >= arrived.shard } ?? tablets.count
         if position < tablets.count, tablets[position].shard == arrived.shard {
@@ -96,7 +93,7 @@ package final class ShardGroupMachine: GroupStateMachine {
         return seeds
     }
 
-    /// Says which events the next entries shall record.
+    /// Sets the events that the next entries record.
     func record(_ demand: EventDemand) { applier.demand = demand }
 
     func takeEvents() -> KeyEvents { applier.takeEvents() }
@@ -117,7 +114,7 @@ package final class ShardGroupMachine: GroupStateMachine {
 
     package var loggedTime: UInt64 { applier.loggedTime }
 
-    /// Has the versions of all shards continue from a moment in microseconds since 1970, as of an entry without commands.
+    /// Continues the versions of all shards from `moment`, in microseconds since 1970; `entry` has no commands.
     func continueRevisions(from moment: UInt64, at entry: Entry) throws(StorageError) {
         for machine in applier.shards { try machine.continueRevisions(from: moment, at: entry) }
     }
@@ -195,10 +192,10 @@ package final class ShardGroupMachine: GroupStateMachine {
         }
     }
 
-    /// Whether a collection of the shard may have an element that weighs something.
+    /// Whether the shard may have a collection element large enough to count toward an entry's memory weight.
     package func hasLongElements(in shard: ShardID) -> Bool { applier[shard]?.longPages.isEmpty == false }
 
-    /// The size of a key's value, as far as memory tells.
+    /// The size of a key's value, as far as it is known without reading the disk.
     package func storedValue(of key: UnsafeRawBufferPointer, in shard: ShardID) -> WriteScale.Stored {
         guard let machine = applier[shard] else { return .bytes(0) }
         var stored = WriteScale.Stored.bytes(0)
@@ -247,7 +244,7 @@ package final class ShardGroupMachine: GroupStateMachine {
         case .answered: return .done
         case .needsTime: return .needsTime
         case .needsDisk:
-            // A worker reads while more is applied: several rows must be of one moment.
+            // Entries are applied while the worker reads, so a read of several rows needs a snapshot.
             let reader = decoded.operation == .get || decoded.operation == .head ? machine.reader : machine.readerOfNow
             return .onWorker(reader, loggedTime: loggedTime)
         }

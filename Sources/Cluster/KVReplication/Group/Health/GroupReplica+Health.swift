@@ -5,7 +5,7 @@ import KVShard
 // Compares this replica's state with the majority's, by digests that travel with heartbeats.
 
 extension GroupReplica {
-    /// Nodes whose replicas differ from what the majority has, as far as this leader heard.
+    /// The nodes whose replicas this leader knows to differ from the majority.
     package var differingNodes: [NodeID] {
         guard isLeader else { return [] }
         return health.differing.keys.compactMap { membership.node(of: $0) }.ordered()
@@ -29,7 +29,7 @@ extension GroupReplica {
         var digest = ContentHash()
         for hosted in machine.tablets {
             let mark = hosted.tablet.mark
-            // After a restart a tablet may be ahead of what is applied again.
+            // After a restart, a tablet may be ahead of the entries being replayed.
             guard mark.appliedIndex <= index else { return }
             digest.add(UInt64(hosted.shard.rawValue))
             digest.add(mark.chainedHash)

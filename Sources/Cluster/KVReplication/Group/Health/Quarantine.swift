@@ -9,7 +9,7 @@ struct Quarantine {
         self.reason = reason
     }
 
-    /// Returns whether it is time to ask for a snapshot; the first tick is.
+    /// Returns whether it is time to ask for a snapshot; true on the first tick.
     mutating func tick() -> Bool {
         defer { ticks += 1 }
         return ticks % Self.ticksBetweenRequests == 0

@@ -1,46 +1,45 @@
 package import KVBase
 
-/// Whether replicas of a group hold the same: each notes a digest of its state at every so many entries, and where it comes to rest, tells the
-/// leader with its answers to heartbeats, and the leader tells what most voters agree on with the next ones.
+/// Detects replicas whose state differs from the majority's.
 ///
-///     follower ── answer to a heartbeat: (index, digest) ──▶ leader: what does a majority say at that index?
+/// Each replica samples a digest of its state at regular indexes and when idle. Heartbeats carry the samples:
+///
+///     follower ── answer to a heartbeat: (index, digest) ──▶ leader: finds the majority's digest at that index
 ///     follower ◀─ heartbeat: (index, agreed digest) ──────── leader
-///       differs at that index? Then it is the follower that is wrong.
+///       A follower with a different digest at that index is wrong.
 ///
-/// Nobody is judged without a majority: with two voters a difference is an alarm and no more.
+/// Without a majority, as with two voters, a difference only raises an alarm.
 package struct ReplicaHealth: Sendable {
-    /// The state of a replica at an index.
+    /// A digest of a replica's state at an index.
     package struct Sample: Sendable, Equatable {
-        /// How many entries were applied.
+        /// The applied index.
         package let index: LogIndex
-        /// What the state came to; below `digestMax`.
+        /// Always below `digestMax`.
         package let digest: UInt64
 
-        /// A sample.
         package init(index: LogIndex, digest: UInt64) {
             self.index = index
             self.digest = digest & (ReplicaHealth.digestMax - 1)
         }
     }
 
-    /// A sample is taken at each multiple of this, and where nothing was committed for a while.
+    /// A sample is taken at each multiple of this index, and when the group becomes idle.
     package static let interval: LogIndex = 64
-    /// Messages carry numbers below 2⁶²: digests are cut to that.
+    /// Digests are masked to stay below this value, because numbers in messages must be below 2⁶².
     package static let digestMax: UInt64 = 1 << 61
     private static let samplesMax = 32
 
     private var own: [Sample] = []
-    /// The own sample that was last compared with what others told before.
+    /// The index of this replica's last sample that was compared with earlier reports.
     private var judged: LogIndex = 0
     private var reports: [ReplicaID: [Sample]] = [:]
     /// As leader: the newest sample that a majority of the voters has.
     package private(set) var agreed: Sample?
-    /// As leader: replicas whose newest comparable sample is not what the majority has, and at which index.
+    /// As leader: the replicas whose newest comparable sample differs from the majority's, with its index.
     package private(set) var differing: [ReplicaID: LogIndex] = [:]
     /// The highest index at which a majority is known to have the same state as this replica.
     private(set) var verifiedIndex: LogIndex = 0
 
-    /// Nothing known.
     package init() {}
 
     /// The newest sample of this replica.
@@ -49,17 +48,17 @@ package struct ReplicaHealth: Sendable {
     /// As leader: the index of another replica's newest sample; 0 if it has sent none.
     func reportedIndex(of replica: ReplicaID) -> LogIndex { reports[replica]?.last?.index ?? 0 }
 
-    /// This replica applied the entry at `index`, after which its state comes to `digest`.
+    /// Records a sample of this replica's state.
     package mutating func note(_ sample: Sample) {
         if let last = own.last, last.index >= sample.index { own.removeAll() }
         own.append(sample)
         if own.count > Self.samplesMax { own.removeFirst() }
     }
 
-    /// Forgets everything: this replica's state was put in place by other means than applying, or another leads.
+    /// Discards all samples and reports, for example after a snapshot replaced the state.
     package mutating func reset() { self = ReplicaHealth() }
 
-    /// Forgets what others said; its own samples stay.
+    /// Discards the other replicas' reports, and keeps this replica's samples.
     package mutating func forgetReports() {
         reports = [:]
         agreed = nil
@@ -67,7 +66,7 @@ package struct ReplicaHealth: Sendable {
         judged = 0
     }
 
-    /// Whether a majority says otherwise than this replica at an index that both know.
+    /// Whether this replica has a different digest than the majority at the same index.
     package func contradicts(_ majority: Sample) -> Bool {
         own.contains { $0.index == majority.index && $0.digest != majority.digest }
     }
@@ -77,7 +76,7 @@ package struct ReplicaHealth: Sendable {
         if own.contains(majority) { verifiedIndex = max(verifiedIndex, majority.index) }
     }
 
-    /// As leader: another replica told its sample; returns whether this replica is the one that differs from the majority.
+    /// As leader: records another replica's sample; returns whether the leader itself differs from the majority.
     package mutating func reported(
         _ sample: Sample,
         by replica: ReplicaID,
@@ -95,8 +94,7 @@ package struct ReplicaHealth: Sendable {
         return compare(at: sample.index, ownID, voters)
     }
 
-    /// As leader: compares its own newest sample, which may have come after the others told theirs; returns whether this replica is the one
-    /// that differs from the majority.
+    /// As leader: compares the newest local sample with earlier reports; returns whether it differs from the majority.
     package mutating func judgeNewest(own ownID: ReplicaID, voters: [ReplicaID]) -> Bool {
         guard let newest = own.last, newest.index != judged else { return false }
         judged = newest.index
@@ -128,7 +126,7 @@ package struct ReplicaHealth: Sendable {
         return said[ownID].map { $0 != majority } ?? false
     }
 
-    /// Nobody has a majority: whoever says otherwise than the leader is named, and nobody judged.
+    /// Without a majority, lists the replicas that differ from the leader, but quarantines none.
     private mutating func noteDisagreement(_ said: [ReplicaID: UInt64], at index: LogIndex, _ ownID: ReplicaID) {
         guard let mine = said[ownID] else { return }
         for (replica, digest) in said where digest != mine { differing[replica] = index }

@@ -6,7 +6,6 @@ package import KVRequests
 // Reacts to changes of leadership, and transfers it.
 
 extension GroupReplica {
-    /// Whether this replica leads.
     package var isLeader: Bool { core.role == .leader && stopReason == nil }
 
     /// The leader's node, if it is known.
@@ -50,7 +49,10 @@ extension GroupReplica {
         return leadership.successor(among: candidates)
     }
 
-    /// Raft clears its flags at each quorum check, and a full leader would refuse writes until the next answer.
+    /// Whether a replica counts as active.
+    ///
+    /// Raft clears `isRecentlyActive` at each quorum check. A leader with a full disk also uses the last response time,
+    /// because it refuses writes until it finds a successor.
     private func isActive(_ progress: ReplicaProgress) -> Bool {
         progress.isRecentlyActive
             || (isOwnDiskFull && !standings.isSilent(progress.replica, at: host.clock.monotonicNanoseconds))

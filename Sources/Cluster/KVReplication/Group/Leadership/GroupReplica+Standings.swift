@@ -4,31 +4,31 @@ import KVRaft
 // Which replicas could take over now: the leader knows, and tells the others with its heartbeats.
 
 extension GroupReplica {
-    /// What keeps the group's other replicas from taking over now, as its leader knows; nil while that is not known here.
+    /// The replicas that could not take over now, according to the leader; nil if unknown.
     package var shortfalls: [ReplicaStandings.Shortfall]? {
         guard stopReason == nil else { return nil }
         if core.role == .leader { judgeStandings() }
         return standings.shortfalls
     }
 
-    /// What this replica lacks, as its leader says.
+    /// Why this replica could not take over now, according to its leader.
     package var ownShortfall: ReplicaStandings.Shortfall? {
         guard stopReason == nil, core.role != .leader else { return nil }
         return standings.shortfalls?.first { $0.replica == replica }
     }
 
-    /// What keeps the voter on a node from taking over now, where something is known to.
+    /// Why the voter on a node could not take over now; nil if no reason is known.
     package func shortfall(on node: NodeID) -> ReplicaStandings.Shortfall? {
         shortfalls?.first { membership.node(of: $0.replica) == node && core.configuration.isVoter($0.replica) }
     }
 
-    /// As leader: looks at the others anew.
+    /// As leader: re-evaluates which replicas could take over.
     func judgeStandings() {
         let progress = core.peek { $0.progress }
         standings.judge(progress, own: replica, commit: core.log.commit, now: host.clock.monotonicNanoseconds)
     }
 
-    /// Another leads, or in another term.
+    /// Called when the leader or the term changes.
     func resetStandings() {
         standings.reset()
         guard core.role == .leader else { return }

@@ -6,7 +6,7 @@ struct Leadership {
     /// A voter that could lead next.
     struct Candidate {
         let node: NodeID
-        /// The highest index that it is known to hold.
+        /// The highest index that the voter is known to hold.
         let match: LogIndex
         var hasWrongClock = false
         var isDiskFull = false

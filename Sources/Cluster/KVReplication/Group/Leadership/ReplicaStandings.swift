@@ -1,27 +1,25 @@
 package import KVBase
 package import KVRaft
 
-/// Which replicas of a group could take over now, and what the others lack.
+/// Tracks which replicas of a group could take over leadership now.
 ///
 /// The leader judges by time, not by entries, so that the same rule fits any load:
 ///
 ///     close ── lacks what was committed 3 s ago, or needs a snapshot ──▶ behind
 ///     close ◀── holds what was committed 1 s ago ─────────────────────── behind
 ///
-/// It tells the others with its heartbeats: each learns whether it is behind, and can judge what the group would be without it.
+/// Heartbeats carry the result, so each follower knows whether it is behind and whether the group could do without it.
 package struct ReplicaStandings: Sendable {
-    /// What keeps a replica from taking over now.
+    /// The reasons why a replica could not take over now.
     package struct Shortfall: Sendable, Equatable {
-        /// The replica.
         package var replica: ReplicaID
-        /// How many committed entries it is not known to hold.
+        /// The number of committed entries that the replica has not acknowledged.
         package var entries: UInt64
-        /// Whether the leader's log no longer has what it lacks.
+        /// Whether the replica needs entries that the leader's log no longer has.
         package var needsSnapshot: Bool
-        /// Whether the leader does not hear from it.
+        /// Whether the replica has stopped responding to the leader.
         package var isSilent: Bool
 
-        /// A shortfall with these parts.
         package init(replica: ReplicaID, entries: UInt64, needsSnapshot: Bool = false, isSilent: Bool = false) {
             self.replica = replica
             self.entries = entries
@@ -34,20 +32,19 @@ package struct ReplicaStandings: Sendable {
     private static let behindNanoseconds: UInt64 = 3_000_000_000
     private static let sampleNanoseconds: UInt64 = 250_000_000
 
-    /// What the others lack, by replica; nil while it is not known: the leader was just elected, or runs an older version.
+    /// The replicas that could not take over; nil if the leader was just elected or runs an older version.
     package private(set) var shortfalls: [Shortfall]?
 
-    /// As leader: what was committed when, oldest first; the first sample is the end of the log when the reign began.
+    /// As leader: the commit index over time, oldest first; initially the log's last index at the election.
     private var samples: [(at: UInt64, commit: LogIndex)] = []
     private var close: Set<ReplicaID> = []
     private var heardAt: [ReplicaID: UInt64] = [:]
-    /// For how long a replica may say nothing.
+    /// The time without a response after which a replica counts as silent.
     private let silenceNanoseconds: UInt64
 
-    /// Nothing known.
     package init(silenceNanoseconds: UInt64) { self.silenceNanoseconds = silenceNanoseconds }
 
-    /// Another leads, or another term began: what was known counts no more.
+    /// Discards all knowledge after a change of leader or term.
     package mutating func reset() { self = ReplicaStandings(silenceNanoseconds: silenceNanoseconds) }
 
     // MARK: At the leader
@@ -65,7 +62,7 @@ package struct ReplicaStandings: Sendable {
         heardAt[replica].map { now > $0 + silenceNanoseconds } ?? true
     }
 
-    /// Judges all replicas but `own` anew by what the leader knows of each.
+    /// Re-evaluates all replicas except `own` from their progress.
     package mutating func judge(_ progress: [ReplicaProgress], own: ReplicaID, commit: LogIndex, now: UInt64) {
         guard let began = samples.first?.at else { return }
         note(commit, now)
@@ -84,7 +81,7 @@ package struct ReplicaStandings: Sendable {
             }
             let isSilent = isSilent(other.replica, at: now)
             guard isSilent || !close.contains(other.replica) else { continue }
-            // A new leader has not heard from all yet.
+            // A new leader has not heard from every replica yet.
             if !needsSnapshot, shortfalls == nil, now < began + Self.closeNanoseconds { isKnown = false }
             found.append(
                 Shortfall(
@@ -100,17 +97,17 @@ package struct ReplicaStandings: Sendable {
 
     private mutating func note(_ commit: LogIndex, _ now: UInt64) {
         guard let last = samples.last, last.at + Self.sampleNanoseconds <= now else { return }
-        // The first may be an entry that was never committed, and another leader's since.
+        // The first sample may name an uncommitted entry, which another leader may have replaced.
         samples.append((now, commit))
         while samples.count > 2, samples[1].at + Self.behindNanoseconds <= now { samples.removeFirst() }
     }
 
     // MARK: On the wire
 
-    /// What marks shortfalls in the notes of a heartbeat.
+    /// The tag of the shortfalls among a heartbeat's notes.
     private static let noteKind: UInt8 = 1
 
-    /// What heartbeats say of it (docs/formats/peer-frame.md); empty while nothing is known.
+    /// The shortfalls, encoded for heartbeats (docs/formats/peer-frame.md); empty if unknown.
     package var note: [UInt8] {
         guard let shortfalls else { return [] }
         var body: [UInt8] = []
@@ -127,7 +124,7 @@ package struct ReplicaStandings: Sendable {
         return note
     }
 
-    /// As follower: takes what the leader's heartbeat says; notes of other kinds are passed over, and damaged ones say nothing.
+    /// As follower: reads the shortfalls from a heartbeat, ignoring unknown and malformed notes.
     package mutating func take(notes: [UInt8]) {
         shortfalls =
             notes.isEmpty

@@ -2,10 +2,10 @@ import DequeModule
 import KVBase
 import KVRequests
 
-/// When each entry that this leader proposed passed each stage on its way to its answer.
+/// Records when each of a leader's entries passes each stage, from proposal to reply.
 ///
-/// One reading of the clock for an entry and stage, none for a request: a request's arrival is its deadline less the time it has.
-/// Bounded: what is not committed for long is forgotten, oldest first.
+/// The clock is read once per entry and stage, never per request: a request's arrival is its deadline minus the
+/// timeout. If too many entries are pending, the oldest are forgotten.
 struct EntryClock {
     private struct Times {
         let index: LogIndex
@@ -21,7 +21,7 @@ struct EntryClock {
     private var open: Deque<Times> = []
     private static let openMax = 4_096
 
-    /// An entry with callers is in the log.
+    /// Starts timing a proposed entry.
     mutating func propose(_ index: LogIndex, _ term: Term, requests: Int, arrived: UInt64, now: UInt64) {
         while let last = open.last, last.index >= index { open.removeLast() }
         if open.count == Self.openMax { open.removeFirst() }
@@ -46,15 +46,15 @@ struct EntryClock {
         }
     }
 
-    /// Whether the time of an entry is kept.
+    /// Whether any entry through `index` is being timed.
     func isOpen(_ index: LogIndex) -> Bool { open.first.map { $0.index <= index } ?? false }
 
-    /// An entry was applied: its stages, where this leader proposed it.
+    /// Finishes timing an applied entry; returns its stages if this leader proposed it.
     mutating func apply(_ index: LogIndex, _ term: Term, now: UInt64) -> (stages: SlowRequest.Stages, requests: Int)? {
         while let first = open.first, first.index <= index {
             open.removeFirst()
             guard first.index == index, first.term == term else { continue }
-            // Stages are in order, whatever the clocks of two threads say.
+            // The timestamps come from two threads, so force them into order.
             let began = max(first.began, first.proposed)
             let synced = max(first.synced, began)
             let committed = max(first.committed, synced)

@@ -3,7 +3,7 @@ import KVRaft
 import KVRequests
 import KVShard
 
-// Where the time of requests goes: the clock is read once for an entry and stage, never for a request.
+// Measures request latency by stage. The clock is read once per entry and stage, never per request.
 
 extension GroupReplica {
     /// An entry with callers was proposed.
@@ -37,7 +37,7 @@ extension GroupReplica {
         guard host.timings.slow.isSlow(stages.total) else { return }
         entry.payload.withUnsafeBytes { payload in
             var reader = EntryReader(payload)
-            // It was applied, so it can be read; one that could not would only be missing here.
+            // The entry was applied, so decoding should not fail; a failure would only skip the slow log.
             guard let command = try? reader.next() else { return }
             noteSlow(command.request(in: payload), command.shard, requests, entry.index, stages)
         }
@@ -61,7 +61,7 @@ extension GroupReplica {
         }
     }
 
-    /// When a request came to this node: its deadline less the time that every request has.
+    /// When a request reached this node: its deadline minus the request timeout.
     private func arrival(_ origin: Origin) -> UInt64 {
         origin.deadline > settings.requestTimeoutNanoseconds ? origin.deadline - settings.requestTimeoutNanoseconds : 0
     }
@@ -73,7 +73,7 @@ extension GroupReplica {
         _ index: LogIndex,
         _ stages: SlowRequest.Stages
     ) {
-        // As above.
+        // A request that cannot be decoded is left out of the slow log.
         guard let request = try? Request(bytes) else { return }
         host.timings.slow.add(
             SlowRequest(
@@ -90,7 +90,7 @@ extension GroupReplica {
         )
     }
 
-    /// What waits here: reads and scans for their index, entries to be applied, and bytes of writes that are not committed.
+    /// Queue lengths: reads and scans that await their index, entries to apply, and uncommitted bytes.
     package var queues: (reads: Int, barriers: Int, applyEntries: Int, proposalBytes: Int) {
         (reads.count, barriers.count, pipeline.count, proposals.bytes)
     }

@@ -1,35 +1,34 @@
 package import KVBase
 import KVRequests
 
-/// Where the time of requests goes, over all groups of a node: a few distributions, fed once a batch, read when somebody asks.
+/// Request latencies by stage, over all groups of a node; updated once per batch.
 ///
 /// Home scheduler only.
 package struct GroupTimings: Sendable {
-    /// The stages of a leader's entries, by the oldest request of each.
+    /// From the arrival of an entry's oldest request until the proposal.
     package var queue = Distribution.latency
     /// From the proposal until the log thread began to write it.
     package var propose = Distribution.latency
-    /// From there until it was on stable storage here.
+    /// From the start of the log write until the entry was durable on this node.
     package var sync = Distribution.latency
-    /// From there until a majority had it.
+    /// From the local sync until a majority had the entry.
     package var replicate = Distribution.latency
-    /// From there until it was applied and answered.
+    /// From the commit until the entry was applied and answered.
     package var apply = Distribution.latency
-    /// Writes from arrival to answer, each counted with the time of the oldest in its entry.
+    /// Writes from arrival to reply; each counts with the latency of the oldest write in its entry.
     package var writes = Distribution.latency
-    /// Linearizable reads that memory answered, each counted with the time of the oldest in its round.
+    /// Linearizable reads served from memory; each counts with the latency of the oldest read in its round.
     package var reads = Distribution.latency
     /// How many requests an entry carries.
     package var requestsPerEntry = Distribution.count
     /// How many reads share a round.
     package var readsPerRound = Distribution.count
-    /// The requests that were slow.
     package var slow: SlowLog
 
     /// Whether requests are timed at all.
     let isTiming: Bool
 
-    /// Nothing measured yet; nothing ever where not `isTiming`.
+    /// If `isTiming` is false, nothing is ever measured.
     package init(slowNanoseconds: UInt64, isTiming: Bool = true) {
         slow = SlowLog(thresholdNanoseconds: slowNanoseconds)
         self.isTiming = isTiming

@@ -7,7 +7,7 @@ struct ReplicaCounters: Sendable {
     /// Ticks in which nothing was proposed because flushes were behind.
     var stalledTicks: UInt64 = 0
     var leaseReads: UInt64 = 0
-    /// Programs that ran in the lane and were logged.
+    /// Programs that the leader executor ran and logged.
     var programs: UInt64 = 0
     /// Entries that stored a part of a large write.
     var parts: UInt64 = 0

@@ -3,14 +3,13 @@ package import KVRequests
 
 /// The slow requests of a node: the newest `capacity`, and how many there were in all.
 package struct SlowLog: Sendable {
-    /// From how many nanoseconds on a request is slow; 0 for never.
+    /// The latency at which a request counts as slow; 0 disables the log.
     package var thresholdNanoseconds: UInt64
-    /// How many there were since the start.
+    /// The number of slow requests since the node started.
     package private(set) var total: UInt64 = 0
     private var ring: [SlowRequest] = []
     private let capacity: Int
 
-    /// An empty log.
     package init(thresholdNanoseconds: UInt64, capacity: Int = 128) {
         precondition(capacity > 0, "a slow log of \(capacity)")
         self.thresholdNanoseconds = thresholdNanoseconds
@@ -22,7 +21,7 @@ package struct SlowLog: Sendable {
         thresholdNanoseconds > 0 && nanoseconds >= thresholdNanoseconds
     }
 
-    /// Keeps a request, under the next id; the oldest makes room.
+    /// Adds a request under the next id, evicting the oldest if the log is full.
     package mutating func add(_ request: SlowRequest) {
         total += 1
         var request = request
@@ -34,7 +33,9 @@ package struct SlowLog: Sendable {
         }
     }
 
-    /// Keeps a request that an edge answered at `now`, in milliseconds; it completes a leader's record of the same key and time.
+    /// Adds a request that a protocol server answered at `now`, in milliseconds.
+    ///
+    /// If the leader recorded the same key at the same time, the two records are merged.
     package mutating func add(_ served: ServedRequest, at now: UInt64) {
         let began = now - min(now, served.nanoseconds / 1_000_000 + 1)
         let match = ring.indices.last { index in
@@ -50,10 +51,9 @@ package struct SlowLog: Sendable {
         (ring[match].served, ring[match].key, ring[match].finishedAt) = (served, served.key, now)
     }
 
-    /// What is kept, newest first.
     package var newestFirst: [SlowRequest] { ring.ordered { $0.id > $1.id } }
 
-    /// What is kept and came after the request with this id, oldest first.
+    /// The retained requests with ids above `id`, oldest first.
     package func after(_ id: UInt64) -> [SlowRequest] {
         total > id ? ring.filter { $0.id > id }.ordered { $0.id < $1.id } : []
     }

@@ -17,7 +17,7 @@ import KVStorage
 
 /// Where a replica finds the data of a shard that comes to its group.
 package enum ShardSource: Sendable {
-    /// The former group's replica on this node has not frozen it yet.
+    /// The former group's replica on this node has not frozen the shard yet.
     case awaited
     /// Like `awaited`, but the group's leader has the shard, so the wait has a limit.
     case late
@@ -156,7 +156,7 @@ extension GroupReplica {
     /// Home scheduler only.
     package func tablet(of shard: ShardID) -> HostedTablet? { tablets.first { $0.shard == shard } }
 
-    /// Whether a majority is known to hold what this replica holds of a shard since the last order about it.
+    /// Whether a majority has confirmed this replica's state since the last order about a shard.
     ///
     /// Home scheduler only.
     package func isAgreed(_ shard: ShardID) -> Bool {
@@ -186,10 +186,10 @@ extension GroupReplica {
 
 /// Whether a group's replica on this node is about to take a shard over.
 package enum ShardTaking: Sendable {
-    /// It has adopted the shard, or will never do so from this node's data.
+    /// The replica has adopted the shard, or will never do so from this node's data.
     case settled
-    /// It has not applied the order yet.
+    /// The replica has not applied the order to adopt yet.
     case awaited
-    /// It is linking the tables.
+    /// The replica is linking the tables.
     case underWay
 }

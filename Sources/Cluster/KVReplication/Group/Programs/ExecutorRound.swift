@@ -7,7 +7,7 @@ import KVShard
 ///
 /// SENDABLE: made on the home scheduler, then touched by one worker, and then on the home scheduler again.
 final class ExecutorRound<Store: RowStore>: @unchecked Sendable {
-    /// The end of one request.
+    /// The result of one request.
     struct Outcome {
         let answer: Result<OwnedReply, ServiceError>
         let afterCommit: [@Sendable () -> Void]

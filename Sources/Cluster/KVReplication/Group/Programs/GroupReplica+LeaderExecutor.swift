@@ -45,13 +45,15 @@ extension GroupReplica {
         }
     }
 
-    /// The trial that the next round can continue; reads that wait for an entry with the time need a pause between two rounds.
+    /// The trial that the next round can continue.
+    ///
+    /// Nil while expiry reads are waiting, because their time entry must be logged between two rounds.
     private var trialOfLastEntry: GroupTrial<Tablet>? {
         guard expiryReads.isEmpty, executor.isWorthContinuing else { return nil }
         return executor.lastTrial.flatMap { $0.stamp.index == core.lastIndex && $0.stamp.term == core.term ? $0 : nil }
     }
 
-    /// Frees the last round's twins once the tablets have caught up with them.
+    /// Frees the last round's overlays once the tablets have caught up with them.
     func dropAppliedTrial() {
         if let trial = executor.lastTrial, trial.stamp.index <= core.log.applied || !isLeader {
             executor.lastTrial = nil
@@ -62,7 +64,7 @@ extension GroupReplica {
         program.withRequest { observer?.shardMoves($0.bytes, item: $0.item, origin: program.origin) }
     }
 
-    /// Whether the round's next entry would meet the state that its programs saw.
+    /// Whether the round's next entry would be applied to the state that its programs saw.
     private func mayPropose(_ round: ExecutorRound<Tablet>) -> Bool {
         let isNext = core.lastIndex + 1 == round.nextIndex || settings.plantedBugs.contains(.releasesExecutorEarly)
         let followsState =

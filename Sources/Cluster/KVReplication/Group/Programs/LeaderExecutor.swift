@@ -3,20 +3,20 @@ import KVRequests
 import KVShard
 import KVStorage
 
-/// Programs that wait for their turn at the leader.
+/// The queue of programs that wait to run at the leader.
 ///
-/// While the lane has programs, the leader logs no other writes. Once the log is applied, a worker runs the programs on exactly
-/// the state that their entry will meet. The waiting writes follow that entry, so neither kind can starve the other.
-/// If no write follows, the next round need not wait for the entry: it continues on the same twins.
+/// While it has programs, the leader logs no other writes. Once the log is applied, a worker runs the programs on
+/// exactly the state to which their entry will be applied. The waiting writes follow that entry, so neither kind can
+/// starve the other. If no write follows, the next round continues on the same overlays without waiting for the entry.
 struct LeaderExecutor {
     static let countMax = 4_096
     static let bytesMax = 64 << 20
-    /// Fewer programs take less time than a commit, so they are not divided.
+    /// Fewer programs than this run faster than a commit, so they are not split into two rounds.
     private static let sharedRoundMin = 16
 
     private var waiting: [HeldRequest] = []
     private var waitingBytes = 0
-    /// Collections and trims that would have spoiled the running round.
+    /// Garbage collection and trim entries that were held back because they would invalidate the running round.
     private var postponed: [[UInt8]] = []
     private(set) var isRunning = false
     /// The trial of the last round, while its entry is not applied.
@@ -29,7 +29,7 @@ struct LeaderExecutor {
     var hasWaiting: Bool { !waiting.isEmpty }
     var holdsWrites: Bool { isRunning || hasWaiting }
 
-    /// Queues a program, or refuses it if the lane is full.
+    /// Queues a program, or refuses it if the queue is full.
     mutating func add(_ program: HeldRequest) {
         guard waiting.count < Self.countMax, waitingBytes + program.item.queuedBytes <= Self.bytesMax else {
             let text =
@@ -71,7 +71,7 @@ struct LeaderExecutor {
         return postponed
     }
 
-    /// Lets the programs of a round whose parts are being logged wait again; parts alone have no effect.
+    /// Abandons a round whose parts are being logged, and requeues its programs; parts alone have no effect.
     mutating func stopLogging() {
         if let round = logging?.round { postponed = endRound(unfinished: round.programs) }
     }
@@ -94,6 +94,6 @@ struct LeaderExecutor {
 }
 
 extension RequestBatch.Item {
-    /// How much a write counts in the leader's queues; one that is too long for an entry must not fill them alone.
+    /// The size that a write counts for in the leader's queues; capped, so that one large write cannot fill them.
     var queuedBytes: Int { min(Int(length), Limits.batchBytesMax) }
 }

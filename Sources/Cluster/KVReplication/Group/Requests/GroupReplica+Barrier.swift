@@ -4,7 +4,7 @@ package import KVRequests
 
 // Reads of more than one key: a follower asks the leader for the index, waits until it has applied it, and reads its own tablets.
 
-/// Callers that wait until this replica has applied what was committed when they asked.
+/// Callers that wait until this replica has applied all entries committed before their call.
 struct Barriers {
     private struct Waiting {
         let deadline: UInt64
@@ -14,21 +14,20 @@ struct Barriers {
     private var asked: [UInt64: Waiting] = [:]
     private var confirmed: [(index: LogIndex, waiting: Waiting)] = []
 
-    /// How many wait.
     var count: Int { asked.count + confirmed.count }
 
     mutating func add(_ context: UInt64, deadline: UInt64, _ completion: @escaping @Sendable (ServiceError?) -> Void) {
         asked[context] = Waiting(deadline: deadline, completion: completion)
     }
 
-    /// Whether `context` is one of these.
+    /// Sets the index that a barrier waits for; returns false if `context` is not a barrier's.
     mutating func confirm(_ context: UInt64, at index: LogIndex) -> Bool {
         guard let waiting = asked.removeValue(forKey: context) else { return false }
         confirmed.append((index, waiting))
         return true
     }
 
-    /// Whether `context` was one of these; its caller is told to try again.
+    /// Fails a barrier; returns false if `context` is not a barrier's.
     mutating func fail(_ context: UInt64, _ error: ServiceError) -> Bool {
         guard let waiting = asked.removeValue(forKey: context) else { return false }
         waiting.completion(error)
@@ -58,8 +57,9 @@ struct Barriers {
 }
 
 extension GroupReplica {
-    /// Calls back on the home scheduler once this replica, leader or not, has applied everything that was committed when this was called;
-    /// or with why not.
+    /// Waits until this replica, leader or not, has applied all entries committed before the call.
+    ///
+    /// `completion` runs on the home scheduler, with an error if the wait failed.
     package func barrier(_ completion: @escaping @Sendable (ServiceError?) -> Void) {
         if let stopReason {
             completion(stoppedError(stopReason))

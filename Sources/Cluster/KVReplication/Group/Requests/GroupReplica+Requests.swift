@@ -88,7 +88,7 @@ extension GroupReplica {
             guard let filled = proposals.takeFilled() else { return }
             let payload = addingAllowance(to: payload(of: filled), of: filled)
             guard payload.count <= EntryFormat.payloadBytesMax else {
-                // It would not fit in any message, and would block all later commits.
+                // The entry would not fit in any message, and would block all later commits.
                 proposals.forget(bytes: filled.bytes)
                 for origin in filled.origins { origin.fail(RequestBatch.outgrownError(bytes: payload.count)) }
                 continue
@@ -109,7 +109,7 @@ extension GroupReplica {
 
     static let logIsFull = ServiceError(.overloaded, "the log has too many uncommitted entries; try again")
 
-    /// Proposes an entry; a `time` of its own must not be before that of the last entry.
+    /// Proposes an entry; an explicit `time` must not be earlier than the last entry's.
     @discardableResult
     func propose(_ kind: EntryKind, _ payload: [UInt8], time: UInt64? = nil) throws -> (index: LogIndex, term: Term) {
         let time = time ?? logTime

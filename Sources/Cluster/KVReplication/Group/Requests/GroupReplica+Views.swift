@@ -19,7 +19,7 @@ extension GroupReplica {
             case .needsTime: expiryReads.append(HeldRequest(request, origin))
             case .needsDisk:
                 view.pin()
-                // Nothing counts the memory of reads that wait for a worker, so a long beginning is read again.
+                // Memory held by reads that wait for a worker is not tracked, so discard a large partial result.
                 let begun = part.replies.count < 16 << 10 ? part : GroupView.Part()
                 readOnWorker(begun, of: view, keptAs: nil, for: HeldRequest(request, origin), now: now)
             }

@@ -12,7 +12,7 @@ struct GroupView: Sendable {
         var replies: [UInt8] = []
     }
 
-    /// Where one read stands in `bytes`.
+    /// The position of one read in `bytes`.
     private struct Read {
         let range: Range<Int>
         let shard: ShardID

@@ -17,9 +17,10 @@ struct HeldRequest: Sendable {
         self.origin = origin
     }
 
-    /// The request to submit once the time is logged.
+    /// The request to resubmit once the time is logged.
     ///
-    /// A read of many keys or fields could find another one expired, and wait again. It goes by the time that was logged for it.
+    /// A read of many keys or fields then uses the logged time. Otherwise it could find another one expired, and wait
+    /// again.
     var judged: HeldRequest {
         var judged = self
         judged.item.hasWaitedForTime = item.operation != .get && item.operation != .head

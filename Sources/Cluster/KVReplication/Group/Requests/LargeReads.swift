@@ -6,7 +6,7 @@ import DequeModule
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class LargeReads: @unchecked Sendable {
-    /// The first one is running.
+    /// The first read is running, and the others wait.
     private var reads: Deque<() -> Void> = []
 
     /// Calls `start` when the reads before it have ended; `leave` must follow.

@@ -3,8 +3,7 @@ import KVBase
 import KVRequests
 import KVStorage
 
-/// Reads of a leader: those that fill the next round, those whose round is under way, and those that are confirmed and wait for
-/// the applied index.
+/// A leader's reads, which wait for a round to start, then for its confirmation, then for its index to be applied.
 struct PendingReads {
     /// A read with its bytes in the batch's buffer.
     struct Item {
@@ -27,7 +26,7 @@ struct PendingReads {
         /// When its round began and ended, in monotonic nanoseconds.
         var began: UInt64 = 0
         var confirmed: UInt64 = 0
-        /// The index that it waits for.
+        /// The index that must be applied before the reads are served.
         var index: LogIndex = 0
 
         mutating func add(_ request: RoutedRequest, origin: Origin) {
@@ -43,10 +42,10 @@ struct PendingReads {
             bytes.append(contentsOf: request.bytes)
         }
 
-        /// Whether the time of its first read is up.
+        /// Whether the first read's deadline has passed.
         func isLate(at now: UInt64) -> Bool { items.first.map { $0.origin.deadline <= now } ?? false }
 
-        /// Answers "timed out" to all of them.
+        /// Fails all reads with "timed out".
         func fail(_ why: String) {
             for read in items { read.origin.fail(ServiceError(.timeout, why)) }
         }
@@ -59,7 +58,7 @@ struct PendingReads {
             }
         }
 
-        /// Calls `body` with one read after the other while it says to go on; returns how many it had.
+        /// Calls `body` with each read until it returns false; returns the number of reads visited.
         @discardableResult
         private func visitWhile(
             prefetchingIn shards: ShardGroupMachine? = nil,
@@ -77,7 +76,7 @@ struct PendingReads {
             }
         }
 
-        /// Calls `body` with one read after the other while it says to go on, and keeps those that it had; returns the others.
+        /// Calls `body` with each read until it returns false; keeps the visited reads and returns the rest.
         mutating func serve(
             prefetchingIn shards: ShardGroupMachine? = nil,
             _ body: (RoutedRequest, Origin) -> Bool
@@ -92,14 +91,14 @@ struct PendingReads {
     }
 
     private var filling = Batch()
-    /// Those that this turn brought and that ask for the lease.
+    /// This turn's reads that asked to be served from the lease.
     private var leased = Batch()
     private var rounds: [UInt64: Batch] = [:]
     private var confirmed: Deque<(index: LogIndex, batch: Batch)> = []
     private var lastContext: UInt64 = 0
     /// The size of the last round; the next one starts with that much room, instead of growing step by step.
     private var lastRound = (count: 0, bytes: 0)
-    /// How many reads wait anywhere.
+    /// The number of reads in all stages.
     private(set) var count = 0
 
     mutating func add(_ request: RoutedRequest, origin: Origin, isLeased: Bool) {
@@ -114,10 +113,10 @@ struct PendingReads {
     /// Whether reads wait for a round to begin.
     var isFilling: Bool { !filling.items.isEmpty }
 
-    /// Whether reads wait that a lease may answer.
+    /// Whether lease reads are waiting.
     var isFillingLeased: Bool { !leased.items.isEmpty }
 
-    /// The lease holds: the reads that asked for it may be served once `index` is applied; returns how many there are.
+    /// Confirms the lease reads, to be served once `index` is applied; returns their number.
     mutating func confirmLeased(at index: LogIndex, now: UInt64) -> Int {
         leased.began = now
         leased.confirmed = now
@@ -128,13 +127,13 @@ struct PendingReads {
         return count
     }
 
-    /// There is no lease: the reads that asked for it go with the next round.
+    /// Moves the lease reads to the next round, because no lease is held.
     mutating func leasedJoinRound() {
         leased.visit { filling.add($0, origin: $1) }
         leased = Batch()
     }
 
-    /// A number for a round that nobody else has.
+    /// Returns a unique number for a round.
     mutating func makeContext() -> UInt64 {
         lastContext += 1
         return lastContext
@@ -150,7 +149,7 @@ struct PendingReads {
         return context
     }
 
-    /// A round ended well: its reads may be served once `index` is applied.
+    /// Confirms a round, whose reads may be served once `index` is applied.
     mutating func confirm(_ context: UInt64, at index: LogIndex, now: UInt64) {
         guard var batch = rounds.removeValue(forKey: context) else { return }
         batch.confirmed = now
@@ -170,13 +169,13 @@ struct PendingReads {
         return batch
     }
 
-    /// Takes back confirmed reads that were not served yet: they are the next.
+    /// Returns unserved reads to the front of the confirmed queue.
     mutating func putBack(_ batch: Batch) {
         confirmed.prepend((batch.index, batch))
         count += batch.items.count
     }
 
-    /// Takes the reads of a round that cannot end.
+    /// Removes and returns the reads of a round that failed.
     mutating func takeRound(_ context: UInt64) -> Batch? {
         guard let batch = rounds.removeValue(forKey: context) else { return nil }
         count -= batch.items.count

@@ -3,18 +3,18 @@ import KVBase
 import KVRequests
 import KVShard
 
-/// Writes of a leader on their way: those that fill the next entry, and those in the log that wait for their commit.
+/// A leader's pending writes: those being batched into entries, and those in the log that await their commit.
 struct Proposals {
     /// An entry that is being filled.
     struct Filling {
         var entry = EntryBuilder()
         var items: [RequestBatch.Item] = []
         var origins: [Origin] = []
-        /// The bytes of its requests, without what the entry adds.
+        /// The size of the requests, without the entry's framing.
         var bytes = 0
-        /// How many of them are transactions, each of which may be answered with sixteen mebibytes.
+        /// The number of transactions, each of which may produce a reply of 16 MiB.
         var transactions = 0
-        /// Whether it has a request that an allowance can help.
+        /// Whether the entry has a request whose size limits an allowance can raise.
         var hasCompound = false
         /// Whether it has joined requests that a shard could refuse for lack of room.
         var mayOverflow = false
@@ -67,7 +67,7 @@ struct Proposals {
         func forEachRequest(_ body: (UnsafeRawBufferPointer, RequestBatch.Item, Origin) -> Void) {
             entry.payload.withUnsafeBytes { payload in
                 var reader = EntryReader(payload)
-                // What the builder wrote can be read: an error ends the loop and would be found by the builder's tests.
+                // The builder's own output always decodes.
                 while let command = try? reader.next() {
                     let position = Int(command.ordinal)
                     body(command.request(in: payload), items[position], origins[position])
@@ -81,24 +81,24 @@ struct Proposals {
         let index: LogIndex
         let term: Term
         let bytes: Int
-        /// Nil where the caller was told "outcome unknown" already.
+        /// Nil if the callers were already answered with "outcome unknown".
         var origins: [Origin]?
-        /// The requests' items, by the same places; empty where they were none.
+        /// The requests, in the order of `origins`; empty for a control command.
         let items: [RequestBatch.Item]
         let deadline: UInt64
     }
 
     private(set) var filling: Deque<Filling> = []
     private(set) var waiters: Deque<Waiter> = []
-    /// The bytes of all that is filling or waiting.
+    /// The total size of the batched and the logged writes.
     private(set) var bytes = 0
     private let entryBytesMax: Int
     private let plantedBugs: PlantedBugs
     /// The size of the last entry; the next one starts with that much room, instead of growing step by step.
     private var lastEntry = (count: 0, bytes: 0)
-    /// How many transactions an entry takes.
+    /// The limit on transactions in one entry.
     private static let transactionsMax = 16
-    /// How many bytes of stored values an entry touches, beyond those of its first heavy write.
+    /// The limit on bytes of stored values that one entry touches; a single write may exceed it.
     static let entryWeightMax = 2 << 20
     /// The weight of the last entry.
     private var weight = 0
@@ -109,15 +109,15 @@ struct Proposals {
         self.entryBytesMax = entryBytesMax
     }
 
-    /// Adds a write to the last entry, or to a new one where that is full.
+    /// Adds a write to the last entry, or to a new entry if the last is full.
     ///
-    /// A write that joins the one before goes into the same entry whatever its size.
+    /// A write with `joinsPrevious` always shares the previous write's entry.
     mutating func add(_ request: RoutedRequest, origin: Origin) {
-        // All replies to an entry are in memory at once.
+        // Entries are limited because all replies to one entry are in memory together.
         if filling.isEmpty || (filling[filling.count - 1].isFull(at: entryBytesMax) && !request.item.joinsPrevious) {
             beginEntry()
         }
-        // In one access: each looks whether the entry is shared.
+        // Mutate in a single access, since each access costs a copy-on-write check.
         filling[filling.count - 1].add(request, origin: origin)
         if request.item.joinsPrevious, request.item.operation != .put { filling[filling.count - 1].mayOverflow = true }
         bytes += request.bytes.count
@@ -156,7 +156,7 @@ struct Proposals {
 
     /// An entry is in the log and its callers wait for (index, term).
     mutating func wait(_ filled: Filling, index: LogIndex, term: Term) {
-        // Places that an earlier reign of this replica had filled and another leader took back.
+        // Fail the waiters from an earlier term whose entries another leader has overwritten.
         while let last = waiters.last, last.index >= index {
             waiters.removeLast()
             forget(bytes: last.bytes)
@@ -175,14 +175,15 @@ struct Proposals {
         )
     }
 
-    /// Drops what was counted for an entry that is not waited for.
+    /// Subtracts the size of an entry that is no longer pending.
     mutating func forget(bytes count: Int) {
         precondition(bytes >= count, "\(count) bytes leave, \(bytes) were counted")
         bytes -= count
     }
 
-    /// Takes the callers of the entry at `index`, and answers "outcome unknown" to those who waited for another term's entry
-    /// there or for an earlier place that was never applied here.
+    /// Takes the callers of the entry at `index`.
+    ///
+    /// Callers that waited for an earlier index, or for another term at this index, get "outcome unknown".
     mutating func takeWaiter(at index: LogIndex, term: Term) -> Waiter? {
         while let first = waiters.first, first.index <= index {
             waiters.removeFirst()
@@ -193,9 +194,10 @@ struct Proposals {
         return nil
     }
 
-    /// Answers "outcome unknown" to writes whose time is up.
+    /// Fails the writes whose deadline has passed.
     ///
-    /// They stay in the log and may still take effect. Those that were never proposed hear `unproposed`, or "overloaded".
+    /// Logged writes get "outcome unknown", since they may still take effect. The others get `unproposed`, or
+    /// "overloaded".
     mutating func expire(at now: UInt64, unproposed: ServiceError? = nil) {
         expireFilling(at: now, unproposed)
         for position in waiters.indices {
@@ -222,7 +224,7 @@ struct Proposals {
         }
     }
 
-    /// Answers "outcome unknown" to all who wait for a place in the log, because the log was replaced by a snapshot or the node stops.
+    /// Answers all logged writes with "outcome unknown", because a snapshot replaced the log or the node is stopping.
     mutating func failAllWaiters() {
         while let first = waiters.popFirst() {
             forget(bytes: first.bytes)

@@ -3,32 +3,31 @@ package import KVEnvironment
 import KVRaft
 package import KVStorage
 
-/// A group's tablets at one index, in a folder beside them, for a backup to read.
+/// A copy of a group's tablets at one index, for a backup to read.
 package struct BackupCheckpoint: Sendable {
-    /// A tablet of it.
+    /// One tablet of the checkpoint.
     package struct Part: Sendable {
-        /// The tablet that it was made of.
         package let name: GroupManifestState.TabletName
-        /// Its mark at the cut.
+        /// The tablet's mark at the checkpoint.
         package let mark: TabletMark
         /// Its files and their sizes.
         package let files: [(name: String, size: UInt64)]
     }
 
-    /// Where it is; each tablet under its shard's number.
+    /// The checkpoint's folder, with a subfolder named after each shard's number.
     package let folder: String
-    /// The index.
+    /// The applied index at the checkpoint.
     package let index: LogIndex
-    /// The term of the entry there.
+    /// The term of the entry at `index`.
     package let term: Term
-    /// The tablets.
     package let parts: [Part]
 }
 
 extension GroupReplica {
-    /// Cuts all tablets at the applied index, in this turn of the loop, into a folder of their own; shards that left are not among the parts.
+    /// Checkpoints all tablets at the current applied index into a new folder, omitting shards that have moved away.
     ///
-    /// `completion` is called on the home scheduler. The caller removes the folder; one that stays is removed when the group is opened.
+    /// `completion` runs on the home scheduler. The caller removes the folder; leftovers are removed when the group
+    /// opens.
     package func backup(
         named name: String,
         on workers: any WorkerPool,
@@ -59,9 +58,9 @@ extension GroupReplica {
         }
     }
 
-    /// Reads applied entries from `index` on, as a record of the log holds them, and says which is the last of them.
+    /// Reads applied entries from `index` on, encoded as a log record, and reports the last index read.
     ///
-    /// `completion` is called on the home scheduler.
+    /// `completion` runs on the home scheduler.
     package func readLog(
         from index: LogIndex,
         bytesMax: Int,

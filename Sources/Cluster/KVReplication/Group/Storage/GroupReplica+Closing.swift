@@ -1,14 +1,14 @@
 import KVStorage
 
-// The end of a group's files when the node stops or the replica is deleted.
+// Closes a group's files when the node stops or the replica is deleted.
 
 extension GroupReplica {
     /// Lives until no reader or job uses the group's directory.
     package var directoryLease: GroupDirectory.Lease { store.lease }
 
-    /// Ends the group's tablets, then its manifest, so that every byte they leave is proven by another.
+    /// Closes the tablets and then the manifest cleanly, so that later damage to any of their bytes is detected.
     ///
-    /// Home scheduler only, after `stop`; `completion` is called there.
+    /// Call on the home scheduler, after `stop`; `completion` runs there too.
     package func closeFiles(completion: @escaping @Sendable () -> Void) {
         let store = store
         let tablets = machine.tablets.map(\.tablet)

@@ -16,10 +16,10 @@ struct GroupCheckpoint: Sendable {
 // Creates and installs snapshots: copies of all tablets at one index.
 
 extension GroupReplica {
-    /// Cuts all tablets at the applied index: their memtables are sealed in this turn, then flushed and linked into a
-    /// folder beside them.
+    /// Checkpoints all tablets at the applied index.
     ///
-    /// `completion` is called on the home scheduler.
+    /// Their memtables are sealed in this turn, then flushed, and the tables are linked into a new folder. `completion`
+    /// runs on the home scheduler.
     func checkpoint(
         named name: String,
         on workers: any WorkerPool,
@@ -37,7 +37,7 @@ extension GroupReplica {
             )
         }
         let names = machine.tablets.map(\.name)
-        // One more than tablets: a group may have none.
+        // The extra count lets a group without tablets complete too.
         let collector = CheckpointCollector(count: machine.tablets.count + 1) { [host, membership] failure in
             workers.submit {
                 let result = Result {
@@ -95,9 +95,9 @@ extension GroupReplica {
         return SnapshotManifest(index: index, term: term, membership: membership, parts: parts)
     }
 
-    /// The follower has all of a snapshot's data: its core is told, with the configuration as it was at the snapshot's index.
+    /// Tells the core that a follower has received all of a snapshot's data.
     func snapshotDelivered(to peer: ReplicaID, _ manifest: SnapshotManifest) {
-        // What this replica wrote itself can be read.
+        // This replica encoded the membership itself, so decoding cannot fail.
         guard stopReason == nil, let membership = try? GroupMembership(decoding: manifest.membership) else { return }
         core.snapshotDelivered(
             to: peer,
@@ -125,8 +125,8 @@ extension GroupReplica {
     /// Replaces the current tablets with the received ones.
     ///
     /// 1. The received tablets get new names next to the current ones, and are opened.
-    /// 2. One synced edit of the manifest switches to them and sets the cut to the snapshot's index.
-    /// 3. The core and the state machine resume from the cut, and the old tablets are removed.
+    /// 2. One synced edit of the manifest switches to them and moves the truncation point to the snapshot's index.
+    /// 3. The core and the state machine resume from that index, and the old tablets are removed.
     ///
     /// A crash before step 2 leaves the old state. A later crash leaves the new state; opening discards the outdated
     /// log.

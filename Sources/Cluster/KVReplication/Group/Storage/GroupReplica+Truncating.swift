@@ -2,15 +2,15 @@ package import KVBase
 import KVRaft
 import KVStorage
 
-// Shortens the log: tablets are flushed, the manifest records the cut, and the log drops the entries before it.
+// Truncates the log: tablets are flushed, the manifest records the truncation point, and the log drops older entries.
 
 extension GroupReplica {
     /// The applied state never falls behind this index, even after a crash or a rebuild.
     package var durableTruncatedIndex: LogIndex { retention.durableTruncation.index }
 
-    /// Advances the cut; called after each flush and periodically.
+    /// Advances the truncation point; called after each flush and periodically.
     ///
-    /// The cut lies just before the oldest unflushed entry of any tablet, or at the applied index if all are flushed.
+    /// The point lies just before the oldest unflushed entry of any tablet, or at the applied index if all are flushed.
     /// It is synced to the manifest before the log may drop anything.
     package func noteFlushes() {
         noteStorage()
@@ -44,7 +44,7 @@ extension GroupReplica {
         host.log.truncatePrefix(id, to: truncation)
     }
 
-    /// The log dropped segments: the core must not count on what they held.
+    /// Truncates the core's log to match, after the node's log has dropped segments.
     package func logDropped() {
         let first = host.log.firstIndex(id)
         guard stopReason == nil, first > core.firstIndex else { return }

@@ -44,7 +44,7 @@ struct LogDurability {
         return first.messages
     }
 
-    /// Whether `commit` is in the log, which holds `logged`, or is on its way there.
+    /// Whether `commit` has been written or queued; `logged` is the commit index that the log already holds.
     func hasRecorded(commit: LogIndex, logged: LogIndex) -> Bool { commit <= max(recordedCommit, logged) }
 
     /// Returns whether the caller must write `commit` by itself now; true at most once for an index.

@@ -3,7 +3,7 @@ import KVBase
 
 /// Decides which entries of a replica's log may leave memory, and which may leave the disk.
 struct LogRetention {
-    /// Whether a new cut is being written to the manifest.
+    /// Whether a new truncation point is being written to the manifest.
     private(set) var isTruncating = false
     /// The tablets hold everything through this entry, and the manifest durably says so.
     private(set) var durableTruncation: TruncationPoint

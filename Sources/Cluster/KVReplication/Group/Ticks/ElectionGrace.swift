@@ -8,7 +8,7 @@ struct ElectionGrace {
     private static let nanosecondsMax: UInt64 = 10_000_000_000
 
     private var end: UInt64?
-    /// An entry that is tried again and again must not prevent elections for good.
+    /// The last index granted in each group, so that retrying one entry cannot prevent elections forever.
     private var granted: [GroupID: LogIndex] = [:]
 
     mutating func grant(bytes: UInt64, for index: LogIndex, of group: GroupID, now: UInt64) {
@@ -17,7 +17,7 @@ struct ElectionGrace {
         end = max(end ?? 0, now + span)
     }
 
-    /// Lasts for twice the time that an entry's preparation has taken so far; returns false once it has reached its limit.
+    /// Extends the grace by twice the time since `start`; returns false once it has reached its limit.
     mutating func extend(since start: UInt64, now: UInt64) -> Bool {
         let (wanted, latest) = (now + 2 * (now - start), start + Self.nanosecondsMax)
         end = max(end ?? 0, min(wanted, latest))

@@ -6,7 +6,7 @@ import KVRaft
 // the last entries are committed.
 
 extension GroupReplica {
-    /// How many ticks after the node's last one this replica needs attention; at least 1.
+    /// The number of ticks, counted from the node's last tick, until this replica has work; at least 1.
     package var ticksUntilDue: Int {
         guard stopReason == nil else { return .max }
         guard isAtRest else { return ticks.ahead + 1 }

@@ -3,13 +3,14 @@ import KVRaft
 import KVRequests
 import KVShard
 
-// While the log's time is ahead of real time, moments that clients name are moved by as much, and moved back in what they are answered.
+// While the log's time is ahead of real time, timestamps in requests are shifted forward by the difference, and
+// timestamps in replies are shifted back.
 
-/// By how much moments are moved between clients and a group's log, in milliseconds; usually by nothing.
+/// The offset between clients' timestamps and a group's log time; usually zero.
 struct MomentShift {
     let milliseconds: UInt64
 
-    /// Answers a request, with moments in real time.
+    /// Answers a request, converting its timestamps to real time.
     func complete(_ origin: Origin, _ reply: borrowing Reply, isOfTransaction: @autoclosure () -> Bool) {
         guard milliseconds > 0 else { return origin.complete(reply) }
         reply.movingMoments(earlierBy: milliseconds, isOfTransaction: isOfTransaction()) { origin.complete($0) }
@@ -17,7 +18,7 @@ struct MomentShift {
 }
 
 extension GroupReplica {
-    /// What clients' clocks may differ by anyway.
+    /// Smaller offsets are ignored, since clients' clocks differ by this much anyway.
     private static let shiftMillisecondsMin: UInt64 = 1_000
 
     /// The latest time in the log or the state, in milliseconds since 1970.
@@ -29,12 +30,12 @@ extension GroupReplica {
         return logClock.time(at: host.clock.monotonicNanoseconds, real: host.clock.wallMilliseconds)
     }
 
-    /// Learns what time the log and the state hold.
+    /// Advances `logClock` to the latest time in the log or the state.
     func noteLoggedTime() {
         logClock.note(lastLoggedTime, at: host.clock.monotonicNanoseconds)
     }
 
-    /// Finds out how far the log's time is ahead of real time: once a tick, since every read needs to know.
+    /// Updates `millisecondsAhead`; done once per tick, so that reads need not compute it.
     func noteShift() {
         let (logged, real) = (logTime, host.clock.wallMilliseconds)
         millisecondsAhead = logged > real + Self.shiftMillisecondsMin ? logged - real : 0
@@ -42,13 +43,13 @@ extension GroupReplica {
 
     var momentShift: MomentShift { MomentShift(milliseconds: millisecondsAhead) }
 
-    /// The payload of an entry that was filled, with its moments in the log's time.
+    /// The entry's payload, with its timestamps converted to log time.
     func payload(of filled: Proposals.Filling) -> [UInt8] {
         let distance = Int64(clamping: millisecondsAhead)
         guard distance > 0 else { return filled.entry.payload }
         return filled.entry.payload.withUnsafeBytes { payload in
             var (entry, reader) = (EntryBuilder(), EntryReader(payload))
-            // What the builder wrote can be read.
+            // The builder's own output always decodes.
             while let command = try? reader.next() {
                 let request = command.request(in: payload)
                 if let moved = Request.movingMoments(of: request, by: distance) {

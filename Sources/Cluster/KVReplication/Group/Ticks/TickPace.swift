@@ -1,45 +1,44 @@
-/// When a node's ticks pass: one by one, or several at once where none but the last of them does anything.
+/// Schedules a node's ticks, and batches them if only the last one has work to do.
 ///
-/// A node that nobody asks anything sleeps from heartbeat to heartbeat. What arrives in between finds the clocks as if it had not: who takes
-/// it down asks first how many ticks have passed (`GroupReplica.catchUp`).
+/// An idle node thus sleeps from one heartbeat to the next. If input arrives in between, the replica first delivers the
+/// ticks that have passed (`GroupReplica.catchUp`), so its timers are current.
 package struct TickPace {
-    /// From when on the planned ticks count.
+    /// The time from which the planned ticks are counted.
     private var tickedAt: UInt64 = 0
-    /// How many it takes next.
+    /// The number of ticks in the next batch.
     package private(set) var planned = 1
     private var nanoseconds: UInt64 = 1
 
-    /// So many ticks pass at once at most: what looks around every so many ticks is not to be late.
+    /// The largest batch of ticks, so that periodic checks are not delayed.
     package static let ticksAtOnceMax = 20
 
-    /// Ticks of which nothing is known yet: the next is a single one.
     package init() {}
 
-    /// So many ticks are taken next, at most, counted from `now`.
+    /// Plans a batch of at most `ticks` ticks, counted from `now`.
     package mutating func plan(_ ticks: Int, of tickNanoseconds: UInt64, from now: UInt64) {
         tickedAt = now
         nanoseconds = tickNanoseconds
         planned = min(max(ticks, 1), Self.ticksAtOnceMax)
     }
 
-    /// The planned ticks are taken: returns how many, and plans no more than a single one until it is said.
+    /// Returns the number of planned ticks, and resets the plan to a single tick.
     package mutating func take() -> Int {
         defer { planned = 1 }
         return planned
     }
 
-    /// When the planned ticks are taken.
+    /// The time at which the planned batch is due.
     package var due: UInt64 { tickedAt + UInt64(planned) * nanoseconds }
 
-    /// How many ticks passed since the last that was taken, without the last that is planned.
+    /// The number of planned ticks that have elapsed, excluding the last one of the batch.
     ///
-    /// `now` is asked for only where more than one is planned.
+    /// `now` is evaluated only if several ticks are planned.
     package func passed(at now: @autoclosure () -> UInt64) -> Int {
         guard planned > 1 else { return 0 }
         return min(planned - 1, Int((max(now(), tickedAt) - tickedAt) / nanoseconds))
     }
 
-    /// Takes back what was planned, where something is due earlier; returns whether that changed it.
+    /// Shortens the planned batch if work is due earlier; returns whether the plan changed.
     package mutating func draw(to due: Int, at now: UInt64) -> Bool {
         guard due < planned else { return false }
         let sooner = max(due, passed(at: now) + 1)
