@@ -119,7 +119,7 @@ extension KeyValueService {
 
     /// Counts and hashes this node's own tablets.
     /// - Throws: what the service answered instead.
-    package func digest() async throws(ServiceError) -> [ShardDigest] {
+    package func digest() async throws(ServiceError) -> [TabletDigest] {
         try await withCheckedContinuation { continuation in
             digest { continuation.resume(returning: $0) }
         }.get()

@@ -46,13 +46,13 @@ package protocol KeyValueService: ChangeService {
 
     /// The slow requests that this node keeps, newest first, with where their time went. `completion` is called once, on any
     /// thread.
-    func slowRequests(completion: @escaping @Sendable ([SlowRequest]) -> Void)
+    func slowRequests(completion: @escaping @Sendable ([SlowRequestRecord]) -> Void)
 
     /// Adds a request that an edge found slow to those.
     func noteSlow(_ request: ServedRequest)
 
     /// Counts and hashes this node's own tablets, each at one applied index. Reads all data, off the request path.
-    func digest(completion: @escaping @Sendable (Result<[ShardDigest], ServiceError>) -> Void)
+    func digest(completion: @escaping @Sendable (Result<[TabletDigest], ServiceError>) -> Void)
 
     /// The limits that edges enforce while they read, before a whole request is there.
     var requestLimits: RequestLimits { get }
@@ -116,11 +116,11 @@ extension KeyValueService {
 
 extension KeyValueService {
     /// A service that keeps no times has no slow requests.
-    package func slowRequests(completion: @escaping @Sendable ([SlowRequest]) -> Void) { completion([]) }
+    package func slowRequests(completion: @escaping @Sendable ([SlowRequestRecord]) -> Void) { completion([]) }
     package func noteSlow(_ request: ServedRequest) {}
 
     /// The slow requests that this node keeps, newest first.
-    package func slowRequests() async -> [SlowRequest] {
+    package func slowRequests() async -> [SlowRequestRecord] {
         await withCheckedContinuation { continuation in
             slowRequests { continuation.resume(returning: $0) }
         }

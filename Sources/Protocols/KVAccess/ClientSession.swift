@@ -289,7 +289,7 @@ package final class ClientSession: KeyValueService {
 
     package func status(completion: @escaping @Sendable (NodeStatus) -> Void) { service.status(completion: completion) }
 
-    package func slowRequests(completion: @escaping @Sendable ([SlowRequest]) -> Void) {
+    package func slowRequests(completion: @escaping @Sendable ([SlowRequestRecord]) -> Void) {
         // They name keys.
         if isAdministrator { service.slowRequests(completion: completion) } else { completion([]) }
     }
@@ -309,7 +309,7 @@ package final class ClientSession: KeyValueService {
 
     private func remember(_ key: KeyStart) { state.withLock { if $0.firstKey == nil { $0.firstKey = key } } }
 
-    package func digest(completion: @escaping @Sendable (Result<[ShardDigest], ServiceError>) -> Void) {
+    package func digest(completion: @escaping @Sendable (Result<[TabletDigest], ServiceError>) -> Void) {
         guard isAdministrator else { return completion(.failure(Self.administratorsOnly("read digests"))) }
         service.digest(completion: completion)
     }

@@ -168,7 +168,7 @@ final class SimulationRun: @unchecked Sendable {
 
     private func compareReplicas(_ cluster: SimulatedCluster, except wiped: Set<NodeID>) throws {
         final class Box: @unchecked Sendable {  // SENDABLE: one thread.
-            var digests: [NodeID: [ShardDigest]] = [:]
+            var digests: [NodeID: [TabletDigest]] = [:]
             var failure: String?
         }
         let box = Box()

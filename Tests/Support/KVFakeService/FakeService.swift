@@ -253,9 +253,9 @@ package final class FakeService: KeyValueService {
         completion(state.withLock { $0.status })
     }
 
-    package func digest(completion: @escaping @Sendable (Result<[ShardDigest], ServiceError>) -> Void) {
+    package func digest(completion: @escaping @Sendable (Result<[TabletDigest], ServiceError>) -> Void) {
         completion(
-            .success([ShardDigest(group: GroupID(1), shard: ShardID(3), appliedIndex: 7, keys: 2, hash: 0xabcd)])
+            .success([TabletDigest(group: GroupID(1), shard: ShardID(3), appliedIndex: 7, keys: 2, hash: 0xabcd)])
         )
     }
 }

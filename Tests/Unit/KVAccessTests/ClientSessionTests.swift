@@ -59,8 +59,8 @@ final class RecordingService: KeyValueService {
     func withdraw(_ client: UInt64) {}
 
     func status(completion: @escaping @Sendable (NodeStatus) -> Void) {}
-    func slowRequests(completion: @escaping @Sendable ([SlowRequest]) -> Void) { completion([]) }
-    func digest(completion: @escaping @Sendable (Result<[ShardDigest], ServiceError>) -> Void) {
+    func slowRequests(completion: @escaping @Sendable ([SlowRequestRecord]) -> Void) { completion([]) }
+    func digest(completion: @escaping @Sendable (Result<[TabletDigest], ServiceError>) -> Void) {
         completion(.success([]))
     }
     var requestLimits: RequestLimits { RequestLimits() }

@@ -68,10 +68,12 @@ final class FakeAdmin: AdminService, ShardAdministration {
     func place(
         _ change: ShardChange,
         isDryRun: Bool,
-        completion: @escaping @Sendable (Result<[ShardMove], ServiceError>) -> Void
+        completion: @escaping @Sendable (Result<[ShardReassignment], ServiceError>) -> Void
     ) {
         note("\(change) \(isDryRun)")
-        completion(refusal.map { .failure($0) } ?? .success([ShardMove(ShardID(3), from: GroupID(1), to: GroupID(2))]))
+        completion(
+            refusal.map { .failure($0) } ?? .success([ShardReassignment(ShardID(3), from: GroupID(1), to: GroupID(2))])
+        )
     }
 
     func stopNode(force: Bool, completion: @escaping @Sendable (ServiceError?) -> Void) {

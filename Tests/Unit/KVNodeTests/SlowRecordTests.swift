@@ -4,10 +4,10 @@ import KVRequests
 import Testing
 
 @Test func `an edge completes the leader's record of the same key and time, and no other`() {
-    var (log, stages) = (SlowLog(thresholdNanoseconds: 1), SlowRequest.Stages())
+    var (log, stages) = (SlowLog(thresholdNanoseconds: 1), SlowRequestRecord.Stages())
     stages.sync = 5_000_000
     log.add(
-        SlowRequest(
+        SlowRequestRecord(
             id: 0,
             finishedAt: 100,
             group: GroupID(1),

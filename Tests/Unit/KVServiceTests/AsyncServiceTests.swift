@@ -76,7 +76,7 @@ private final class ScriptedService: KeyValueService {
             )
         )
     }
-    func digest(completion: @escaping @Sendable (Result<[ShardDigest], ServiceError>) -> Void) {
+    func digest(completion: @escaping @Sendable (Result<[TabletDigest], ServiceError>) -> Void) {
         completion(.success([]))
     }
 }

@@ -5,7 +5,7 @@ import KVShard
 import KVStorage
 
 extension Node {
-    package func digest(completion: @escaping @Sendable (Result<[ShardDigest], ServiceError>) -> Void) {
+    package func digest(completion: @escaping @Sendable (Result<[TabletDigest], ServiceError>) -> Void) {
         onHome { [self] in
             let state = controller.state
             let isSpread =

@@ -106,7 +106,7 @@ extension Node: ShardAdministration {
     package func place(
         _ change: ShardChange,
         isDryRun: Bool,
-        completion: @escaping @Sendable (Result<[ShardMove], ServiceError>) -> Void
+        completion: @escaping @Sendable (Result<[ShardReassignment], ServiceError>) -> Void
     ) {
         whenReadyForShardOrder { [self] in
             do throws(ServiceError) {
@@ -142,7 +142,7 @@ extension Node: ShardAdministration {
     }
 
     /// - Throws: if the groups of a move have logged different times: the later one would count for both, and keys of the other expire by it.
-    private func checkTimes(_ move: ShardMove) throws(ServiceError) {
+    private func checkTimes(_ move: ShardReassignment) throws(ServiceError) {
         func logTime(_ id: GroupID) -> UInt64? { groups[id]?.logTime ?? report(of: id)?.logTime }
         guard let source = logTime(move.source), let target = logTime(move.target) else { return }
         let (ahead, behind) = source > target ? (move.source, move.target) : (move.target, move.source)
@@ -156,7 +156,7 @@ extension Node: ShardAdministration {
     }
 
     /// Which moves a change comes to.
-    private func plan(_ change: ShardChange) throws(ServiceError) -> [ShardMove] {
+    private func plan(_ change: ShardChange) throws(ServiceError) -> [ShardReassignment] {
         let state = controller.state
         guard let map = state.shardMap else { throw ServiceError(.noLeader, "the cluster is not initialized yet") }
         func check(_ group: GroupID) throws(ServiceError) {
@@ -169,7 +169,7 @@ extension Node: ShardAdministration {
         let owners = Set(aim.owners.map(\.group))
         // Asked twice, it is the same change: what is left of it.
         let underWay = state.moves.ordered { $0.key < $1.key }.map {
-            ShardMove($0.key, from: map.owner(of: $0.key).group, to: $0.value.target)
+            ShardReassignment($0.key, from: map.owner(of: $0.key).group, to: $0.value.target)
         }
         // Shards are spread within each set of groups on the same nodes.
         let sets = state.groupsByNodes
@@ -182,16 +182,16 @@ extension Node: ShardAdministration {
             try check(group)
             let owner = map.owner(of: shard).group
             if let under = state.moves[shard] {
-                if under.target == group { return [ShardMove(shard, from: owner, to: group)] }
+                if under.target == group { return [ShardReassignment(shard, from: owner, to: group)] }
                 guard owner == group else {
                     let text =
                         "shard \(shard) is moving to group \(under.target); to cancel the move, move it back to group \(owner)"
                     throw ServiceError(.conflict, text)
                 }
-                return [ShardMove(shard, from: under.target, to: group)]
+                return [ShardReassignment(shard, from: under.target, to: group)]
             }
             if owner == group { return [] }
-            return try checked([ShardMove(shard, from: owner, to: group)])
+            return try checked([ShardReassignment(shard, from: owner, to: group)])
         case .join(let group):
             try check(group)
             let colocatedGroups = sets.first { $0.contains(group) } ?? []
@@ -214,7 +214,8 @@ extension Node: ShardAdministration {
         case .rebalance: spreads = sets.filter { !$0.isDisjoint(with: owners) }.map { ($0, $0.intersection(owners)) }
         }
         let steps = spreads.flatMap { ShardPlacement.steps(aim, over: $0.over, ignoring: owners.subtracting($0.among)) }
-        return steps.isEmpty ? underWay : try checked(steps.map { ShardMove($0.shard, from: $0.source, to: $0.target) })
+        return steps.isEmpty
+            ? underWay : try checked(steps.map { ShardReassignment($0.shard, from: $0.source, to: $0.target) })
     }
 
     private func lackOfColocation(_ group: GroupID) -> ServiceError {
@@ -227,7 +228,7 @@ extension Node: ShardAdministration {
     }
 
     /// Returns the moves, unless another change is in their way.
-    private func checked(_ moves: [ShardMove]) throws(ServiceError) -> [ShardMove] {
+    private func checked(_ moves: [ShardReassignment]) throws(ServiceError) -> [ShardReassignment] {
         guard controller.state.placement != nil else {
             if let error = refusalOfConcurrentChange(besides: nil) { throw error }
             return moves

@@ -55,7 +55,7 @@ struct HealthReports {
     }
 
     /// Picks the slowest of the requests after `lastSlowID` for the log, and counts the rest.
-    mutating func pickSlowest(of fresh: [SlowRequest]) -> (picked: [SlowRequest], omittedCount: UInt64) {
+    mutating func pickSlowest(of fresh: [SlowRequestRecord]) -> (picked: [SlowRequestRecord], omittedCount: UInt64) {
         guard let newest = fresh.last else { return ([], 0) }
         let count = newest.id - lastSlowID
         lastSlowID = newest.id

@@ -13,7 +13,7 @@ extension Node {
         onHome { [self] in completion(measurements) }
     }
 
-    package func slowRequests(completion: @escaping @Sendable ([SlowRequest]) -> Void) {
+    package func slowRequests(completion: @escaping @Sendable ([SlowRequestRecord]) -> Void) {
         onHome { [self] in completion(host.timings.slow.newestFirst) }
     }
 

@@ -24,7 +24,7 @@ extension Node {
     }
 }
 
-extension SlowRequest {
+extension SlowRequestRecord {
     fileprivate var metadata: Logger.Metadata {
         var metadata: Logger.Metadata = [
             "slow": "\(id)", "operation": "\(operationText)", "key": "\(keyText)",

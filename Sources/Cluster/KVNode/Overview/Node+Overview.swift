@@ -88,7 +88,7 @@ extension Node: OverviewService {
             return group
         }
         let moves = state.moves.ordered { $0.key < $1.key }.map {
-            ShardMove($0.key, from: shardMap.owner(of: $0.key).group, to: $0.value.target)
+            ShardReassignment($0.key, from: shardMap.owner(of: $0.key).group, to: $0.value.target)
         }
         return ClusterOverview.Layout(groups: groups, owners: shardMap.owners.map(\.group), moves: moves)
     }

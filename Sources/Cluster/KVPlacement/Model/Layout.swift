@@ -239,11 +239,11 @@ struct Layout {
 
 extension ControllerState {
     /// The shard moves that are planned or not yet settled, in no order.
-    var shardsInTransit: [ShardMove] {
+    var shardsInTransit: [ShardReassignment] {
         guard let shardMap else { return [] }
-        return moves.map { ShardMove($0.key, from: shardMap.owner(of: $0.key).group, to: $0.value.target) }
+        return moves.map { ShardReassignment($0.key, from: shardMap.owner(of: $0.key).group, to: $0.value.target) }
             + unsettledShards.compactMap { shard in
-                arrivals[shard].map { ShardMove(shard, from: $0.source, to: shardMap.owner(of: shard).group) }
+                arrivals[shard].map { ShardReassignment(shard, from: $0.source, to: shardMap.owner(of: shard).group) }
             }
     }
 }

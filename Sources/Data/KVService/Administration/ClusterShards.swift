@@ -17,7 +17,7 @@ package protocol ShardAdministration: AnyObject, Sendable {
     func place(
         _ change: ShardChange,
         isDryRun: Bool,
-        completion: @escaping @Sendable (Result<[ShardMove], ServiceError>) -> Void
+        completion: @escaping @Sendable (Result<[ShardReassignment], ServiceError>) -> Void
     )
 }
 
@@ -34,7 +34,7 @@ package enum ShardChange: Sendable, Equatable {
 }
 
 /// A shard that goes, or is to go, from one group to another.
-package struct ShardMove: Sendable, Equatable {
+package struct ShardReassignment: Sendable, Equatable {
     /// The shard.
     package var shard: ShardID
     /// The group that owns it.

@@ -56,9 +56,9 @@ package struct ClusterOverview: Sendable, Equatable {
         package var groups: [Group]
         /// The group of each shard.
         package var owners: [GroupID]
-        package var moves: [ShardMove]
+        package var moves: [ShardReassignment]
 
-        package init(groups: [Group], owners: [GroupID], moves: [ShardMove]) {
+        package init(groups: [Group], owners: [GroupID], moves: [ShardReassignment]) {
             self.groups = groups
             self.owners = owners
             self.moves = moves

@@ -169,7 +169,7 @@ package enum ShardScan {
     package static func digest<Store: RowStore>(
         of shard: PinnedShard<Store>,
         group: GroupID
-    ) throws(ApplyError) -> ShardDigest {
+    ) throws(ApplyError) -> TabletDigest {
         var walk = try ShardWalk(shard.reader, at: shard.snapshot)
         var hash = ContentHash()
         var keys: UInt64 = 0
@@ -194,7 +194,7 @@ package enum ShardScan {
             hash.add(walk.rowBytes)
             try walk.step()
         }
-        return ShardDigest(
+        return TabletDigest(
             group: group,
             shard: shard.shard,
             appliedIndex: shard.mark.appliedIndex,

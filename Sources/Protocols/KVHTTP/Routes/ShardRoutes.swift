@@ -55,7 +55,7 @@ extension HTTPServerContext {
         }
     }
 
-    private static func json(_ moves: [ShardMove], isChanged: Bool) -> String {
+    private static func json(_ moves: [ShardReassignment], isChanged: Bool) -> String {
         var json = JSONText()
         json.object {
             $0.field("changed", isChanged)

@@ -91,7 +91,7 @@ extension PlacedCluster {
     }
 
     private func compareDigests() throws {
-        var seen: [(node: NodeID, digest: ShardDigest)] = []
+        var seen: [(node: NodeID, digest: TabletDigest)] = []
         for host in runningMembers {
             let digests = try ask(host.id) { $0.digest(completion: $1) }.get()
             for group in state.dataGroups where state.nodes(of: group).contains(host.id) {

@@ -51,11 +51,11 @@ struct EntryClockTests {
         var key = Array("a b\\".utf8)
         key.append(contentsOf: [0, 255])
         #expect(request(index: 1, key: key).keyText == "a\\x20b\\x5c\\x00\\xff")
-        #expect(request(index: 1, key: [UInt8](repeating: 97, count: 500)).key.count == SlowRequest.keyBytesMax)
+        #expect(request(index: 1, key: [UInt8](repeating: 97, count: 500)).key.count == SlowRequestRecord.keyBytesMax)
     }
 
-    private func request(index: LogIndex, key: [UInt8] = []) -> SlowRequest {
-        SlowRequest(
+    private func request(index: LogIndex, key: [UInt8] = []) -> SlowRequestRecord {
+        SlowRequestRecord(
             id: 0,
             finishedAt: 0,
             group: GroupID(1),
@@ -64,7 +64,7 @@ struct EntryClockTests {
             key: key,
             requests: 1,
             index: index,
-            stages: SlowRequest.Stages()
+            stages: SlowRequestRecord.Stages()
         )
     }
 }

@@ -57,7 +57,7 @@ func randomLog(seed: UInt64, entries: Int, shards: UInt32) -> [Entry] {
     }
 }
 
-func digests<Store: RowStore>(_ bench: ApplyBench<Store>) throws -> [ShardDigest] {
+func digests<Store: RowStore>(_ bench: ApplyBench<Store>) throws -> [TabletDigest] {
     try bench.applier.shards.map { try ShardScan.digest(of: $0.pin(), group: GroupID(1)) }
 }
 

@@ -50,7 +50,11 @@ struct EntryClock {
     func isOpen(_ index: LogIndex) -> Bool { open.first.map { $0.index <= index } ?? false }
 
     /// Finishes timing an applied entry; returns its stages if this leader proposed it.
-    mutating func apply(_ index: LogIndex, _ term: Term, now: UInt64) -> (stages: SlowRequest.Stages, requests: Int)? {
+    mutating func apply(
+        _ index: LogIndex,
+        _ term: Term,
+        now: UInt64
+    ) -> (stages: SlowRequestRecord.Stages, requests: Int)? {
         while let first = open.first, first.index <= index {
             open.removeFirst()
             guard first.index == index, first.term == term else { continue }
@@ -58,7 +62,7 @@ struct EntryClock {
             let began = max(first.began, first.proposed)
             let synced = max(first.synced, began)
             let committed = max(first.committed, synced)
-            var stages = SlowRequest.Stages()
+            var stages = SlowRequestRecord.Stages()
             stages.queue = first.proposed - first.arrived
             stages.propose = began - first.proposed
             stages.sync = synced - began

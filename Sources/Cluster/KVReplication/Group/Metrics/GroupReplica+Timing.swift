@@ -47,7 +47,7 @@ extension GroupReplica {
     func clockReads(_ batch: PendingReads.Batch) {
         guard host.timings.isTiming, let first = batch.items.first else { return }
         let arrived = min(arrival(first.origin), batch.began)
-        var stages = SlowRequest.Stages()
+        var stages = SlowRequestRecord.Stages()
         stages.queue = batch.began - arrived
         stages.replicate = max(batch.confirmed, batch.began) - batch.began
         stages.apply = max(host.clock.monotonicNanoseconds, batch.confirmed) - batch.confirmed
@@ -71,12 +71,12 @@ extension GroupReplica {
         _ shard: ShardID,
         _ requests: Int,
         _ index: LogIndex,
-        _ stages: SlowRequest.Stages
+        _ stages: SlowRequestRecord.Stages
     ) {
         // A request that cannot be decoded is left out of the slow log.
         guard let request = try? Request(bytes) else { return }
         host.timings.slow.add(
-            SlowRequest(
+            SlowRequestRecord(
                 id: 0,
                 finishedAt: host.clock.wallMilliseconds,
                 group: id,

@@ -35,7 +35,7 @@ package struct GroupTimings: Sendable {
     }
 
     /// Counts an entry of a leader that was applied and answered.
-    mutating func record(_ stages: SlowRequest.Stages, requests: Int) {
+    mutating func record(_ stages: SlowRequestRecord.Stages, requests: Int) {
         queue.observe(stages.queue)
         propose.observe(stages.propose)
         sync.observe(stages.sync)

@@ -7,7 +7,7 @@ package struct SlowLog: Sendable {
     package var thresholdNanoseconds: UInt64
     /// The number of slow requests since the node started.
     package private(set) var total: UInt64 = 0
-    private var ring: [SlowRequest] = []
+    private var ring: [SlowRequestRecord] = []
     private let capacity: Int
 
     package init(thresholdNanoseconds: UInt64, capacity: Int = 128) {
@@ -22,7 +22,7 @@ package struct SlowLog: Sendable {
     }
 
     /// Adds a request under the next id, evicting the oldest if the log is full.
-    package mutating func add(_ request: SlowRequest) {
+    package mutating func add(_ request: SlowRequestRecord) {
         total += 1
         var request = request
         request.id = total
@@ -42,7 +42,7 @@ package struct SlowLog: Sendable {
             ring[index].served == nil && ring[index].finishedAt >= began && !served.key.isEmpty
                 && Database.name(of: ring[index].key).elementsEqual(served.key)
         }
-        guard let match else { return add(SlowRequest(served, finishedAt: now)) }
+        guard let match else { return add(SlowRequestRecord(served, finishedAt: now)) }
         // The first and the last stage grow by the time outside the group, so that the stages still add up.
         let outside = served.nanoseconds - min(served.nanoseconds, ring[match].stages.total)
         let afterwards = min(outside, (now - min(now, ring[match].finishedAt)) * 1_000_000)
@@ -51,10 +51,10 @@ package struct SlowLog: Sendable {
         (ring[match].served, ring[match].key, ring[match].finishedAt) = (served, served.key, now)
     }
 
-    package var newestFirst: [SlowRequest] { ring.ordered { $0.id > $1.id } }
+    package var newestFirst: [SlowRequestRecord] { ring.ordered { $0.id > $1.id } }
 
     /// The retained requests with ids above `id`, oldest first.
-    package func after(_ id: UInt64) -> [SlowRequest] {
+    package func after(_ id: UInt64) -> [SlowRequestRecord] {
         total > id ? ring.filter { $0.id > id }.ordered { $0.id < $1.id } : []
     }
 }

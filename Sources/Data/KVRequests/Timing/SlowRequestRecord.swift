@@ -4,7 +4,7 @@ package import KVBase
 ///
 /// An edge knows the command and the user, and a leader knows the stages. A record has both parts if they are on one node.
 /// At a leader, the write that waited longest in an entry stands for all of it.
-package struct SlowRequest: Sendable, Equatable {
+package struct SlowRequestRecord: Sendable, Equatable {
     /// The time of each stage, in nanoseconds, one after the other.
     package struct Stages: Sendable, Equatable {
         /// From its arrival at the group's leader until its entry was proposed, or its round began.
@@ -78,7 +78,7 @@ package struct SlowRequest: Sendable, Equatable {
     }
 }
 
-extension SlowRequest {
+extension SlowRequestRecord {
     /// A record without a leader's part.
     package init(_ served: ServedRequest, finishedAt: UInt64) {
         self.init(

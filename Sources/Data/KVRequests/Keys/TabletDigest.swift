@@ -1,7 +1,7 @@
 package import KVBase
 
 /// What one tablet holds, for comparing replicas.
-package struct ShardDigest: Sendable, Equatable {
+package struct TabletDigest: Sendable, Equatable {
     /// The group.
     package var group: GroupID
     /// The shard.
