@@ -129,9 +129,10 @@ let tree: [[Module]] = [
     ),
     folder(
         "Sources/Data",
+        Module("KVAdminModel", .library, ["KVBase"]),
         Module("KVRequests", .library, ["KVBase"]),
         Module("KVCollections", .library, ["KVBase", "KVRequests"]),
-        Module("KVService", .library, ["KVBase", "KVRequests"]),
+        Module("KVService", .library, ["KVAdminModel", "KVBase", "KVRequests"]),
         Module(
             "KVShard",
             .library,
@@ -141,7 +142,7 @@ let tree: [[Module]] = [
     folder(
         "Sources/Cluster",
         Module("KVController", .library, ["KVBase"]),
-        Module("KVPlacement", .library, ["KVBase", "KVController", "KVRequests", "KVService"]),
+        Module("KVPlacement", .library, ["KVAdminModel", "KVBase", "KVController", "KVRequests", "KVService"]),
         Module("KVRaft", .library, ["KVBase", "DequeModule"]),
         Module("KVTransport", .library, ["KVBase", "KVRaft"]),
         Module(
@@ -156,9 +157,9 @@ let tree: [[Module]] = [
             "KVNode",
             .library,
             [
-                "KVBase", "KVController", "KVEnvironment", "KVLog", "KVPlacement", "KVRaft", "KVReplication",
-                "KVRequests", "KVService", "KVShard", "KVStorage", "KVTelemetry", "KVTransport", "DequeModule",
-                "Logging",
+                "KVAdminModel", "KVBase", "KVController", "KVEnvironment", "KVLog", "KVPlacement", "KVRaft",
+                "KVReplication", "KVRequests", "KVService", "KVShard", "KVStorage", "KVTelemetry", "KVTransport",
+                "DequeModule", "Logging",
             ]
         ),
         Module(
@@ -172,7 +173,7 @@ let tree: [[Module]] = [
     ),
     folder(
         "Sources/Protocols",
-        Module("KVAccess", .library, ["CLibCrypt", "KVBase", "KVDigest", "KVRequests", "KVService"]),
+        Module("KVAccess", .library, ["CLibCrypt", "KVAdminModel", "KVBase", "KVDigest", "KVRequests", "KVService"]),
         Module(
             "KVGRPC",
             .library,
@@ -186,9 +187,9 @@ let tree: [[Module]] = [
             "KVHTTP",
             .library,
             [
-                "CConsole", "KVAccess", "KVBase", "KVListening", "KVRequests", "KVService", "KVTelemetry", "HTTPTypes",
-                "Hummingbird", "HummingbirdCore", "Logging", "NIOCore", "NIOHTTP1", "NIOHTTPTypes", "NIOHTTPTypesHTTP1",
-                "ServiceLifecycle",
+                "CConsole", "KVAccess", "KVAdminModel", "KVBase", "KVListening", "KVRequests", "KVService",
+                "KVTelemetry", "HTTPTypes", "Hummingbird", "HummingbirdCore", "Logging", "NIOCore", "NIOHTTP1",
+                "NIOHTTPTypes", "NIOHTTPTypesHTTP1", "ServiceLifecycle",
             ]
         ),
         Module("KVRESPReader", .library, ["NIOCore"]),
@@ -198,8 +199,8 @@ let tree: [[Module]] = [
             "KVRESP",
             .library,
             [
-                "KVAccess", "KVBase", "KVDigest", "KVListening", "KVRESPReader", "KVRedisFormat", "KVRequests",
-                "KVScript", "KVService", "KVTelemetry", "Logging", "NIOCore", "NIOPosix",
+                "KVAccess", "KVAdminModel", "KVBase", "KVDigest", "KVListening", "KVRESPReader", "KVRedisFormat",
+                "KVRequests", "KVScript", "KVService", "KVTelemetry", "Logging", "NIOCore", "NIOPosix",
             ]
         ),
         Module("KVTLS", .library, ["KVListening", "Logging", "NIOCore", "NIOEmbedded", "NIOPosix", "NIOSSL", "NIOTLS"])
@@ -209,7 +210,10 @@ let tree: [[Module]] = [
         Module(
             "KVClient",
             .library,
-            ["KVBase", "KVRESPReader", "AsyncHTTPClient", "NIOCore", "NIOPosix", "NIOSSL", "SystemPackage"]
+            [
+                "KVAdminModel", "KVBase", "KVRESPReader", "AsyncHTTPClient", "NIOCore", "NIOPosix", "NIOSSL",
+                "SystemPackage",
+            ]
         )
     ),
     folder(
@@ -252,10 +256,10 @@ let tree: [[Module]] = [
             "kvnode",
             .executable,
             [
-                "CMalloc", "KVAccess", "KVBase", "KVConfiguration", "KVEnvironment", "KVGRPC", "KVHTTP", "KVListening",
-                "KVNode", "KVPeer", "KVPosix", "KVRESP", "KVReplication", "KVRequests", "KVService", "KVTLS",
-                "KVTelemetry", "KVTransport", "ArgumentParser", "Logging", "NIOCore", "NIOPosix", "ServiceLifecycle",
-                "UnixSignals",
+                "CMalloc", "KVAccess", "KVAdminModel", "KVBase", "KVConfiguration", "KVEnvironment", "KVGRPC", "KVHTTP",
+                "KVListening", "KVNode", "KVPeer", "KVPosix", "KVRESP", "KVReplication", "KVRequests", "KVService",
+                "KVTLS", "KVTelemetry", "KVTransport", "ArgumentParser", "Logging", "NIOCore", "NIOPosix",
+                "ServiceLifecycle", "UnixSignals",
             ]
         ),
         Module("sstdump", .executable, ["KVBase", "KVInspection", "KVOfflineTool", "KVPosix", "ArgumentParser"]),
@@ -265,7 +269,7 @@ let tree: [[Module]] = [
         "Tests/Support",
         Module("CCallgrind", .c),
         // A dictionary behind the service's interface, for the tests of the protocols.
-        Module("KVFakeService", .library, ["KVBase", "KVCollections", "KVRequests", "KVService"]),
+        Module("KVFakeService", .library, ["KVAdminModel", "KVBase", "KVCollections", "KVRequests", "KVService"]),
         Module("KVLinearizability", .library),
         // A tablet on the simulated disk, with a model of what it should hold.
         Module("KVTabletHarness", .library, ["KVBase", "KVEnvironment", "KVSimulation", "KVStorage"]),
@@ -283,7 +287,11 @@ let tree: [[Module]] = [
     ),
     folder(
         "Tests/Unit",
-        Module("KVAccessTests", .test, ["KVAccess", "KVBase", "KVFakeService", "KVRequests", "KVService"]),
+        Module(
+            "KVAccessTests",
+            .test,
+            ["KVAccess", "KVAdminModel", "KVBase", "KVFakeService", "KVRequests", "KVService"]
+        ),
         Module(
             "KVBackupTests",
             .test,
@@ -314,9 +322,9 @@ let tree: [[Module]] = [
             "KVHTTPTests",
             .test,
             [
-                "KVAccess", "KVBase", "KVFakeService", "KVHTTP", "KVListening", "KVRequests", "KVService",
-                "KVTelemetry", "KVTestSupport", "HTTPTypes", "Hummingbird", "HummingbirdTesting", "Logging",
-                "NIOConcurrencyHelpers", "NIOCore", "NIOEmbedded", "NIOHTTP1", "NIOPosix",
+                "KVAccess", "KVAdminModel", "KVBase", "KVFakeService", "KVHTTP", "KVListening", "KVRequests",
+                "KVService", "KVTelemetry", "KVTestSupport", "HTTPTypes", "Hummingbird", "HummingbirdTesting",
+                "Logging", "NIOConcurrencyHelpers", "NIOCore", "NIOEmbedded", "NIOHTTP1", "NIOPosix",
             ]
         ),
         Module("KVLinearizabilityTests", .test, ["KVLinearizability", "KVTestSupport"]),
@@ -326,8 +334,8 @@ let tree: [[Module]] = [
             "KVNodeTests",
             .test,
             [
-                "KVBase", "KVController", "KVEnvironment", "KVLog", "KVNode", "KVPlacement", "KVRaft", "KVReplication",
-                "KVRequests", "KVService", "KVStorage", "KVTestSupport", "KVTransport",
+                "KVAdminModel", "KVBase", "KVController", "KVEnvironment", "KVLog", "KVNode", "KVPlacement", "KVRaft",
+                "KVReplication", "KVRequests", "KVService", "KVStorage", "KVTestSupport", "KVTransport",
             ]
         ),
         Module(
@@ -335,13 +343,17 @@ let tree: [[Module]] = [
             .test,
             ["KVBase", "KVPeer", "KVRaft", "KVTransport", "Logging", "NIOCore", "NIOEmbedded", "NIOPosix"]
         ),
-        Module("KVPlacementTests", .test, ["KVBase", "KVController", "KVPlacement", "KVRequests", "KVService"]),
+        Module(
+            "KVPlacementTests",
+            .test,
+            ["KVAdminModel", "KVBase", "KVController", "KVPlacement", "KVRequests", "KVService"]
+        ),
         Module(
             "KVRESPTests",
             .test,
             [
-                "KVAccess", "KVBase", "KVFakeService", "KVRESP", "KVRedisFormat", "KVRequests", "KVService",
-                "KVTelemetry", "KVTestSupport", "Logging", "NIOCore", "NIOEmbedded", "NIOPosix",
+                "KVAccess", "KVAdminModel", "KVBase", "KVFakeService", "KVRESP", "KVRedisFormat", "KVRequests",
+                "KVService", "KVTelemetry", "KVTestSupport", "Logging", "NIOCore", "NIOEmbedded", "NIOPosix",
             ]
         ),
         Module("KVRaftTests", .test, ["KVBase", "KVRaft", "KVTestSupport"]),
@@ -356,7 +368,7 @@ let tree: [[Module]] = [
         ),
         Module("KVRequestsTests", .test, ["KVBase", "KVRequests"]),
         Module("KVScriptTests", .test, ["KVScript"]),
-        Module("KVServiceTests", .test, ["KVBase", "KVRequests", "KVService"]),
+        Module("KVServiceTests", .test, ["KVAdminModel", "KVBase", "KVRequests", "KVService"]),
         Module(
             "KVShardTests",
             .test,
@@ -393,17 +405,18 @@ let tree: [[Module]] = [
             "KVClusterSimulation",
             .library,
             [
-                "KVBase", "KVCollections", "KVController", "KVEnvironment", "KVLinearizability", "KVNode", "KVRaft",
-                "KVReplication", "KVRequests", "KVService", "KVShard", "KVSimulation", "KVStorage", "KVTransport",
-                "Logging",
+                "KVAdminModel", "KVBase", "KVCollections", "KVController", "KVEnvironment", "KVLinearizability",
+                "KVNode", "KVRaft", "KVReplication", "KVRequests", "KVService", "KVShard", "KVSimulation", "KVStorage",
+                "KVTransport", "Logging",
             ]
         ),
         Module(
             "SimulationTests",
             .test,
             [
-                "KVBase", "KVClusterSimulation", "KVController", "KVEnvironment", "KVInspection", "KVNode",
-                "KVReplication", "KVRequests", "KVService", "KVShard", "KVSimulation", "KVTestSupport", "KVTransport",
+                "KVAdminModel", "KVBase", "KVClusterSimulation", "KVController", "KVEnvironment", "KVInspection",
+                "KVNode", "KVReplication", "KVRequests", "KVService", "KVShard", "KVSimulation", "KVTestSupport",
+                "KVTransport",
             ]
         ),
         Module("kvsim", .executable, ["KVBase", "KVClusterSimulation", "KVNode", "KVRaft", "ArgumentParser"])
@@ -429,10 +442,11 @@ let tree: [[Module]] = [
             "KVFuzzing",
             .library,
             [
-                "KVBase", "KVCollections", "KVConfiguration", "KVController", "KVEnvironment", "KVFakeService",
-                "KVHTTP", "KVLog", "KVNode", "KVPeer", "KVPlacement", "KVRESP", "KVRESPReader", "KVRaft",
-                "KVRedisFormat", "KVReplication", "KVRequests", "KVScript", "KVService", "KVShard", "KVSimulation",
-                "KVStandalone", "KVStorage", "KVTelemetry", "KVTransport", "Logging", "NIOCore", "NIOEmbedded",
+                "KVAdminModel", "KVBase", "KVCollections", "KVConfiguration", "KVController", "KVEnvironment",
+                "KVFakeService", "KVHTTP", "KVLog", "KVNode", "KVPeer", "KVPlacement", "KVRESP", "KVRESPReader",
+                "KVRaft", "KVRedisFormat", "KVReplication", "KVRequests", "KVScript", "KVService", "KVShard",
+                "KVSimulation", "KVStandalone", "KVStorage", "KVTelemetry", "KVTransport", "Logging", "NIOCore",
+                "NIOEmbedded",
             ]
         ),
         Module("FuzzTests", .test, ["KVFuzzing", "KVTestSupport"])

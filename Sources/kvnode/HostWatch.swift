@@ -1,3 +1,4 @@
+import KVAdminModel
 import KVConfiguration
 import KVEnvironment
 import KVListening
@@ -65,7 +66,7 @@ final class HostWatch: Sendable {
             }
             for (alarm, text) in alarms { node.setHostAlarm(alarm, text) }
             node.setHostDisks(
-                readings.disks.map { NodeStatus.Disk(location: $0.location, freeBytes: $0.free, sizeBytes: $0.size) }
+                readings.disks.map { NodeStatus.Disk(place: $0.location, freeBytes: $0.free, sizeBytes: $0.size) }
             )
         }
     }

@@ -1,3 +1,4 @@
+import KVAdminModel
 import KVBase
 import KVConfiguration
 import KVNode
@@ -121,17 +122,17 @@ final class NodeMetrics: Sendable {
     }
 
     private func show(_ group: NodeStatus.Group, in registry: MetricRegistry) {
-        let id = "\(group.id)"
-        registry.gauge(.raftState, id).set(Double(group.role.rawValue))
+        let (id, role) = (group.id, NodeStatus.Role(rawValue: group.role))
+        registry.gauge(.raftState, id).set(role == .leader ? 2 : role == .candidate ? 1 : 0)
         registry.gauge(.raftTerm, id).set(Double(group.term))
-        registry.gauge(.raftIsLeader, id).set(group.role == .leader ? 1 : 0)
-        registry.gauge(.raftLeaderID, id).set(Double(group.leader?.rawValue ?? 0))
+        registry.gauge(.raftIsLeader, id).set(role == .leader ? 1 : 0)
+        registry.gauge(.raftLeaderID, id).set(group.leader.flatMap { Double($0) } ?? 0)
         registry.gauge(.raftCommittedIndex, id).set(Double(group.commitIndex))
         registry.gauge(.raftAppliedIndex, id).set(Double(group.appliedIndex))
         let entries = group.lastIndex >= group.firstIndex ? group.lastIndex - group.firstIndex + 1 : 0
         registry.gauge(.raftLogSize, id).set(Double(entries))
         registry.gauge(.raftLogBytes, id).set(Double(group.logBytes))
-        for (peer, lag) in group.lag { registry.gauge(.raftReplicationLag, id, "\(peer)").set(Double(lag)) }
+        for (peer, lag) in group.lag { registry.gauge(.raftReplicationLag, id, peer).set(Double(lag)) }
     }
 
     private func show(_ group: NodeMeasurements.Group, in registry: MetricRegistry) {

@@ -1,3 +1,4 @@
+import KVAdminModel
 import KVBase
 import KVConfiguration
 import KVNode
@@ -39,21 +40,21 @@ final class Operations: OperationsService {
         }
     }
 
-    var settings: [SettingDescription] {
+    var settings: [NodeSetting] {
         // `log-level` changes the level too.
         let level = LogLevelControl.shared.level.rawValue
         return state.withLock { $0.loaded.shown }.map { setting in
             let isOther = setting.path == "logging.level" && setting.value != level
-            return SettingDescription(
+            return NodeSetting(
                 name: setting.path,
                 value: isOther ? level : setting.value,
                 origin: isOther ? Origin.live.description : setting.origin,
-                isLive: setting.isLive
+                live: setting.isLive
             )
         }
     }
 
-    func changeSetting(_ name: String, to value: String) throws(ServiceError) -> SettingDescription {
+    func changeSetting(_ name: String, to value: String) throws(ServiceError) -> NodeSetting {
         let refusal = state.withLock { state -> ServiceError? in
             do throws(LoadedConfiguration.ChangeError) {
                 let old = state.loaded.configuration

@@ -1,6 +1,7 @@
+package import KVAdminModel
 import KVBase
 package import KVController
-package import KVService
+import KVService
 
 // Predicts the driver's steps by running it against a cluster in which every step succeeds immediately.
 
@@ -14,10 +15,10 @@ extension PlacementDriver {
         var (driver, future, plan) = (self, present, PlacementPlan())
         for command in commands { _ = future.state.apply(command) }
         plan.isChanged = future.state != present.state
-        plan.group = future.state.dataGroups.first { present.state.groups[$0] == nil }
+        plan.group = future.state.dataGroups.first { present.state.groups[$0] == nil }?.description
         let isPaused = future.state.apply(.placementPaused(false)) == .applied
         plan.steps = future.stepsUnderWay.map {
-            $0.explained(memory.causes[$0.group]?.goal, memory.causes[$0.group]?.reason)
+            $0.explained(memory.causes[$0.group]?.goal, memory.causes[$0.group]?.reason).report
         }
         for _ in 0..<Self.roundsMax {
             future.finishSteps()
@@ -25,12 +26,13 @@ extension PlacementDriver {
             let decision = driver.decide(future, limitsTransfers: false)
             plan.result = decision.status
             guard !decision.commands.isEmpty || !decision.steps.isEmpty else { break }
-            plan.steps += decision.steps
+            plan.steps += decision.steps.map(\.report)
             for command in decision.commands { _ = future.state.apply(command) }
             for step in decision.steps where step.kind == .lead {
                 if let target = step.target { future.observations.groups[step.group]?.leader = target }
             }
         }
+        plan.bytes = plan.steps.reduce(0) { $0 + $1.bytes }
         plan.result.isPaused = isPaused
         for (index, node) in plan.result.nodes.enumerated() { plan.result.nodes[index].usedBytes = node.bytes }
         plan.lossesSurvivedBefore = present.lossesSurvived

@@ -1,3 +1,4 @@
+package import KVAdminModel
 import KVBase
 package import KVController
 import KVRequests

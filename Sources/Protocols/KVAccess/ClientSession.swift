@@ -1,3 +1,4 @@
+package import KVAdminModel
 package import KVBase
 package import KVRequests
 package import KVService

@@ -149,7 +149,7 @@ struct HTTPServerContext: HTTPResponder {
         case .scan: return try await scan(target)
         case .status:
             try target.check([])
-            return json(.ok, await service.status().json)
+            return json(.ok, report: await service.status())
         case .digest:
             try target.check([])
             return try await digest()

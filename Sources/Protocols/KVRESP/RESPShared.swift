@@ -1,4 +1,5 @@
 import KVAccess
+import KVAdminModel
 import KVBase
 import KVRequests
 import KVService

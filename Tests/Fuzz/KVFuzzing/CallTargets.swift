@@ -1,3 +1,4 @@
+import KVAdminModel
 import KVBase
 import KVPlacement
 import KVRequests
@@ -96,7 +97,7 @@ enum CallTargets {
         report.groups[0].shardBytes = [ShardID(5): 600]
         status.nodes = [.init(id: NodeID(1))]
         status.groups = [.init(id: GroupID(1))]
-        status.steps = [PlacementStep(.move, GroupID(1), from: NodeID(1), to: NodeID(2))]
+        status.steps = [PlacementStep(.move, GroupID(1), from: NodeID(1), to: NodeID(2)).report]
         status.goals = [.init(.zones, isMet: true, "ok")]
         status.waiting = [.init(.bytes, isBlocked: false, "later")]
         var summary = NodeSummary()

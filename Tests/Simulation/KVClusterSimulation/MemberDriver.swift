@@ -139,15 +139,16 @@ final class MemberDriver: @unchecked Sendable {
             guard let leader else { return look() }
             leader.members { [self] result in
                 guard case .success(let known) = result else { return }
-                members = Set(known.members.filter { $0.state != .awaited }.map(\.id))
+                members = Set(known.members.filter { $0.state != "awaited" }.map { NodeID(reported: $0.id) })
                 lastSeen = known.members.map { member in
-                    "member \(member.id) \(member.state.rawValue) \(member.replicas.map { "\($0.group):\($0.role)#\($0.replica)" })"
+                    "member \(member.id) \(member.state) \(member.replicas.map { "\($0.group):\($0.role)#\($0.replica)" })"
                 }.joined(separator: "; ")
                 // A change with an unknown outcome has taken effect.
-                for member in known.members where member.state == .awaited && uncertain.contains(member.id) {
-                    restart(member.id)
+                for member in known.members where member.state == "awaited" {
+                    let id = NodeID(reported: member.id)
+                    if uncertain.contains(id) { restart(id) }
                 }
-                wasSteady = known.members.allSatisfy { $0.state == .steady }
+                wasSteady = known.members.allSatisfy(\.isSteady)
                 if !wasSteady { isOpen = true }
                 if wasSteady, isOpen {
                     isOpen = false

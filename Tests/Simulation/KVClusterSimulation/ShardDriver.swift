@@ -1,3 +1,4 @@
+import KVAdminModel
 import KVBase
 import KVNode
 import KVService
@@ -67,8 +68,8 @@ final class ShardDriver: @unchecked Sendable {
         case 2: place(leader, .join(group))
         case 3:
             // Moving a shard to its current owner aborts its pending move.
-            if let owner = known.values.first(where: { $0.target != nil }) {
-                place(leader, .move(owner.id, to: owner.group))
+            if let owner = known.values.first(where: { $0.movingTo != nil }) {
+                place(leader, .move(ShardID(reported: owner.shard), to: GroupID(reported: owner.group)))
             }
         default: place(leader, .move(shard, to: group))
         }
@@ -94,13 +95,14 @@ final class ShardDriver: @unchecked Sendable {
                 guard case .success(let found) = result else { return }
                 groupsAdded = max(groupsAdded, found.groups.count - 1)
                 for shard in found.shards {
-                    if let before = known[shard.id], before.epoch < shard.epoch {
+                    let id = ShardID(reported: shard.shard)
+                    if let before = known[id], before.epoch < shard.epoch {
                         if before.group != shard.group { moved += 1 } else { givenUp += 1 }
                     }
                     // A leader that was just elected may know less.
-                    if known[shard.id].map({ $0.epoch <= shard.epoch }) ?? true { known[shard.id] = shard }
+                    if known[id].map({ $0.epoch <= shard.epoch }) ?? true { known[id] = shard }
                 }
-                isQuiet = found.shards.allSatisfy { $0.target == nil }
+                isQuiet = found.shards.allSatisfy { $0.movingTo == nil }
             }
             look()
         }

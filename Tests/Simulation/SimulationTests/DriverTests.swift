@@ -1,3 +1,4 @@
+import KVAdminModel
 import KVBase
 import KVClusterSimulation
 import KVController
@@ -69,7 +70,7 @@ import Testing
         try cluster.run(for: .seconds(9))
         #expect(try measure(cluster, cluster.leader(of: .controller)).alarms.contains(.underReplicated))
         try change(cluster, .resume)
-        #expect(try rest(cluster).groups.allSatisfy { $0.nodes == cluster.running })
+        #expect(try rest(cluster).groups.allSatisfy { $0.nodes == cluster.running.map(\.description) })
         try cluster.run(for: .seconds(1))
         #expect(try !measure(cluster, cluster.leader(of: .controller)).alarms.contains(.underReplicated))
         try cluster.verify(keys: 50)
@@ -84,9 +85,9 @@ import Testing
         cluster.slowTransfers(to: target, .seconds(1))
         try change(cluster, .move(GroupID(1), from: NodeID(1), to: target))
         try cluster.run(for: .seconds(8))
-        #expect(try status(cluster).steps.map(\.target) == [target])
+        #expect(try status(cluster).steps.map(\.to) == [target.description])
         cluster.crash(target)
-        #expect(try rest(cluster).groups.map(\.nodes) == [cluster.running])
+        #expect(try rest(cluster).groups.map(\.nodes) == [cluster.running.map(\.description)])
         try cluster.verify(keys: 400)
     }
 

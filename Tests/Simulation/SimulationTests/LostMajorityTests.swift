@@ -178,7 +178,7 @@ extension PlacedCluster {
         for id in disaster.lost { placed.crash(id) }
         try placed.run(for: .seconds(12))
         let preview = try placed.order { $0.recoverGroup(disaster.group, isDryRun: true, completion: $1) }
-        #expect(preview.survivor == disaster.survivor && placed.state.recoveries.isEmpty)
+        #expect(preview.survivor == disaster.survivor.description && placed.state.recoveries.isEmpty)
         placed.crash(disaster.survivor)
         try placed.run(for: .seconds(4))
         #expect(refusal(disaster.group).contains("no running node has an intact replica"))

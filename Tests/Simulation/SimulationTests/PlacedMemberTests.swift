@@ -100,9 +100,9 @@ struct PlacedMemberTests {
         let placed = try pausedCluster(nodes: 6)
         for id in others(in: placed) {
             let members = try placed.ask(id) { $0.members(completion: $1) }.get().members
-            let voters = members.filter { $0.replicas.contains { $0.group == group && $0.role == "voter" } }
-            #expect(voters.map(\.id) == placed.state.nodes(of: group))
-            #expect(members.allSatisfy { $0.state == .steady })
+            let voters = members.filter { $0.replicas.contains { $0.ids.group == group && $0.role == "voter" } }
+            #expect(voters.map(\.id) == placed.state.nodes(of: group).map(\.description))
+            #expect(members.allSatisfy { $0.isSteady })
         }
     }
 

@@ -183,7 +183,7 @@ struct ReplicaResourceTests {
             let transfers = try placed.running.flatMap { try placed.ask($0) { $0.status(completion: $1) }.snapshots }
             most = max(
                 most,
-                transfers.count { $0.group != .controller && $0.arrivedBytes > 0 && $0.arrivedBytes < $0.totalBytes }
+                transfers.count { $0.group != "0" && $0.arrivedBytes > 0 && $0.arrivedBytes < $0.totalBytes }
             )
         }
         #expect(most == 1)

@@ -1,3 +1,4 @@
+import KVAdminModel
 import KVBase
 import KVClusterSimulation
 import KVController
@@ -56,7 +57,7 @@ extension PlacedCluster {
         try change(.pause)
         let (source, target) = (GroupID(1), GroupID(2))
         let outsider = try #require(placed.running.first { !placed.state.nodes(of: source).contains($0) })
-        #expect(try placed.keep(.standard, at: outsider).retention == .standard)
+        #expect(try placed.keep(.standard, at: outsider).retention == ChangeRetention.standard.report)
         try placed.write(keys: 30)
         let events = try placed.agreedEvents()
         #expect(Set(events.map(\.key)) == Set((0..<30).map { Array("data-\($0)".utf8) }) && events.count == 30)
@@ -78,7 +79,8 @@ extension PlacedCluster {
         try placed.write(keys: 30)
         #expect(try placed.agreedEvents().count == 60)
         let status = try placed.changeStatus(at: old)
-        #expect(status.newest?.revisions.reduce(0, +) == 60 && status.oldest?.revisions.allSatisfy { $0 == 0 } == true)
+        #expect(try ChangePosition(parsing: status.newest ?? "").revisions.reduce(0, +) == 60)
+        #expect(try ChangePosition(parsing: status.oldest ?? "").revisions.allSatisfy { $0 == 0 })
         #expect(status.oldestTime == events.map(\.time).min() && status.keptBytes > 60 * 20)
     }
 

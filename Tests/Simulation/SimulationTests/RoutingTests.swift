@@ -1,3 +1,4 @@
+import KVAdminModel
 import KVBase
 import KVClusterSimulation
 import KVController
@@ -156,7 +157,8 @@ import Testing
         }
         let status: NodeStatus = try placed.ask(to) { $0.status(completion: $1) }
         #expect(status.isReady)
-        #expect(status.locations.first { $0.id == group }?.nodes == ([layout.leader] + layout.followers).sorted())
+        let holders = ([layout.leader] + layout.followers).sorted().map(\.description)
+        #expect(status.locations.first { $0.id == "\(group)" }?.nodes == holders)
 
         // The leaving replica misses this write.
         placed.deafen(from, to: group, for: .seconds(60))

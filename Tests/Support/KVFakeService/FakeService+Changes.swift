@@ -1,3 +1,4 @@
+import KVAdminModel
 import KVBase
 package import KVRequests
 package import KVService
@@ -108,11 +109,11 @@ extension FakeService.State {
     }
 
     fileprivate var changeStatus: ChangeStatus {
-        var status = ChangeStatus(retention: changes.retention)
+        var status = ChangeStatus(retention: changes.retention?.report)
         guard changes.retention != nil else { return status }
         status.keptBytes = UInt64(changes.events.reduce(0) { $0 + $1.key.count })
         status.oldestTime = changes.events.first?.time
-        (status.oldest, status.newest) = (position(changes.floor), position(revision))
+        (status.oldest, status.newest) = (position(changes.floor).text, position(revision).text)
         status.watches = changes.waiters.count
         return status
     }

@@ -1,4 +1,5 @@
 import Foundation
+import KVBase
 import Synchronization
 import Testing
 
@@ -123,7 +124,11 @@ struct MembersTests {
         }
         let client = Self.client([node])
         for (shard, group, expected) in [("0", "1", true), ("1", "2", false), ("2", "3", false)] {
-            #expect(await client.haveArrived([ShardMove(shard: shard, from: "4", to: group)]) == expected)
+            #expect(
+                await client.haveArrived([
+                    ShardMove(shard: ShardID(reported: shard), from: GroupID(4), to: GroupID(reported: group))
+                ]) == expected
+            )
         }
         await client.shutdown()
         try await nodes.stop()

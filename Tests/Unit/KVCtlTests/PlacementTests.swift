@@ -1,3 +1,4 @@
+import KVBase
 import Testing
 
 @testable import KVClient
@@ -6,46 +7,25 @@ import Testing
 struct PlacementTests {
     /// Four nodes, of which node 1 is being drained, and one group.
     private func cluster(groupOn holders: [String]) -> ClusterPlacement {
-        let nodes = ["1", "2", "3", "4"].map { id in
-            ClusterPlacement.Node(
-                id: id,
-                zone: "",
-                isReachable: true,
-                isDraining: id == "1",
-                bytes: 0,
-                usedBytes: 0,
-                capacityBytes: 0,
-                replicas: 0,
-                leaders: 0
-            )
-        }
-        let group = ClusterPlacement.Group(id: "1", nodes: holders, shards: [], bytes: 0, isPinned: false)
-        return ClusterPlacement(
-            isEnabled: true,
-            isPaused: false,
-            isAtRest: false,
-            replicas: 3,
-            driver: "2",
-            controllers: [],
-            nodes: nodes,
-            groups: [group],
-            goals: [],
-            steps: [],
-            waiting: []
-        )
+        var placement = ClusterPlacement()
+        (placement.isEnabled, placement.replicas, placement.driver) = (true, 3, "2")
+        placement.nodes = (1...4).map { .init(id: NodeID($0)) }
+        placement.nodes[0].isDraining = true
+        placement.groups = [.init(id: GroupID(1))]
+        placement.groups[0].nodes = holders
+        return placement
     }
 
     /// A move of 99 MiB, which counts as 100 MiB of work.
     private func move(_ group: String, from: String = "1", arrivedMiB: UInt64 = 0) -> ClusterPlacement.Step {
-        .init(
+        var step = ClusterPlacement.Step(
             kind: "move",
-            group: group,
-            from: from,
-            to: "4",
-            bytes: 99 << 20,
-            arrivedBytes: arrivedMiB << 20,
-            text: "move \(group)"
+            group: GroupID(reported: group),
+            from: NodeID(reported: from),
+            to: NodeID(4)
         )
+        (step.bytes, step.arrivedBytes, step.text) = (99 << 20, arrivedMiB << 20, "move \(group)")
+        return step
     }
 
     @Test func `a move is done when the old replica is gone, and failed when the new replica is`() {

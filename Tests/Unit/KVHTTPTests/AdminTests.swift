@@ -1,4 +1,5 @@
 import HTTPTypes
+import KVAdminModel
 import KVBase
 import KVRequests
 import KVService

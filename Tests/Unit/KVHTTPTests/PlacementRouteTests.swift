@@ -1,4 +1,5 @@
 import HTTPTypes
+import KVAdminModel
 import KVBase
 import KVRequests
 import KVService
@@ -10,14 +11,14 @@ extension FakeAdmin: PlacementAdministration {
     func placement(completion: @escaping @Sendable (Result<ClusterPlacement, ServiceError>) -> Void) {
         var placement = ClusterPlacement()
         placement.groups = [.init(id: GroupID(2))]
-        placement.groups[0].nodes = [NodeID(4), NodeID(5)]
+        placement.groups[0].nodes = ["4", "5"]
         placement.waiting = [.init(.drain, isBlocked: true, "zone \"a\" is full")]
         completion(.success(placement))
     }
 
     func placementPlan(completion: @escaping @Sendable (Result<PlacementPlan, ServiceError>) -> Void) {
         var plan = PlacementPlan()
-        plan.steps = [PlacementStep(.drop, GroupID(2), from: NodeID(4))]
+        plan.steps = [PlacementStep(.drop, GroupID(2), from: NodeID(4)).report]
         completion(refusal.map { .failure($0) } ?? .success(plan))
     }
 

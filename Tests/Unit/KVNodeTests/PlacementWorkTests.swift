@@ -1,3 +1,4 @@
+import KVAdminModel
 import KVBase
 import KVPlacement
 import KVService
@@ -53,13 +54,14 @@ import Testing
         (node.zone, node.isDraining, node.bytes, node.usedBytes, node.capacityBytes) = ("a", true, 2, 3, 4)
         (node.replicas, node.leaders) = (5, 6)
         var group = ClusterPlacement.Group(id: GroupID(7))
-        (group.leader, group.nodes, group.shards) = (NodeID(8), [NodeID(9)], [ShardID(10)])
+        (group.leader, group.nodes, group.shards) = ("8", ["9"], ["10"])
         (group.bytes, group.isPinned) = (11, true)
         var step = PlacementStep(.move, GroupID(12), from: NodeID(13), to: NodeID(14))
         (step.goal, step.bytes, step.arrivedBytes, step.text) = (.zones, 16, 15, "step")
         var status = ClusterPlacement()
-        (status.isPaused, status.replicas, status.driver, status.controllers) = (true, 3, NodeID(17), [NodeID(18)])
-        (status.nodes, status.groups, status.steps) = ([node], [group], [step, PlacementStep(.divide, GroupID(1))])
+        (status.isPaused, status.replicas, status.driver, status.controllers) = (true, 3, "17", ["18"])
+        (status.nodes, status.groups) = ([node], [group])
+        status.steps = [step.report, PlacementStep(.divide, GroupID(1)).report]
         status.goals = [.init(.disks, isMet: true, "goal")]
         status.waiting = [.init(.bytes, isBlocked: true, "wait")]
         #expect(try ClusterPlacement(decoding: status.encoded) == status)

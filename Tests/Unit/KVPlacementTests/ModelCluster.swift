@@ -1,3 +1,4 @@
+import KVAdminModel
 import KVBase
 import KVController
 import KVPlacement
@@ -94,7 +95,9 @@ struct ModelCluster {
     }
 
     /// The zones of some nodes as sorted letters.
-    func zones(of nodes: [NodeID]) -> String { nodes.compactMap { hosts[$0]?.zone }.sorted().joined() }
+    func zones(of nodes: [String]) -> String {
+        nodes.compactMap { hosts[NodeID(reported: $0)]?.zone }.sorted().joined()
+    }
 
     // MARK: Events
 

@@ -35,7 +35,7 @@ import Testing
         let (status, nodes) = (cluster.status, cluster.status.nodes)
         #expect(status.waiting.isEmpty && !nodes.contains(where: \.isDraining))
         #expect(status.controllers.count == cluster.state.placement?.controllerVoters(forNodes: nodes.count))
-        func zoneCount(_ ids: [NodeID]) -> Int {
+        func zoneCount(_ ids: [String]) -> Int {
             Set(nodes.filter { ids.contains($0.id) }.map { $0.zone.isEmpty ? "\($0.id)" : $0.zone }).count
         }
         for ids in status.groups.map(\.nodes) + [status.controllers] {
@@ -77,7 +77,7 @@ import Testing
         #expect(Double(cluster.sentBytes / gibibyte) <= 1.1 * 70 * share)
         #expect(cluster.leaderCounts.allSatisfy { (5...6).contains($0) })
         let lost = cluster.status.nodes[0]
-        cluster.down = [lost.id]
+        cluster.down = [NodeID(reported: lost.id)]
         cluster.settle(every: 600 * second)
         #expect(cluster.sentBytes == lost.bytes)
         #expect(Set(cluster.status.groups.map { cluster.zones(of: $0.nodes) }) == ["abc"])

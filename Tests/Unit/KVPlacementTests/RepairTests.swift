@@ -15,7 +15,7 @@ import Testing
         #expect(cluster.last.underReplicatedCount == 12)
         cluster.settle()
         #expect(cluster.replicaCounts == [0, 12, 12, 24, 12, 12])
-        #expect(cluster.status.controllers.map(\.rawValue) == [2, 3, 4, 5, 6])
+        #expect(cluster.status.controllers == ["2", "3", "4", "5", "6"])
         #expect(cluster.last.problems.isEmpty)
         cluster.down = []
         cluster.settle()
@@ -48,13 +48,13 @@ import Testing
         #expect(cluster.last.steps.map(\.target) == [NodeID(4)])
         cluster.down.insert(NodeID(4))
         cluster.settle(every: 10 * second)
-        #expect(cluster.status.groups[0].nodes.map(\.rawValue) == [2, 3, 5])
+        #expect(cluster.status.groups[0].nodes == ["2", "3", "5"])
     }
 
     @Test func `a node whose replicas have stopped is emptied and gets no new ones`() throws {
         var cluster = try ModelCluster.settled("----")
         cluster[4].stoppedGroups =
-            [.controller] + cluster.status.groups.filter { $0.nodes.contains(NodeID(4)) }.map(\.id)
+            [.controller] + cluster.status.groups.filter { $0.nodes.contains("4") }.map { GroupID(reported: $0.id) }
         cluster.settle(every: 300 * second)
         #expect(cluster.replicaCounts == [24, 24, 24, 0])
     }
@@ -83,7 +83,7 @@ import Testing
         cluster.apply(.nodeRemoved(NodeID(1)))
         cluster.settle()
         #expect(cluster.replicaCounts == [24, 24, 24])
-        #expect(cluster.status.controllers.map(\.rawValue) == [2, 3, 4])
+        #expect(cluster.status.controllers == ["2", "3", "4"])
         #expect(cluster.situation.refusalOfEmptying(NodeID(2), isRemoval: true) == nil)
     }
 

@@ -1,3 +1,4 @@
+import KVAdminModel
 import KVBase
 import KVRequests
 import KVService
@@ -125,7 +126,7 @@ private final class ScriptedService: KeyValueService {
     let service = ScriptedService { _ in nil }
     #expect(try await service.scan(ScanRequest(isReversed: true)).hasMore)
     #expect(try await service.count(.stale) == 3)
-    #expect(await service.status().node == NodeID(1))
+    #expect(await service.status().node == "1")
     #expect(try await service.digest().isEmpty)
 }
 

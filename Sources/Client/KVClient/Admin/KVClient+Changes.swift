@@ -1,31 +1,5 @@
 import FoundationEssentials
 
-/// The setting of the change stream, and the extent of its history.
-public struct ChangeStatus: Sendable, Equatable, Codable {
-    /// The limits of the history; a change is dropped when it is beyond either limit.
-    public struct Retention: Sendable, Equatable, Codable {
-        /// How long a change is kept.
-        public var milliseconds: UInt64
-        /// The size of the whole cluster's history, not counting replicas.
-        public var bytes: UInt64
-    }
-
-    /// Whether the stream is on.
-    public var enabled: Bool
-    /// The limits; nil while the stream is off.
-    public var retention: Retention?
-    /// The size of the changes that are kept, not counting replicas.
-    public var keptBytes: UInt64
-    /// The time of the oldest change that is kept, in milliseconds since 1970; nil if there is none.
-    public var oldestTime: UInt64?
-    /// The text of the oldest position; nil while the stream is off.
-    public var oldest: String?
-    /// The text of the newest position; nil while the stream is off.
-    public var newest: String?
-    /// How many consumers are waiting at the node that answered.
-    public var watches: Int
-}
-
 extension KVClient {
     private static let changesPath = "/admin/v1/changes"
 

@@ -1,31 +1,3 @@
-/// A request that was slow, as the node that answered it kept it.
-public struct SlowRequest: Codable, Sendable {
-    /// Tells it from others of that node's process.
-    public let id: String
-    /// When it was answered, in milliseconds since 1970.
-    public let finishedAtMs: UInt64
-    /// What it did.
-    public let operation: String
-    /// The client's command, route or method; nil in the record of a leader that did not see the client.
-    public let command: String?
-    /// The client's user; nil if `command` is.
-    public let user: String?
-    /// `resp`, `http` or `grpc`; nil if `command` is.
-    public let transport: String?
-    /// Its key as text, cut off where it is long; what is not printable is escaped.
-    public let key: String
-    /// Its group; empty if unknown.
-    public let group: String
-    /// Its shard; empty if unknown.
-    public let shard: String
-    /// How many requests shared its entry or round.
-    public let requests: UInt64
-    /// How long it took, in microseconds.
-    public let totalUs: UInt64
-    /// Where the time went, in microseconds: queue, propose, sync, replicate, apply; empty if unknown.
-    public let stagesUs: [String: UInt64]
-}
-
 extension KVClient {
     /// From which level on every node logs, or with `newLevel`, is to log from now until it ends; asked in parallel.
     public func logLevel(_ newLevel: String? = nil, within limit: Duration? = nil) async -> [NodeAnswer<String>] {
@@ -57,30 +29,6 @@ extension KVClient {
             NodeAnswer(endpoint: $0.endpoint, result: $0.result.map(\.slowRequests), elapsed: $0.elapsed)
         }
     }
-}
-
-/// A setting of a running node.
-public struct NodeSetting: Codable, Sendable, Equatable {
-    /// Its keys from the root, joined by dots.
-    public let name: String
-    /// What it is; nil where nobody set it and there is no default.
-    public let value: String?
-    /// Where the value comes from.
-    public let origin: String
-    /// Whether it can change while the node runs.
-    public let live: Bool
-}
-
-/// What a compaction did to a node's tablet of a shard.
-public struct CompactedShard: Codable, Sendable, Equatable {
-    /// The group.
-    public let group: String
-    /// The shard.
-    public let shard: String
-    /// The bytes of its tables before.
-    public let bytesBefore: UInt64
-    /// The bytes of its tables after.
-    public let bytesAfter: UInt64
 }
 
 extension KVClient {

@@ -1,49 +1,5 @@
 import FoundationEssentials
 
-/// A user as administrators see it.
-public struct UserDescription: Codable, Sendable, Equatable {
-    /// What it may do with the keys under a prefix.
-    public struct Grant: Codable, Sendable, Equatable {
-        /// `r`, `w` or `rw`.
-        public let permissions: String
-        /// The prefix in base64; empty for all keys.
-        public let prefix: String
-        /// The prefix as text, where it is text.
-        public let utf8: String?
-    }
-
-    /// Its name.
-    public let name: String
-    /// Whether it may do everything.
-    public let admin: Bool
-    /// Whether it has a password; who has none may have tokens.
-    public let hasPassword: Bool
-    /// What it may do.
-    public let grants: [Grant]
-    /// The ids of its tokens.
-    public let tokens: [String]
-}
-
-/// Whether clients must prove who they are.
-public struct AuthenticationStatus: Codable, Sendable, Equatable {
-    /// Whether the cluster asks for it.
-    public let enabled: Bool
-    /// Whether the configuration of the node that answered asks for it.
-    public let requiredByConfiguration: Bool
-    /// How many users there are.
-    public let users: Int
-    /// How many of them administer.
-    public let administrators: Int
-}
-
-/// A token as it is shown once.
-public struct IssuedToken: Codable, Sendable, Equatable {
-    /// By which it is removed.
-    public let id: String
-    /// The secret.
-    public let token: String
-}
-
 // Any node forwards a change to the leader of group 0. Nodes of earlier releases refuse it, and the leader is looked up.
 
 extension KVClient {

@@ -1,43 +1,5 @@
 import FoundationEssentials
 
-/// The shards and the groups that own them, as one node knows it.
-public struct ClusterShards: Sendable, Equatable, Codable {
-    /// A shard.
-    public struct Shard: Sendable, Equatable, Codable {
-        /// Its number.
-        public var shard: String
-        /// Its first slot.
-        public var firstSlot: Int
-        /// Its last slot.
-        public var lastSlot: Int
-        /// The group that owns it.
-        public var group: String
-        /// The count of its ownerships and of the attempts to move it.
-        public var epoch: UInt64
-        /// Where it is to go; nil where it stays.
-        public var movingTo: String?
-    }
-
-    /// The node that takes changes, where known.
-    public var leader: String?
-    /// The groups that can own shards.
-    public var groups: [String]
-    /// The shards by number.
-    public var shards: [Shard]
-    /// The number that the next group gets; nil if the node does not say.
-    public var nextGroup: String?
-}
-
-/// A shard that goes, or would go, from one group to another.
-public struct ShardMove: Sendable, Equatable, Codable {
-    /// The shard.
-    public var shard: String
-    /// The group that owns it.
-    public var from: String
-    /// The group that is to own it.
-    public var to: String
-}
-
 /// A change of which groups own which shards.
 public enum ShardChange: Sendable, Equatable {
     /// A shard goes to a group; to the one that has it, and a move that is under way is given up.

@@ -1,8 +1,9 @@
+package import KVAdminModel
 package import KVBase
 import KVEnvironment
 import KVReplication
 package import KVRequests
-package import KVService
+import KVService
 
 // Backups: snapshots that are kept while somebody reads them, and the log behind them. docs/operations/backup.md
 
@@ -85,7 +86,7 @@ extension Node: BackupService {
         _ group: GroupID,
         from index: UInt64,
         bytesMax: Int,
-        completion: @escaping @Sendable (Result<LogPage, ServiceError>) -> Void
+        completion: @escaping @Sendable (Result<LogPiece, ServiceError>) -> Void
     ) {
         onHome { [self] in
             guard group != .controller, let replica = groups[group] else {
@@ -108,7 +109,7 @@ extension Node: BackupService {
                 replica.readLog(from: index, bytesMax: bytesMax) { result in
                     switch result {
                     case .success(let page):
-                        completion(.success(LogPage(last: page.last, applied: applied, bytes: page.bytes)))
+                        completion(.success(LogPiece(last: page.last, applied: applied, bytes: page.bytes)))
                     case .failure(.unavailable(let index)):
                         let text =
                             "the log of group \(group) no longer holds index \(index): take a new snapshot; log.retain sets how much of the log is kept"

@@ -1,3 +1,4 @@
+package import KVAdminModel
 package import KVBase
 import KVController
 import KVEnvironment
@@ -11,7 +12,7 @@ extension Node {
     package func beginBackup(
         _ consistency: BackupConsistency,
         of wanted: [GroupID]?,
-        completion: @escaping @Sendable (Result<BackupDescription, ServiceError>) -> Void
+        completion: @escaping @Sendable (Result<HeldSnapshot, ServiceError>) -> Void
     ) {
         onHome { [self] in
             if let refusal = backupRefusal(consistency, wanted) { return completion(.failure(refusal)) }
@@ -20,7 +21,7 @@ extension Node {
                 return completion(.failure(ServiceError(.overloaded, text)))
             }
             storage.backups.makingCount += 1
-            let finish: @Sendable (Result<BackupDescription, ServiceError>) -> Void = { [self] result in
+            let finish: @Sendable (Result<HeldSnapshot, ServiceError>) -> Void = { [self] result in
                 storage.backups.makingCount -= 1
                 completion(result)
             }
@@ -75,7 +76,7 @@ extension Node {
     private func capture(
         _ replicas: [GroupReplica],
         _ consistency: BackupConsistency,
-        _ completion: @escaping @Sendable (Result<BackupDescription, ServiceError>) -> Void
+        _ completion: @escaping @Sendable (Result<HeldSnapshot, ServiceError>) -> Void
     ) {
         let id = hexadecimal(environment.randomness.next())
         let gathering = BackupGathering(count: replicas.count) { [self] results in
@@ -120,7 +121,7 @@ extension Node {
             }
         }
         let tablets = checkpoint.parts.filter { shards.contains($0.name.shard) }.map { part in
-            BackupDescription.Tablet(
+            HeldSnapshot.Tablet(
                 shard: part.name.shard,
                 epoch: part.mark.epoch == Epoch(0) ? part.name.epoch : part.mark.epoch,
                 // A group that returns to a node reuses directory names, but never a replica's number.
@@ -129,7 +130,7 @@ extension Node {
                 revision: part.mark.revision,
                 loggedTime: part.mark.loggedTime,
                 chainedHash: part.mark.chainedHash,
-                files: part.files.map { BackupDescription.File(name: $0.name, size: $0.size) }
+                files: part.files.map { HeldSnapshot.File(name: $0.name, size: $0.size) }
             )
         }
         return (folder, .init(id: group.id, index: checkpoint.index, term: checkpoint.term, tablets: tablets))
@@ -139,7 +140,7 @@ extension Node {
         _ id: String,
         isFenced: Bool,
         _ results: [GroupID: Result<CapturedGroup, any Error>]
-    ) -> Result<BackupDescription, ServiceError> {
+    ) -> Result<HeldSnapshot, ServiceError> {
         let found = results.compactMapValues { try? $0.get() }
         for case .failure(let error) in results.values {
             removeBackupFolders(found.values.map(\.folder))
@@ -148,21 +149,21 @@ extension Node {
         storage.backups.add(id, found.mapValues(\.folder), now: clock.monotonicNanoseconds)
         log.info("made a snapshot for a backup", metadata: ["snapshot": "\(id)"])
         return .success(
-            BackupDescription(
+            HeldSnapshot(
                 id: id,
                 cluster: identity.cluster,
                 node: settings.node,
                 incarnation: identity.incarnation,
                 shardCount: shardMap.shardCount,
                 isFenced: isFenced,
-                groups: found.values.map(\.description).ordered { $0.id < $1.id },
+                groups: found.values.map(\.description).ordered { $0.group < $1.group },
                 replicas: controller.state.placement?.replicas
             )
         )
     }
 }
 
-private typealias CapturedGroup = (folder: String, description: BackupDescription.Group)
+private typealias CapturedGroup = (folder: String, description: HeldSnapshot.Group)
 
 /// Waits for the parts of all groups.
 ///

@@ -1,7 +1,8 @@
+package import KVAdminModel
 package import KVBase
 import KVReplication
 package import KVRequests
-package import KVService
+import KVService
 import KVStorage
 
 // Compaction on request: this node's own tablets, one after the other, so that the others' background work goes on beside it.

@@ -1,8 +1,9 @@
+package import KVAdminModel
 package import KVBase
 import KVController
 import KVReplication
 package import KVRequests
-package import KVService
+import KVService
 
 // Transfers leadership, on request or before the node stops.
 
@@ -53,13 +54,13 @@ extension Node {
         silent: Set<NodeID>,
         _ completion: @escaping @Sendable (Result<[LeadershipTransfer], ServiceError>) -> Void
     ) {
-        var asked: [LeadershipTransfer] = []
+        var asked: [(group: GroupID, target: NodeID)] = []
         for group in led {
             switch beginTransfer(of: group, to: node, silent: silent) {
             case .failure(let error): return completion(.failure(error))
             case .success(let target):
                 noteLeaderChosenByHand(of: group.id)
-                asked.append(LeadershipTransfer(group: group.id, target: target, leader: nil))
+                asked.append((group.id, target))
             }
         }
         finish(asked, completion)
@@ -101,7 +102,7 @@ extension Node {
 
     /// Waits a bounded time until other nodes lead.
     private func finish(
-        _ asked: [LeadershipTransfer],
+        _ asked: [(group: GroupID, target: NodeID)],
         _ completion: @escaping @Sendable (Result<[LeadershipTransfer], ServiceError>) -> Void
     ) {
         let until = clock.monotonicNanoseconds + Self.handOverNanosecondsMax

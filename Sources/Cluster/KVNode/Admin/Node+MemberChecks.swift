@@ -1,3 +1,4 @@
+import KVAdminModel
 import KVBase
 import KVController
 import KVReplication
@@ -150,7 +151,8 @@ extension Node {
                 "another change is under way: shard \(shard) is moving to group \(move.target); wait until it has finished"
             return ServiceError(.conflict, text)
         }
-        for member in currentMembers.members where member.id != node && member.state != .steady {
+        for listed in currentMembers.members where listed.id != node?.description && !listed.isSteady {
+            let member = (id: NodeID(reported: listed.id), state: ClusterMembers.State(rawValue: listed.state))
             if member.state == .leaving, let node, mayBlockDeparture(node, of: member.id) { continue }
             if hasSpareNode, member.state == .catchingUp, state.nodes[member.id]?.replaces == nil { continue }
             let what =

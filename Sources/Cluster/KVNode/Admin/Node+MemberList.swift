@@ -1,10 +1,11 @@
+package import KVAdminModel
 import KVBase
 import KVController
 import KVPlacement
 import KVRaft
 import KVReplication
 package import KVRequests
-package import KVService
+import KVService
 
 // The members and their replicas, as `kvctl member list` shows them.
 
@@ -62,7 +63,7 @@ extension Node {
         let isCatchingUp = replicas.contains { replica in
             guard isPlaced else { return replica.role != (node.isVoter ? "voter" : "learner") }
             // A replica that moves here is routine work of the driver, and not a change of the member.
-            let placement = controller.state.groups[replica.group]?[replica.replica]
+            let placement = controller.state.groups[replica.ids.group]?[replica.ids.replica]
             return placement?.isArriving == true && placement?.replaces == nil
         }
         return isCatchingUp ? .catchingUp : .steady
@@ -71,7 +72,7 @@ extension Node {
     func replicas(of id: NodeID) -> [ClusterMembers.Replica] {
         controller.state.groups.flatMap { group, placements in
             placements.compactMap { $1.node == id ? describe($0, $1, of: group) : nil }
-        }.ordered { ($0.group, $0.replica) < ($1.group, $1.replica) }
+        }.ordered { $0.ids < $1.ids }
     }
 
     private func describe(

@@ -1,3 +1,4 @@
+import KVAdminModel
 import KVBase
 import KVController
 import KVEnvironment
@@ -152,7 +153,7 @@ extension Node {
     }
 
     private func changeStatus(from reports: [HistoryReport]) -> Result<ChangeStatus, ServiceError> {
-        var status = ChangeStatus(retention: retention)
+        var status = ChangeStatus(retention: retention?.report)
         guard retention != nil else { return .success(status) }
         let found = HistoryReport.furthest(of: reports, shardCount: shardMap.shardCount)
         if let lacking = found.firstIndex(of: nil) {
@@ -163,8 +164,8 @@ extension Node {
         status.watches = changeFeed.queries.count
         status.keptBytes = shards.reduce(0) { $0 &+ $1.keptBytes }
         status.oldestTime = shards.map(\.oldestTime).filter { $0 > 0 }.min()
-        status.oldest = ChangePosition(cluster: identity.cluster, revisions: shards.map(\.oldest))
-        status.newest = ChangePosition(cluster: identity.cluster, revisions: shards.map(\.revision))
+        status.oldest = ChangePosition(cluster: identity.cluster, revisions: shards.map(\.oldest)).text
+        status.newest = ChangePosition(cluster: identity.cluster, revisions: shards.map(\.revision)).text
         return .success(status)
     }
 

@@ -1,3 +1,4 @@
+package import KVAdminModel
 package import KVBase
 import KVController
 import KVPlacement
@@ -29,7 +30,7 @@ extension Node: ShardAdministration {
             }
             let known = state.cluster == nil ? [GroupID(1)] : state.dataGroups
             var answer = ClusterShards(leader: controllerLeader, groups: known, shards: shards)
-            if state.cluster != nil { answer.nextGroup = state.nextGroup }
+            if state.cluster != nil { answer.nextGroup = state.nextGroup.description }
             completion(.success(answer))
         }
     }

@@ -1,3 +1,4 @@
+import KVAdminModel
 import KVBase
 import KVRequests
 import KVService

@@ -1,7 +1,8 @@
+package import KVAdminModel
 package import KVBase
 import KVRaft
 import KVReplication
-package import KVService
+import KVService
 
 // How the node stands.
 

@@ -1,6 +1,7 @@
+package import KVAdminModel
 import KVBase
 import KVReplication
-package import KVService
+import KVService
 
 /// What an operator should look at, by a name that dashboards and runbooks know: docs/operations/alarms.md.
 package enum NodeAlarm: String, Sendable, CaseIterable {

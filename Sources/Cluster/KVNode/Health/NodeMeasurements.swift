@@ -1,3 +1,4 @@
+package import KVAdminModel
 package import KVBase
 package import KVReplication
 package import KVService

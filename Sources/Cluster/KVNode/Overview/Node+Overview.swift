@@ -100,7 +100,7 @@ extension Node: OverviewService {
         let now = clock.monotonicNanoseconds
         if now >= summaries.ownSize.validUntil { summaries.ownSize = (usedBytes, now + Self.sizeLifeNanoseconds) }
         summary.dataBytes = summaries.ownSize.bytes
-        if let disk = health.disks.first(where: { $0.location == "data" }) {
+        if let disk = health.disks.first(where: { $0.place == "data" }) {
             (summary.diskFreeBytes, summary.diskSizeBytes) = (disk.freeBytes, disk.sizeBytes)
         }
         // A node with many groups repeats an alarm for each, which must not crowd out the other kinds.

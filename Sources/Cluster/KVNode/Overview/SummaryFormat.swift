@@ -1,3 +1,4 @@
+import KVAdminModel
 import KVBase
 import KVService
 
@@ -21,7 +22,7 @@ extension NodeSummary {
             bytes.append(text: alarm.text)
         }
         bytes.append(list: snapshots) { bytes, one in
-            bytes.append(varints: UInt64(one.group.rawValue), one.node.rawValue)
+            bytes.append(varints: UInt64(GroupID(reported: one.group).rawValue), NodeID(reported: one.node).rawValue)
             bytes.append(varints: one.totalBytes, one.arrivedBytes, one.reusedBytes, one.bytesPerSecond)
             bytes.append(text: one.problem)
         }

@@ -1,3 +1,4 @@
+package import KVAdminModel
 import KVBase
 import KVController
 import KVPlacement
@@ -51,7 +52,8 @@ extension Node: PlacementAdministration {
     /// Nodes of an older release send no reports, although they are reachable.
     private func withOlderNodes(_ reported: ClusterPlacement) -> ClusterPlacement {
         var status = reported
-        for (index, node) in status.nodes.enumerated() where isConnected(node.id) && !canCall(node.id) {
+        let ids = status.nodes.map { NodeID(reported: $0.id) }
+        for (index, id) in ids.enumerated() where isConnected(id) && !canCall(id) {
             status.nodes[index].isReachable = true
         }
         return status

@@ -73,7 +73,7 @@ extension Node {
     /// The files of other programs are left out, so a large disk that is mostly in use still takes a little data.
     private func capacityBytes(holding used: UInt64) -> UInt64 {
         let offered = placing.settings.capacityBytes
-        guard let disk = health.disks.first(where: { $0.location == "data" }), disk.sizeBytes > 0 else {
+        guard let disk = health.disks.first(where: { $0.place == "data" }), disk.sizeBytes > 0 else {
             return offered
         }
         let spare = min(Self.spareDiskBytesMax, disk.sizeBytes / 20, disk.freeBytes)

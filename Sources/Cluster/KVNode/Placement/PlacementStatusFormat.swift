@@ -1,40 +1,43 @@
+import KVAdminModel
 package import KVBase
-package import KVService
+import KVService
 
 // The answer to a call of the topic `placement`. docs/formats/peer-call.md
 
 extension ClusterPlacement {
     /// The status as the leader of group 0 sends it.
     package var encoded: [UInt8] {
+        // A node builds every status from numeric ids.
+        func number(_ id: String) -> UInt64 { UInt64(id) ?? 0 }
         var bytes: [UInt8] = []
         bytes.append(bits: isEnabled, isPaused, isAtRest)
         bytes.append(varint: UInt64(replicas))
-        bytes.append(optional: driver?.rawValue)
-        bytes.append(list: controllers) { $0.append(varint: $1.rawValue) }
+        bytes.append(optional: driver.map(number))
+        bytes.append(list: controllers) { $0.append(varint: number($1)) }
         bytes.append(list: nodes) { bytes, node in
-            bytes.append(varints: node.id.rawValue, node.bytes, node.usedBytes, node.capacityBytes)
+            bytes.append(varints: number(node.id), node.bytes, node.usedBytes, node.capacityBytes)
             bytes.append(varints: UInt64(node.replicas), UInt64(node.leaders))
             bytes.append(bits: node.isReachable, node.isDraining)
             bytes.append(text: node.zone)
         }
         bytes.append(list: groups) { bytes, group in
-            bytes.append(varints: UInt64(group.id.rawValue), group.bytes)
-            bytes.append(optional: group.leader?.rawValue)
+            bytes.append(varints: number(group.id), group.bytes)
+            bytes.append(optional: group.leader.map(number))
             bytes.append(bits: group.isPinned)
-            bytes.append(list: group.nodes) { $0.append(varint: $1.rawValue) }
-            bytes.append(list: group.shards) { $0.append(varint: UInt64($1.rawValue)) }
+            bytes.append(list: group.nodes) { $0.append(varint: number($1)) }
+            bytes.append(list: group.shards) { $0.append(varint: number($1)) }
         }
         bytes.append(list: steps) { bytes, step in
-            bytes.append(text: step.kind.rawValue)
-            bytes.append(varints: UInt64(step.group.rawValue), step.bytes, step.arrivedBytes)
-            bytes.append(optional: step.source?.rawValue)
-            bytes.append(optional: step.target?.rawValue)
-            bytes.append(text: step.goal?.rawValue ?? "")
+            bytes.append(text: step.kind)
+            bytes.append(varints: number(step.group), step.bytes, step.arrivedBytes)
+            bytes.append(optional: step.from.map(number))
+            bytes.append(optional: step.to.map(number))
+            bytes.append(text: step.goal ?? "")
             bytes.append(text: step.text)
         }
         for remarks in [goals.map { ($0.goal, $0.isMet, $0.text) }, waiting.map { ($0.goal, $0.isBlocked, $0.text) }] {
             bytes.append(list: remarks) { bytes, remark in
-                bytes.append(text: remark.0.rawValue)
+                bytes.append(text: remark.0)
                 bytes.append(bits: remark.1)
                 bytes.append(text: remark.2)
             }
@@ -48,11 +51,11 @@ extension ClusterPlacement {
             var status = ClusterPlacement()
             (status.isEnabled, status.isPaused, status.isAtRest) = try reader.readBits()
             status.replicas = try reader.readVarint(as: Int.self)
-            status.driver = try reader.readOptional().map { NodeID($0) }
-            status.controllers = try reader.readIDs()
+            status.driver = try reader.readOptional()?.description
+            status.controllers = try (reader.readIDs() as [NodeID]).map(\.description)
             for _ in 0..<(try reader.readListCount()) { status.nodes.append(try reader.readPlacedNode()) }
             for _ in 0..<(try reader.readListCount()) { status.groups.append(try reader.readPlacedGroup()) }
-            for _ in 0..<(try reader.readListCount()) { status.steps.append(try reader.readStep()) }
+            for _ in 0..<(try reader.readListCount()) { status.steps.append(try reader.readStep().report) }
             for _ in 0..<(try reader.readListCount()) {
                 status.goals.append(try Goal(reader.readName(), isMet: reader.readBits().0, reader.readText()))
             }
@@ -85,10 +88,10 @@ extension ByteReader {
     fileprivate mutating func readPlacedGroup() throws(DecodingError) -> ClusterPlacement.Group {
         var group = ClusterPlacement.Group(id: try readID())
         group.bytes = try readVarint()
-        group.leader = try readOptional().map { NodeID($0) }
+        group.leader = try readOptional()?.description
         (group.isPinned, _, _) = try readBits()
-        group.nodes = try readIDs()
-        group.shards = try readIDs()
+        group.nodes = try (readIDs() as [NodeID]).map(\.description)
+        group.shards = try (readIDs() as [ShardID]).map(\.description)
         return group
     }
 

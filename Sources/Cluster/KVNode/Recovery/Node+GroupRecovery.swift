@@ -1,9 +1,10 @@
+package import KVAdminModel
 package import KVBase
 import KVController
 import KVRaft
 import KVReplication
 package import KVRequests
-package import KVService
+import KVService
 
 // `kvctl group recover`: the leader of group 0 asks the group's nodes for their replicas, and logs its choice.
 
@@ -75,9 +76,10 @@ extension Node: GroupRecoveryService {
             let command = ControllerCommand.groupRecovered(group, survivor: best.replica)
             if let reason = controller.state.refusal(of: command) { throw ServiceError(.conflict, reason) }
             let recovery = GroupRecovery(
+                accepted: !isDryRun,
                 survivor: others.removeValue(forKey: best.replica)?.node ?? settings.node,
                 lastIndex: best.lastIndex,
-                lastMilliseconds: best.lastMilliseconds,
+                lastTimeMs: best.lastMilliseconds,
                 discarded: others.values.map(\.node).ordered(),
                 shards: shardMap.shards(of: group)
             )

@@ -1,3 +1,4 @@
+import KVAdminModel
 import KVBase
 import KVController
 import KVService
@@ -14,13 +15,14 @@ extension Round {
             step.explained(memory.causes[step.group]?.goal, memory.causes[step.group]?.reason)
         }
         var status = situation.overview
-        status.steps = underWay + decision.steps
+        let steps = underWay + decision.steps
+        status.steps = steps.map(\.report)
         status.waiting = PlacementGoal.allCases.flatMap(waits)
         let knowsAll = situation.observations.groups.values.allSatisfy(\.knowsStandings)
         status.isAtRest = status.steps.isEmpty && decision.commands.isEmpty && pendingGoals.isEmpty && knowsAll
         decision.status = status
         guard status.isEnabled else { return }
-        let changing = Set(status.steps.map(\.group))
+        let changing = Set(steps.map(\.group))
         memory.causes = memory.causes.filter { changing.contains($0.key) }
         if status.isAtRest { memory.cameToRest(now: situation.now) }
         findMissingReplicas()
@@ -30,15 +32,17 @@ extension Round {
     }
 
     private func waits(of goal: PlacementGoal) -> [ClusterPlacement.Wait] {
-        let listed = decision.status.waiting.filter { $0.goal == goal }
+        let listed = decision.status.waiting.filter { $0.goal == goal.rawValue }
         let more = waitCounts[goal, default: 0] - listed.count
         return listed + (more > 0 ? [.init(goal, isBlocked: listed.allSatisfy(\.isBlocked), "and \(more) more")] : [])
     }
 
     private mutating func judge(_ goal: PlacementGoal) {
-        let steps = decision.status.steps.filter { $0.goal == goal }
+        let steps = decision.status.steps.filter { $0.goal == goal.rawValue }
         let waitCount = waitCounts[goal] ?? 0
-        guard let example = steps.first?.text ?? decision.status.waiting.first(where: { $0.goal == goal })?.text else {
+        guard
+            let example = steps.first?.text ?? decision.status.waiting.first(where: { $0.goal == goal.rawValue })?.text
+        else {
             memory.unmetSince[goal] = nil
             let isMet = !pendingGoals.contains(goal)
             let text = isMet ? remarks[goal] ?? textWhenMet(goal) : "waits for the steps that are under way"

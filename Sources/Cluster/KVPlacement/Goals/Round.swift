@@ -1,3 +1,4 @@
+import KVAdminModel
 import KVBase
 import KVController
 import KVService

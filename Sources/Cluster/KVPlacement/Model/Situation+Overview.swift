@@ -1,6 +1,7 @@
+package import KVAdminModel
 import KVBase
 import KVController
-package import KVService
+import KVService
 
 extension Situation {
     /// The nodes and groups as they are now, without the driver's goals and steps.
@@ -20,25 +21,28 @@ extension Situation {
         let shards = Dictionary(grouping: owners.indices) { owners[$0].group }
         var overview = ClusterPlacement()
         for id in state.dataGroups {
+            let leader = observations.groups[id]?.leader
+            let holders = Set((state.groups[id] ?? [:]).values.map(\.node)).ordered()
+            let owned = (shards[id] ?? []).map { ShardID(UInt32($0)) }
             var group = ClusterPlacement.Group(id: id)
-            group.leader = observations.groups[id]?.leader
-            group.nodes = Set((state.groups[id] ?? [:]).values.map(\.node)).ordered()
-            group.shards = (shards[id] ?? []).map { ShardID(UInt32($0)) }
-            group.bytes = group.shards.reduce(0) { $0 + observations.sizes.bytes(of: $1) }
+            group.leader = leader?.description
+            group.nodes = holders.map(\.description)
+            group.shards = owned.map(\.description)
+            group.bytes = owned.reduce(0) { $0 + observations.sizes.bytes(of: $1) }
             group.isPinned = state.pinnedGroups.contains(id)
-            for node in group.nodes {
+            for node in holders {
                 nodes[node]?.bytes += group.bytes
                 nodes[node]?.replicas += 1
             }
-            if let leader = group.leader { nodes[leader]?.leaders += 1 }
+            if let leader { nodes[leader]?.leaders += 1 }
             overview.groups.append(group)
         }
-        overview.nodes = nodes.values.ordered { $0.id < $1.id }
+        overview.nodes = nodes.ordered { $0.key < $1.key }.map(\.value)
         overview.isEnabled = state.placement != nil
         overview.isPaused = state.placement?.isPaused == true
         overview.replicas = replicas
-        overview.driver = observations.groups[.controller]?.leader
-        overview.controllers = state.voterNodes(of: .controller)
+        overview.driver = observations.groups[.controller]?.leader.description
+        overview.controllers = state.voterNodes(of: .controller).map(\.description)
         return overview
     }
 

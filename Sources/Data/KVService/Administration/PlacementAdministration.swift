@@ -1,3 +1,4 @@
+package import KVAdminModel
 package import KVBase
 package import KVRequests
 
@@ -38,30 +39,6 @@ package enum PlacementChange: Sendable, Equatable {
     /// Moves all data off a node, which stays a member.
     case drain(NodeID)
     case cancelDrain(NodeID)
-}
-
-/// The steps from the present state until the driver is at rest.
-package struct PlacementPlan: Sendable, Equatable {
-    /// Whether the order changes anything; false if things were so already, and for a plain plan.
-    package var isChanged = false
-    /// The new group of `addGroup`.
-    package var group: GroupID?
-    /// The steps in their order.
-    package var steps: [PlacementStep] = []
-    /// The cluster after all steps; its `waiting` says what remains undone.
-    package var result = ClusterPlacement()
-    /// How many lost nodes every group survives now.
-    package var lossesSurvivedBefore = 0
-    /// How many lost nodes every group survives after all steps.
-    package var lossesSurvivedAfter = 0
-    /// Sentences that the operator should read.
-    package var notes: [String] = []
-
-    /// A plan without steps.
-    package init() {}
-
-    /// How many bytes the steps send between nodes.
-    package var bytes: UInt64 { steps.reduce(0) { $0 + $1.bytes } }
 }
 
 /// The goals of the placement driver, most important first; a later goal never undoes an earlier one.

@@ -1,3 +1,4 @@
+package import KVAdminModel
 package import KVRequests
 import Synchronization
 

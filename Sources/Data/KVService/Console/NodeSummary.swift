@@ -1,3 +1,5 @@
+package import KVAdminModel
+
 /// One node's health and counters at one moment; rates are the differences between two pulses.
 package struct NodeSummary: Sendable, Equatable {
     /// The numbers that only the host process knows; all count from its start.

@@ -185,8 +185,8 @@ final class GRPCServerContext: Sendable {
     /// Where a node listens for gRPC, as it announced it.
     func address(of node: NodeID) async -> String? {
         let status = await service.status()
-        if status.node == node { return status.addresses["grpc"] }
-        return status.peers.first { $0.id == node }?.addresses["grpc"]
+        if status.node == node.description { return status.addresses["grpc"] }
+        return status.peers.first { $0.id == node.description }?.addresses["grpc"]
     }
 
     func slowCalls(of session: ClientSession) -> SlowCalls {

@@ -30,30 +30,6 @@ extension ChangePage {
     }
 }
 
-extension ChangeStatus {
-    var json: String {
-        var json = JSONText()
-        json.object { json in
-            json.field("enabled", retention != nil)
-            if let retention {
-                json.key("retention")
-                json.object {
-                    $0.field("milliseconds", retention.milliseconds)
-                    $0.field("bytes", retention.bytes)
-                }
-            } else {
-                json.null("retention")
-            }
-            json.field("keptBytes", keptBytes)
-            if let oldestTime { json.field("oldestTime", oldestTime) } else { json.null("oldestTime") }
-            if let oldest { json.field("oldest", oldest.text) } else { json.null("oldest") }
-            if let newest { json.field("newest", newest.text) } else { json.null("newest") }
-            json.field("watches", watches)
-        }
-        return json.text
-    }
-}
-
 extension HTTPFailure {
     init(_ failure: ChangeFailure) {
         self.init(failure.error)

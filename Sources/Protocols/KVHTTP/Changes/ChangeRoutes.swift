@@ -1,5 +1,6 @@
 import HTTPTypes
 import Hummingbird
+import KVAdminModel
 import KVBase
 import KVRequests
 import KVService
@@ -32,7 +33,7 @@ extension HTTPServerContext {
             return try await pollChanges(request, context, target)
         case .retention:
             endpoint = .retention
-            return json(.ok, try await retention(request.method, target).json)
+            return json(.ok, report: try await retention(request.method, target))
         default: return nil
         }
     }

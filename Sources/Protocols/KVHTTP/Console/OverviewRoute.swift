@@ -64,8 +64,7 @@ extension JSONText {
             json.field("name", alarm.name)
             json.field("text", alarm.text)
         }
-        key("snapshots")
-        array(summary.snapshots) { $1.write(to: &$0) }
+        field("snapshots", report: summary.snapshots)
         field("slowRequests", objects: withSlowRequests ? summary.slowRequests : []) { json, slow in
             json.field("finishedAtMs", slow.finishedAt)
             json.field("operation", slow.operation)
@@ -85,10 +84,6 @@ extension JSONText {
             json.field("leaving", strings: group.leaving)
         }
         field("owners", strings: layout.owners)
-        field("moves", objects: layout.moves) { json, move in
-            json.field("shard", move.shard.description)
-            json.field("from", move.source.description)
-            json.field("to", move.target.description)
-        }
+        field("moves", report: layout.moves.map(\.report))
     }
 }

@@ -54,7 +54,7 @@ extension HTTPServerContext {
         switch (endpoint, request.method) {
         case (.members, .get), (.members, .head):
             let members = try await value { admin.members(completion: $0) }
-            return json(.ok, members.json)
+            return json(.ok, report: members)
         case (.members, .post):
             let body = try await adminBody(request, context, [.id, .peer, .role])
             let role = body.role ?? "voter"
@@ -76,7 +76,7 @@ extension HTTPServerContext {
             let group = try body.group.map { name throws(HTTPFailure) in try groupID(name.text) }
             let node = try body.to.map { name throws(HTTPFailure) in try nodeID(name.text, "to") }
             let transfers = try await value { admin.transferLeadership(of: group, to: node, completion: $0) }
-            return json(.ok, Self.json(transfers))
+            return json(.ok, fields: ["transfers": transfers])
         case (.placement, _), (.placementPlan, _):
             return try await administer(placement: endpoint, request, context, admin)
         case (.stop, .post):
@@ -258,65 +258,5 @@ extension HTTPServerContext {
     func done(_ call: (@escaping @Sendable (ServiceError?) -> Void) -> Void) async throws(HTTPFailure) {
         let error = await withCheckedContinuation { continuation in call { continuation.resume(returning: $0) } }
         if let error { throw HTTPFailure(error) }
-    }
-
-    private static func json(_ transfers: [LeadershipTransfer]) -> String {
-        var json = JSONText()
-        json.object {
-            $0.key("transfers")
-            $0.array(transfers) { json, transfer in
-                json.object {
-                    $0.field("group", transfer.group.description)
-                    $0.field("target", transfer.target.description)
-                    if let leader = transfer.leader {
-                        $0.field("leader", leader.description)
-                    } else {
-                        $0.null("leader")
-                    }
-                }
-            }
-        }
-        return json.text
-    }
-}
-
-extension ClusterMembers {
-    /// The members as `GET /admin/v1/members` shows them.
-    fileprivate var json: String {
-        var json = JSONText()
-        json.object {
-            $0.field("cluster", cluster.description)
-            if let leader { $0.field("leader", leader.description) } else { $0.null("leader") }
-            $0.key("members")
-            $0.array(members) { $1.write(to: &$0) }
-            $0.key("notes")
-            $0.array(notes) { $0.string($1) }
-        }
-        return json.text
-    }
-}
-
-extension ClusterMembers.Member {
-    fileprivate func write(to json: inout JSONText) {
-        json.object {
-            $0.field("id", id.description)
-            if let incarnation { $0.field("incarnation", incarnation.description) } else { $0.null("incarnation") }
-            $0.field("role", isVoter ? "voter" : "learner")
-            $0.field("state", state.rawValue)
-            $0.field("reachable", isReachable)
-            $0.key("addresses")
-            $0.object { json in
-                for (server, address) in addresses.ordered(by: { $0.key < $1.key }) { json.field(server, address) }
-            }
-            $0.key("replicas")
-            $0.array(replicas) { json, replica in
-                json.object {
-                    $0.field("group", replica.group.description)
-                    $0.field("replica", replica.replica.description)
-                    $0.field("role", replica.role)
-                    if let lag = replica.lag { $0.field("lag", lag) } else { $0.null("lag") }
-                }
-            }
-        }
     }
 }

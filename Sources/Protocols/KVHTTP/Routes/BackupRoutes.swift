@@ -46,7 +46,7 @@ extension HTTPServerContext {
                 throw .badRequest("'fence' and 'groups' cannot be used together")
             }
             let made = try await value { backup.beginBackup(consistency, of: groups, completion: $0) }
-            return json(.ok, made.json)
+            return json(.ok, report: made)
         case (.snapshot, .get):
             try target.check(["path", "offset", "count"])
             let (offset, count) = (try number("offset", target) ?? 0, try number("count", target))
@@ -109,52 +109,5 @@ extension HTTPServerContext {
             headers: [.contentType: "application/octet-stream"],
             body: ResponseBody(byteBuffer: buffer)
         )
-    }
-}
-
-extension BackupDescription {
-    fileprivate var json: String {
-        var json = JSONText()
-        json.object {
-            $0.field("id", id)
-            $0.field("cluster", cluster.description)
-            $0.field("node", node.description)
-            $0.field("incarnation", incarnation.description)
-            $0.field("shardCount", shardCount)
-            $0.field("fenced", isFenced)
-            if let replicas { $0.field("replicas", replicas) }
-            $0.key("groups")
-            $0.array(groups) { json, group in
-                json.object {
-                    $0.field("group", group.id.rawValue)
-                    $0.field("index", group.index)
-                    $0.field("term", group.term)
-                    $0.key("tablets")
-                    $0.array(group.tablets) { $1.write(to: &$0) }
-                }
-            }
-        }
-        return json.text
-    }
-}
-
-extension BackupDescription.Tablet {
-    fileprivate func write(to json: inout JSONText) {
-        json.object {
-            $0.field("shard", shard.rawValue)
-            $0.field("epoch", epoch.rawValue)
-            $0.field("directory", directory)
-            $0.field("appliedIndex", appliedIndex)
-            $0.field("revision", revision)
-            $0.field("loggedTimeMs", loggedTime)
-            $0.field("chainedHash", hexadecimal(chainedHash))
-            $0.key("files")
-            $0.array(files) { json, file in
-                json.object {
-                    $0.field("name", file.name)
-                    $0.field("size", file.size)
-                }
-            }
-        }
     }
 }

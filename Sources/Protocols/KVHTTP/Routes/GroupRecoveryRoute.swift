@@ -20,17 +20,6 @@ extension HTTPServerContext {
         let (group, isAccepted) = (try groupID(body.group?.text), body.acceptDataLoss?.isSet ?? false)
         adminCall?.findings.withLock { $0.isDryRun = !isAccepted }
         let recovery = try await value { service.recoverGroup(group, isDryRun: !isAccepted, completion: $0) }
-        var text = JSONText()
-        text.object {
-            $0.field("accepted", isAccepted)
-            $0.field("survivor", recovery.survivor.description)
-            $0.field("lastIndex", recovery.lastIndex)
-            $0.field("lastTimeMs", recovery.lastMilliseconds)
-            $0.key("discarded")
-            $0.array(recovery.discarded) { $0.string($1.description) }
-            $0.key("shards")
-            $0.array(recovery.shards) { $0.string($1.description) }
-        }
-        return json(.accepted, text.text)
+        return json(.accepted, report: recovery)
     }
 }

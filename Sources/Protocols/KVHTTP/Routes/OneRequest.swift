@@ -59,7 +59,7 @@ extension HTTPServerContext {
     /// 307 to the same target on the node that leads.
     private func redirect(_ request: Request, to leader: NodeID, _ error: ServiceError) async -> HTTPFailure {
         let status = await service.status()
-        guard let address = status.peers.first(where: { $0.id == leader })?.addresses["http"] else {
+        guard let address = status.peers.first(where: { $0.id == leader.description })?.addresses["http"] else {
             return HTTPFailure(error)
         }
         var failure = HTTPFailure(.temporaryRedirect, "not_leader", "node \(leader) leads this shard")

@@ -1,6 +1,7 @@
 import HTTPTypes
 import Hummingbird
 import KVAccess
+import KVAdminModel
 import KVBase
 import KVRequests
 import KVService
@@ -64,7 +65,7 @@ extension HTTPServerContext {
         guard let operations else {
             throw HTTPFailure(.notFound, "not_found", "this server does not expose its settings")
         }
-        let shown: [SettingDescription]
+        let shown: [NodeSetting]
         switch method {
         case .get:
             try target.check([])
@@ -81,19 +82,7 @@ extension HTTPServerContext {
             }
         default: throw notAllowed("GET, PUT")
         }
-        var json = JSONText()
-        json.object {
-            $0.key("settings")
-            $0.array(shown) { json, setting in
-                json.object {
-                    $0.field("name", setting.name)
-                    if let value = setting.value { $0.field("value", value) } else { $0.null("value") }
-                    $0.field("origin", setting.origin)
-                    $0.field("live", setting.isLive)
-                }
-            }
-        }
-        return self.json(.ok, json.text)
+        return json(.ok, fields: ["settings": shown])
     }
 
     private func compact(_ target: Target) async throws(HTTPFailure) -> Response {
@@ -108,19 +97,7 @@ extension HTTPServerContext {
             return ShardID(number)
         }
         let compacted = try await value { operations.compact(shard, completion: $0) }
-        var json = JSONText()
-        json.object {
-            $0.key("shards")
-            $0.array(compacted) { json, shard in
-                json.object {
-                    $0.field("group", shard.group.description)
-                    $0.field("shard", shard.shard.description)
-                    $0.field("bytesBefore", shard.bytesBefore)
-                    $0.field("bytesAfter", shard.bytesAfter)
-                }
-            }
-        }
-        return self.json(.ok, json.text)
+        return json(.ok, fields: ["shards": compacted])
     }
 
     /// The newest slow requests of this node, newest first; times in microseconds.
@@ -129,33 +106,7 @@ extension HTTPServerContext {
         let limit = target.text("limit").map { Int($0) ?? -1 } ?? 128
         guard (0...128).contains(limit) else { throw .badRequest("'limit' must be a number from 0 to 128") }
         let requests = await service.slowRequests().prefix(limit)
-        var json = JSONText()
-        json.object {
-            $0.key("slowRequests")
-            $0.array(Array(requests)) { json, request in
-                json.object {
-                    $0.field("id", request.id.description)
-                    $0.field("finishedAtMs", request.finishedAt)
-                    $0.field("operation", request.operationText)
-                    if let served = request.served {
-                        $0.field("transport", served.transport.rawValue)
-                        $0.field("command", served.command)
-                        $0.field("user", served.user)
-                    }
-                    $0.field("key", request.keyText)
-                    $0.field("group", request.operation == nil ? "" : request.group.description)
-                    $0.field("shard", request.operation == nil ? "" : request.shard.description)
-                    $0.field("index", request.index)
-                    $0.field("requests", UInt64(request.requests))
-                    $0.field("totalUs", request.nanoseconds / 1_000)
-                    $0.key("stagesUs")
-                    $0.object { json in
-                        for (name, nanoseconds) in request.knownStages { json.field(name, nanoseconds / 1_000) }
-                    }
-                }
-            }
-        }
-        return self.json(.ok, json.text)
+        return json(.ok, fields: ["slowRequests": requests.map(\.report)])
     }
 
     /// Lists a request for data if it was slow; the commands of `/v1/commands` are listed one by one where they run.

@@ -38,21 +38,18 @@ extension HTTPServerContext {
         guard let admin = members as? any PlacementAdministration else {
             throw HTTPFailure(.notFound, "not_found", "this server does not support placement")
         }
-        var answer = JSONText()
         switch (endpoint, request.method) {
         case (.placement, .get):
-            try await value { admin.placement(completion: $0) }.write(to: &answer)
-            return json(.ok, answer.text)
+            return json(.ok, report: try await value { admin.placement(completion: $0) })
         case (.placementPlan, .get):
-            try await value { admin.placementPlan(completion: $0) }.write(to: &answer)
-            return json(.ok, answer.text)
+            return json(.ok, report: try await value { admin.placementPlan(completion: $0) })
         case (.placement, .post):
             let fields = Set(PlacementOrder.allCases.flatMap(\.fields) + [.change, .dryRun])
             let body = try await adminBody(request, context, fields)
             let change = try placementChange(body)
             let isDryRun = body.dryRun?.isSet ?? false
-            try await value { admin.changePlacement(change, isDryRun: isDryRun, completion: $0) }.write(to: &answer)
-            return json(.accepted, answer.text)
+            let plan = try await value { admin.changePlacement(change, isDryRun: isDryRun, completion: $0) }
+            return json(.accepted, report: plan)
         default: throw notAllowed(endpoint == .placement ? "GET, POST" : "GET")
         }
     }
@@ -88,84 +85,6 @@ extension HTTPServerContext {
         case .removeGroup: return .removeGroup(try groupID(body.group?.text))
         case .drain: return .drain(try nodeID(body.node?.text, "node"))
         case .cancelDrain: return .cancelDrain(try nodeID(body.node?.text, "node"))
-        }
-    }
-}
-
-extension JSONText {
-    fileprivate mutating func field(_ name: String, orNull value: (some CustomStringConvertible)?) {
-        if let value { field(name, value.description) } else { null(name) }
-    }
-
-    fileprivate mutating func steps(_ steps: [PlacementStep]) {
-        field("steps", objects: steps) { json, step in
-            json.field("kind", step.kind.rawValue)
-            json.field("goal", orNull: step.goal?.rawValue)
-            json.field("group", step.group.description)
-            json.field("from", orNull: step.source)
-            json.field("to", orNull: step.target)
-            json.field("bytes", step.bytes)
-            json.field("arrivedBytes", step.arrivedBytes)
-            json.field("text", step.text)
-        }
-    }
-}
-
-extension ClusterPlacement {
-    fileprivate func write(to json: inout JSONText) {
-        json.object { json in
-            json.field("enabled", isEnabled)
-            json.field("paused", isPaused)
-            json.field("atRest", isAtRest)
-            json.field("replicas", replicas)
-            json.field("driver", orNull: driver)
-            json.field("controllers", strings: controllers)
-            json.field("nodes", objects: nodes) { json, node in
-                json.field("id", node.id.description)
-                json.field("zone", node.zone)
-                json.field("reachable", node.isReachable)
-                json.field("draining", node.isDraining)
-                json.field("bytes", node.bytes)
-                json.field("usedBytes", node.usedBytes)
-                json.field("capacityBytes", node.capacityBytes)
-                json.field("replicas", node.replicas)
-                json.field("leaders", node.leaders)
-            }
-            json.field("groups", objects: groups) { json, group in
-                json.field("id", group.id.description)
-                json.field("leader", orNull: group.leader)
-                json.field("nodes", strings: group.nodes)
-                json.field("shards", strings: group.shards)
-                json.field("bytes", group.bytes)
-                json.field("pinned", group.isPinned)
-            }
-            json.field("goals", objects: goals) { json, goal in
-                json.field("goal", goal.goal.rawValue)
-                json.field("met", goal.isMet)
-                json.field("text", goal.text)
-            }
-            json.steps(steps)
-            json.field("waiting", objects: waiting) { json, wait in
-                json.field("goal", wait.goal.rawValue)
-                json.field("blocked", wait.isBlocked)
-                json.field("text", wait.text)
-            }
-        }
-    }
-}
-
-extension PlacementPlan {
-    fileprivate func write(to json: inout JSONText) {
-        json.object { json in
-            json.field("changed", isChanged)
-            json.field("group", orNull: group)
-            json.steps(steps)
-            json.field("bytes", bytes)
-            json.field("lossesSurvivedBefore", lossesSurvivedBefore)
-            json.field("lossesSurvivedAfter", lossesSurvivedAfter)
-            json.field("notes", strings: notes)
-            json.key("result")
-            result.write(to: &json)
         }
     }
 }

@@ -34,10 +34,10 @@ extension HTTPServerContext {
             let change = try shardChange(body)
             let isDryRun = body.dryRun?.isSet ?? false
             let moves = try await value { admin.place(change, isDryRun: isDryRun, completion: $0) }
-            return json(.accepted, Self.json(moves, isChanged: !isDryRun && !moves.isEmpty))
+            return json(.accepted, fields: ["changed": !isDryRun && !moves.isEmpty, "moves": moves.map(\.report)])
         default:
             let shards = try await value { admin.shards(completion: $0) }
-            return json(.ok, shards.json)
+            return json(.ok, report: shards)
         }
     }
 
@@ -53,50 +53,5 @@ extension HTTPServerContext {
         case "rebalance": return .rebalance
         default: throw .badRequest("'change' is '\(body.change ?? "")'; expected move, join, leave or rebalance")
         }
-    }
-
-    private static func json(_ moves: [ShardReassignment], isChanged: Bool) -> String {
-        var json = JSONText()
-        json.object {
-            $0.field("changed", isChanged)
-            $0.key("moves")
-            $0.array(moves) { json, move in
-                json.object {
-                    $0.field("shard", move.shard.description)
-                    $0.field("from", move.source.description)
-                    $0.field("to", move.target.description)
-                }
-            }
-        }
-        return json.text
-    }
-}
-
-extension ClusterShards {
-    /// The shards as `GET /admin/v1/shards` shows them.
-    fileprivate var json: String {
-        var json = JSONText()
-        json.object {
-            if let leader { $0.field("leader", leader.description) } else { $0.null("leader") }
-            $0.key("groups")
-            $0.array(groups) { $0.string($1.description) }
-            if let nextGroup { $0.field("nextGroup", nextGroup.description) }
-            $0.key("shards")
-            $0.array(shards) { json, shard in
-                json.object {
-                    $0.field("shard", shard.id.description)
-                    $0.field("firstSlot", shard.slots.lowerBound)
-                    $0.field("lastSlot", shard.slots.upperBound - 1)
-                    $0.field("group", shard.group.description)
-                    $0.field("epoch", shard.epoch.rawValue)
-                    if let target = shard.target {
-                        $0.field("movingTo", target.description)
-                    } else {
-                        $0.null("movingTo")
-                    }
-                }
-            }
-        }
-        return json.text
     }
 }

@@ -1,6 +1,7 @@
 import HTTPTypes
 import Hummingbird
 import KVAccess
+import KVAdminModel
 import KVBase
 import KVRequests
 import KVService
@@ -45,7 +46,8 @@ extension HTTPServerContext {
             endpoint = .users
             guard request.method == .get else { throw notAllowed("GET") }
             try target.check([])
-            return json(.ok, authenticator.control.current.json)
+            let state = authenticator.control.current
+            return json(.ok, fields: ["enabled": state.isEnabled, "users": state.userDescriptions])
         case ("users", 2...4):
             endpoint = .user
             guard let name = percentDecoded(parts[1].utf8) else {
@@ -82,14 +84,13 @@ extension HTTPServerContext {
         default: throw notAllowed("GET, PUT")
         }
         let state = control.current
-        var text = JSONText()
-        text.object {
-            $0.field("enabled", state.isEnabled)
-            $0.field("requiredByConfiguration", control.isRequiredByConfiguration)
-            $0.field("users", state.users.count)
-            $0.field("administrators", state.users.values.count { $0.isAdministrator })
-        }
-        return json(.ok, text.text)
+        let status = AuthenticationStatus(
+            enabled: state.isEnabled,
+            requiredByConfiguration: control.isRequiredByConfiguration,
+            users: state.users.count,
+            administrators: state.users.values.count { $0.isAdministrator }
+        )
+        return json(.ok, report: status)
     }
 }
 
@@ -176,12 +177,7 @@ private struct UserChange {
         )
         try await Self.apply(.addToken(name, id: token.id, digest: token.digest), users)
         server.adminCall?.findings.withLock { $0.subject = "id=\(hexadecimal(token.id))" }
-        var text = JSONText()
-        text.object {
-            $0.field("id", hexadecimal(token.id))
-            $0.field("token", token.text)
-        }
-        return server.json(.created, text.text)
+        return server.json(.created, report: IssuedToken(id: hexadecimal(token.id), token: token.text))
     }
 
     private func done(_ command: AccessCommand) async throws(HTTPFailure) -> Response {
@@ -210,29 +206,15 @@ private struct UserChange {
 
 extension AccessState {
     /// The users as administrators see them: no hash, no secret.
-    fileprivate var json: String {
-        var json = JSONText()
-        json.object {
-            $0.field("enabled", isEnabled)
-            $0.key("users")
-            $0.array(users.ordered { $0.key < $1.key }) { json, entry in
-                json.object {
-                    $0.field("name", entry.key)
-                    $0.field("admin", entry.value.isAdministrator)
-                    $0.field("hasPassword", !entry.value.passwordHash.isEmpty)
-                    $0.key("grants")
-                    $0.array(entry.value.grants) { json, grant in
-                        json.object {
-                            $0.field("permissions", grant.permissions.text)
-                            $0.field("prefix", Base64.encode(grant.prefix))
-                            if let text = String(validating: grant.prefix, as: UTF8.self) { $0.field("utf8", text) }
-                        }
-                    }
-                    $0.key("tokens")
-                    $0.array(entry.value.tokens.keys.ordered()) { $0.string(hexadecimal($1)) }
-                }
-            }
+    fileprivate var userDescriptions: [UserDescription] {
+        users.ordered { $0.key < $1.key }.map { name, user in
+            UserDescription(
+                name: name,
+                admin: user.isAdministrator,
+                hasPassword: !user.passwordHash.isEmpty,
+                grants: user.grants.map { .init(permissions: $0.permissions.text, prefix: $0.prefix) },
+                tokens: user.tokens.keys.ordered().map(hexadecimal)
+            )
         }
-        return json.text
     }
 }

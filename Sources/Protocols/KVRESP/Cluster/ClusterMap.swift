@@ -1,3 +1,4 @@
+import KVAdminModel
 import KVBase
 import KVRequests
 import KVService
@@ -24,6 +25,7 @@ struct ClusterMap: Sendable {
     }
 
     let status: NodeStatus
+    let ownID: NodeID
     /// All nodes whose address is known, this one first.
     let nodes: [Node]
     /// By their first slots; those without slots come last.
@@ -32,13 +34,14 @@ struct ClusterMap: Sendable {
 
     init(_ status: NodeStatus) {
         self.status = status
+        ownID = NodeID(reported: status.node)
         let all =
             [(status.node, status.addresses, true)] + status.peers.map { ($0.id, $0.addresses, $0.isConnected) }
         let nodes = all.compactMap { id, addresses, isConnected in
-            Self.address(addresses).map { Node(id: id, address: $0, isConnected: isConnected) }
+            Self.address(addresses).map { Node(id: NodeID(reported: id), address: $0, isConnected: isConnected) }
         }
         self.nodes = nodes
-        locations = Dictionary(status.locations.map { ($0.id, $0) }) { first, _ in first }
+        locations = Dictionary(status.locations.map { (GroupID(reported: $0.id), $0) }) { first, _ in first }
         for range in status.slotRanges {
             guard let leader = leader(of: range.group),
                 let node = nodes.first(where: { $0.id == leader })
@@ -56,10 +59,13 @@ struct ClusterMap: Sendable {
     }
 
     private func leader(of group: GroupID) -> NodeID? {
-        locations[group]?.leader ?? status.groups.first { $0.id == group }?.leader
+        let leader = locations[group]?.leader ?? status.groups.first { $0.id == group.description }?.leader
+        return leader.map(NodeID.init(reported:))
     }
 
-    private func holds(_ node: NodeID, _ group: GroupID) -> Bool { locations[group]?.nodes.contains(node) ?? true }
+    private func holds(_ node: NodeID, _ group: GroupID) -> Bool {
+        locations[group]?.nodes.contains(node.description) ?? true
+    }
 
     /// Gives each node that leads nothing to a master whose data it holds.
     ///
@@ -95,7 +101,7 @@ struct ClusterMap: Sendable {
     }
 
     /// The node that was asked, as a master; nil if it is a replica.
-    var own: Master? { masters.first { $0.node.id == status.node } }
+    var own: Master? { masters.first { $0.node.id == ownID } }
 
     /// The slots that the node that was asked leads.
     var ownSlots: SlotSet { SlotSet(own?.ranges ?? []) }
@@ -107,7 +113,7 @@ struct ClusterMap: Sendable {
 
     /// Forty hexadecimal digits, as Redis's: 24 of the cluster, 16 of the node.
     func id(of node: NodeID) -> String {
-        let cluster = status.cluster.description.filter(\.isHexDigit).lowercased()
+        let cluster = status.cluster.filter(\.isHexDigit).lowercased()
         let padded = String(cluster.prefix(24)) + String(repeating: "0", count: max(0, 24 - cluster.count))
         let number = String(node.rawValue, radix: 16)
         return padded + String(repeating: "0", count: 16 - number.count) + number
@@ -133,7 +139,7 @@ struct ClusterMap: Sendable {
     var nodeLines: String {
         nodes.map { node in
             let own = masters.first { $0.node.id == node.id }
-            let flags = (node.id == status.node ? "myself," : "") + (own == nil ? "slave" : "master")
+            let flags = (node.id == ownID ? "myself," : "") + (own == nil ? "slave" : "master")
             let ranges = (own?.ranges ?? []).map {
                 $0.count == 1 ? " \($0.lowerBound)" : " \($0.lowerBound)-\($0.upperBound)"
             }
@@ -151,7 +157,7 @@ struct ClusterMap: Sendable {
                     ("slave\(number)", "ip=\(node.address.host),port=\(node.address.port),state=online,offset=0,lag=0")
                 }
         }
-        guard let master = master(of: status.node) else {
+        guard let master = master(of: ownID) else {
             return [("role", "slave"), ("master_link_status", "down"), ("connected_slaves", "0")]
         }
         return [

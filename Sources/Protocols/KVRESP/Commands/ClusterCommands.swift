@@ -85,7 +85,7 @@ extension RESPConnection {
         } else if arguments.matches(1, "INFO") {
             answer { output, map, isRESP3 in output.writeText(map.information, isRESP3: isRESP3) }
         } else if arguments.matches(1, "MYID") {
-            answer { output, map, _ in output.writeBulk(map.id(of: map.status.node)) }
+            answer { output, map, _ in output.writeBulk(map.id(of: map.ownID)) }
         } else if arguments.matches(1, "LINKS") {
             reply { output, _ in output.writeArrayHead(0) }
         } else if arguments.matches(1, "COUNTKEYSINSLOT") {

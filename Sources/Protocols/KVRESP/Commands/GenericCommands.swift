@@ -433,7 +433,7 @@ extension RESPConnection {
         let sequence = expectCustom()
         shared.service.status { [self] status in
             // The client may have written to any group, so the smallest one decides.
-            let owners = Set(status.slotRanges.map(\.group))
+            let owners = Set(status.slotRanges.map(\.group.description))
             let voters = status.locations.filter { owners.contains($0.id) }.map(\.voterCount).min()
             let nodes = voters ?? status.peers.count + 1
             finish(sequence) { output, _ in output.writeNumber(Int64(nodes / 2)) }

@@ -234,7 +234,7 @@ extension RESPConnection {
         let map = shared.clusterMap
         reply { output, _ in
             if let map, map.own == nil {
-                let master = map.master(of: map.status.node)
+                let master = map.master(of: map.ownID)
                 output.writeArrayHead(5)
                 output.writeBulk("slave")
                 output.writeBulk(master?.address.host ?? "")

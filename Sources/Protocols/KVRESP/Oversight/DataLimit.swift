@@ -1,3 +1,4 @@
+import KVAdminModel
 import KVService
 import NIOCore
 import Synchronization

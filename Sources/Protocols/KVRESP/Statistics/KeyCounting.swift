@@ -1,3 +1,4 @@
+import KVAdminModel
 import KVBase
 import KVRequests
 import KVService
@@ -17,7 +18,8 @@ struct KeyCounting {
 
         /// As a node stands.
         init(_ groups: [NodeStatus.Group], _ slots: SlotSet? = nil) {
-            for group in groups where group.id != .controller { applied[group.id] = group.appliedIndex }
+            for group in groups { applied[GroupID(reported: group.id)] = group.appliedIndex }
+            applied[.controller] = nil
             self.slots = slots
         }
     }

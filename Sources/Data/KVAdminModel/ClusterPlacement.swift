@@ -1,3 +1,5 @@
+package import KVBase
+
 /// The nodes of each group, and the work of the placement driver.
 public struct ClusterPlacement: Sendable, Equatable, Codable {
     /// A node and its part of the data; group 0 is not counted.
@@ -5,27 +7,30 @@ public struct ClusterPlacement: Sendable, Equatable, Codable {
         /// The node's id.
         public var id: String
         /// Its `node.zone`; empty if it has none.
-        public var zone: String
+        public var zone: String = ""
         /// Whether it answers the driver.
-        public var isReachable: Bool
+        public var isReachable: Bool = true
         /// Whether it is being emptied or kept empty.
-        public var isDraining: Bool
+        public var isDraining: Bool = false
         /// The size of its replicas.
-        public var bytes: UInt64
+        public var bytes: UInt64 = 0
         /// How much of its capacity its replicas use.
-        public var usedBytes: UInt64
+        public var usedBytes: UInt64 = 0
         /// How much data it can hold, given its free disk space and `placement.capacity`; 0 if unknown.
-        public var capacityBytes: UInt64
+        public var capacityBytes: UInt64 = 0
         /// How many groups it holds.
-        public var replicas: Int
+        public var replicas: Int = 0
         /// How many groups it leads.
-        public var leaders: Int
+        public var leaders: Int = 0
 
         private enum CodingKeys: String, CodingKey {
-            case id, zone, bytes, usedBytes, capacityBytes, replicas, leaders
+            case id, zone
             case isReachable = "reachable"
             case isDraining = "draining"
+            case bytes, usedBytes, capacityBytes, replicas, leaders
         }
+
+        package init(id: NodeID) { self.id = id.description }
     }
 
     /// A group that can own shards.
@@ -35,18 +40,20 @@ public struct ClusterPlacement: Sendable, Equatable, Codable {
         /// Its leader, if known.
         public var leader: String?
         /// The nodes with a replica, including arriving and leaving replicas.
-        public var nodes: [String]
+        public var nodes: [String] = []
         /// The shards that it owns.
-        public var shards: [String]
+        public var shards: [String] = []
         /// The size of one replica.
-        public var bytes: UInt64
+        public var bytes: UInt64 = 0
         /// Whether balancing leaves it alone.
-        public var isPinned: Bool
+        public var isPinned: Bool = false
 
         private enum CodingKeys: String, CodingKey {
             case id, leader, nodes, shards, bytes
             case isPinned = "pinned"
         }
+
+        package init(id: GroupID) { self.id = id.description }
     }
 
     /// A goal of the driver.
@@ -59,8 +66,15 @@ public struct ClusterPlacement: Sendable, Equatable, Codable {
         public var text: String
 
         private enum CodingKeys: String, CodingKey {
-            case goal, text
+            case goal
             case isMet = "met"
+            case text
+        }
+
+        package init(goal: String, isMet: Bool, text: String) {
+            self.goal = goal
+            self.isMet = isMet
+            self.text = text
         }
     }
 
@@ -77,11 +91,18 @@ public struct ClusterPlacement: Sendable, Equatable, Codable {
         /// The node that takes.
         public var to: String?
         /// About how many bytes it sends.
-        public var bytes: UInt64
+        public var bytes: UInt64 = 0
         /// How many of the bytes have arrived.
-        public var arrivedBytes: UInt64
+        public var arrivedBytes: UInt64 = 0
         /// The step and its reason as one sentence.
-        public var text: String
+        public var text: String = ""
+
+        package init(kind: String, group: GroupID, from: NodeID?, to: NodeID?) {
+            self.kind = kind
+            self.group = group.description
+            self.from = from?.description
+            self.to = to?.description
+        }
     }
 
     /// The reason why the driver does not take a step.
@@ -94,63 +115,74 @@ public struct ClusterPlacement: Sendable, Equatable, Codable {
         public var text: String
 
         private enum CodingKeys: String, CodingKey {
-            case goal, text
+            case goal
             case isBlocked = "blocked"
+            case text
+        }
+
+        package init(goal: String, isBlocked: Bool, text: String) {
+            self.goal = goal
+            self.isBlocked = isBlocked
+            self.text = text
         }
     }
 
     /// Whether placement is on; otherwise every node holds every group.
-    public var isEnabled: Bool
+    public var isEnabled: Bool = false
     /// Whether the driver begins no new steps.
-    public var isPaused: Bool
+    public var isPaused: Bool = false
     /// Whether no step is under way or due; goals may still be blocked.
-    public var isAtRest: Bool
+    public var isAtRest: Bool = false
     /// The desired number of replicas of each group.
-    public var replicas: Int
+    public var replicas: Int = 0
     /// The node that runs the driver; nil if it could not be asked, so that the other fields may be outdated.
     public var driver: String?
     /// The nodes that vote in group 0.
-    public var controllers: [String]
+    public var controllers: [String] = []
     /// The members.
-    public var nodes: [Node]
+    public var nodes: [Node] = []
     /// All groups except group 0.
-    public var groups: [Group]
+    public var groups: [Group] = []
     /// The goals, most important first.
-    public var goals: [Goal]
+    public var goals: [Goal] = []
     /// The steps that are under way.
-    public var steps: [Step]
+    public var steps: [Step] = []
     /// The reasons for steps that are not taken.
-    public var waiting: [Wait]
+    public var waiting: [Wait] = []
 
     private enum CodingKeys: String, CodingKey {
-        case replicas, driver, controllers, nodes, groups, goals, steps, waiting
         case isEnabled = "enabled"
         case isPaused = "paused"
         case isAtRest = "atRest"
+        case replicas, driver, controllers, nodes, groups, goals, steps, waiting
     }
+
+    package init() {}
 }
 
 /// The steps that the placement driver expects to take until it is at rest.
 public struct PlacementPlan: Sendable, Equatable, Codable {
     /// Whether the order changed anything, or would do so if it were not a dry run.
-    public var isChanged: Bool
+    public var isChanged: Bool = false
     /// The group that the order added.
     public var group: String?
     /// The steps in their order.
-    public var steps: [ClusterPlacement.Step]
+    public var steps: [ClusterPlacement.Step] = []
     /// About how many bytes all steps send.
-    public var bytes: UInt64
+    public var bytes: UInt64 = 0
     /// How many lost nodes every group survives now.
-    public var lossesSurvivedBefore: Int
+    public var lossesSurvivedBefore: Int = 0
     /// How many lost nodes every group survives after all steps.
-    public var lossesSurvivedAfter: Int
+    public var lossesSurvivedAfter: Int = 0
     /// Sentences that the operator should read.
-    public var notes: [String]
+    public var notes: [String] = []
     /// The cluster after all steps.
-    public var result: ClusterPlacement
+    public var result: ClusterPlacement = ClusterPlacement()
 
     private enum CodingKeys: String, CodingKey {
-        case group, steps, bytes, lossesSurvivedBefore, lossesSurvivedAfter, notes, result
         case isChanged = "changed"
+        case group, steps, bytes, lossesSurvivedBefore, lossesSurvivedAfter, notes, result
     }
+
+    package init() {}
 }

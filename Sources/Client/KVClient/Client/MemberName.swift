@@ -29,22 +29,4 @@ extension KeyedDecodingContainer<MemberName> {
         // As above.
         (try? decode(Bool.self, forKey: MemberName(name))) ?? false
     }
-
-    func list<T: Decodable>(_ name: String, of: T.Type = T.self) throws -> [T] {
-        try decodeIfPresent([T].self, forKey: MemberName(name)) ?? []
-    }
-}
-
-/// A list element or map value that is text or a number.
-struct LooseText: Decodable {
-    let text: String
-
-    init(from decoder: any Decoder) throws {
-        let container = try decoder.singleValueContainer()
-        if let number = try? container.decode(UInt64.self) {
-            text = String(number)
-        } else {
-            text = try container.decode(String.self)
-        }
-    }
 }

@@ -1,3 +1,4 @@
+package import KVAdminModel
 package import KVBase
 package import KVRequests
 
@@ -47,47 +48,5 @@ package struct ShardReassignment: Sendable, Equatable {
         self.shard = shard
         self.source = source
         self.target = target
-    }
-}
-
-/// The shards and the groups that own them, as one node knows it.
-package struct ClusterShards: Sendable, Equatable {
-    /// A shard.
-    package struct Shard: Sendable, Equatable {
-        /// The shard.
-        package var id: ShardID
-        /// Its slots, as numbers.
-        package var slots: Range<Int>
-        /// The group that owns it.
-        package var group: GroupID
-        /// The count of its ownerships and of the attempts to move it, from 1.
-        package var epoch: Epoch
-        /// Where it is to go; nil where it stays.
-        package var target: GroupID?
-
-        /// A shard with these parts.
-        package init(id: ShardID, slots: Range<Int>, group: GroupID, epoch: Epoch, target: GroupID?) {
-            self.id = id
-            self.slots = slots
-            self.group = group
-            self.epoch = epoch
-            self.target = target
-        }
-    }
-
-    /// Who leads group 0 and takes changes, where known.
-    package var leader: NodeID?
-    /// The groups that can own shards, ascending.
-    package var groups: [GroupID]
-    /// The shards, ascending.
-    package var shards: [Shard]
-    /// The number that the next group gets, if known; the numbers of removed groups are skipped.
-    package var nextGroup: GroupID?
-
-    /// Shards and groups.
-    package init(leader: NodeID?, groups: [GroupID], shards: [Shard]) {
-        self.leader = leader
-        self.groups = groups
-        self.shards = shards
     }
 }

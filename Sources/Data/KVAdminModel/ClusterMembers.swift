@@ -1,0 +1,142 @@
+package import KVBase
+
+/// Who belongs to the cluster, as one node knows it.
+public struct ClusterMembers: Sendable, Equatable, Codable {
+    /// A host.
+    public struct Member: Sendable, Equatable, Codable {
+        /// The host's id.
+        public var id: String
+        /// The life of its data directory, once it was heard from.
+        public var incarnation: String?
+        /// `voter` or `learner`, as it is to be.
+        public var role: String
+        /// `steady`, `awaited`, `catching_up` or `leaving`.
+        public var state: String
+        /// Whether the node that says this is connected to it, or is it.
+        public var isReachable: Bool
+        /// Its addresses by edge, and `peer`.
+        public var addresses: [String: String]
+        /// Its part in each group.
+        public var replicas: [Replica]
+
+        package init(
+            id: NodeID,
+            incarnation: Incarnation?,
+            addresses: [String: String],
+            isReachable: Bool,
+            isVoter: Bool,
+            state: State,
+            replicas: [Replica]
+        ) {
+            self.id = id.description
+            self.incarnation = incarnation?.description
+            self.role = isVoter ? "voter" : "learner"
+            self.state = state.rawValue
+            self.isReachable = isReachable
+            self.addresses = addresses
+            self.replicas = replicas
+        }
+
+        /// Whether nothing is under way.
+        public var isSteady: Bool { state == State.steady.rawValue }
+    }
+
+    /// The values of `Member.state`.
+    package enum State: String, Sendable {
+        /// No change is in progress.
+        case steady
+        /// The node was added, but has not yet been started with `kvnode --join`.
+        case awaited
+        /// The node is receiving the data that it lacks.
+        case catchingUp = "catching_up"
+        /// The node is being removed.
+        case leaving
+    }
+
+    /// A member's part in a group.
+    public struct Replica: Sendable, Equatable, Codable {
+        /// The group.
+        public var group: String
+        /// The replica's id in it.
+        public var replica: String
+        /// `voter`, `learner`, `outgoing` or `planned`.
+        public var role: String
+        /// How many entries it is behind, where the node that says this knows it.
+        public var lag: UInt64?
+
+        private enum CodingKeys: String, LenientKey {
+            case group, replica, role, lag
+        }
+
+        package init(group: GroupID, replica: ReplicaID, role: String, lag: UInt64?) {
+            self.group = group.description
+            self.replica = replica.description
+            self.role = role
+            self.lag = lag
+        }
+
+        package var ids: (group: GroupID, replica: ReplicaID) {
+            (GroupID(reported: group), ReplicaID(reported: replica))
+        }
+    }
+
+    /// The cluster.
+    public var cluster: String
+    /// The node that takes changes, where known.
+    public var leader: String?
+    /// Its members by id.
+    public var members: [Member]
+    /// Warnings for an operator who adds a member.
+    public var notes: [String] = []
+
+    private enum CodingKeys: String, LenientKey {
+        case cluster, leader, members, notes
+    }
+
+    package init(cluster: ClusterID, leader: NodeID?, members: [Member]) {
+        self.cluster = cluster.description
+        self.leader = leader?.description
+        self.members = members
+    }
+}
+
+// Nodes send `reachable`, but `kvctl --output json` prints `isReachable`. Both names are released, so this type cannot
+// use one set of keys for decoding and encoding.
+extension ClusterMembers.Member: CustomResponse {
+    private enum ResponseKeys: String, LenientKey {
+        case id, incarnation, role, state, reachable, addresses, replicas
+    }
+
+    /// Decodes a node's response; a missing field gets its empty value.
+    public init(from decoder: any Decoder) throws {
+        let container = try decoder.container(keyedBy: ResponseKeys.self)
+        id = try container.decode(String.self, forKey: .id)
+        incarnation = try container.decodeIfPresent(String.self, forKey: .incarnation)
+        role = try container.decode(String.self, forKey: .role)
+        state = try container.decode(String.self, forKey: .state)
+        isReachable = try container.decode(Bool.self, forKey: .reachable)
+        addresses = try container.decode([String: String].self, forKey: .addresses)
+        replicas = try container.decode([ClusterMembers.Replica].self, forKey: .replicas)
+    }
+
+    func adjust(_ fields: inout ResponseFields) {
+        fields.insert("reachable", isReachable, after: "state")
+        fields.omit("isReachable")
+    }
+}
+
+/// A group's leadership that was handed over, or was to be.
+public struct LeadershipTransfer: Sendable, Equatable, Codable {
+    /// The group.
+    public var group: String
+    /// Who was asked to lead.
+    public var target: String
+    /// Who leads now, as far as the node knows that handed over.
+    public var leader: String?
+
+    package init(group: GroupID, target: NodeID, leader: NodeID?) {
+        self.group = group.description
+        self.target = target.description
+        self.leader = leader?.description
+    }
+}

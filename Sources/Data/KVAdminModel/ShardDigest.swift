@@ -1,0 +1,37 @@
+package import KVBase
+
+/// What one tablet of a node holds, for comparing replicas.
+public struct ShardDigest: Sendable, Equatable, Codable {
+    /// The group.
+    public var group: String
+    /// The shard.
+    public var shard: String
+    /// The applied index at which it was read.
+    public var appliedIndex: UInt64
+    /// How many keys it holds.
+    public var keys: UInt64
+    /// A hash over keys, versions, expiries and values, 16 hexadecimal digits.
+    public var hash: String
+    /// How many nodes must hold the shard; nil if every node holds every shard.
+    public var replicas: Int?
+    /// How many shards the cluster has; set together with `replicas`.
+    public var shardCount: Int?
+
+    private enum CodingKeys: String, LenientKey {
+        case group, shard, appliedIndex, keys, hash, replicas, shardCount
+    }
+
+    package init(group: GroupID, shard: ShardID, appliedIndex: LogIndex, keys: UInt64, hash: UInt64) {
+        self.group = group.description
+        self.shard = shard.description
+        self.appliedIndex = appliedIndex
+        self.keys = keys
+        self.hash = hexadecimal(hash)
+    }
+}
+
+extension ShardDigest: CustomResponse {
+    func adjust(_ fields: inout ResponseFields) {
+        fields.omitNulls()
+    }
+}

@@ -1,0 +1,77 @@
+package import KVBase
+
+/// A request that was slow, as the node that answered it kept it.
+public struct SlowRequest: Codable, Sendable {
+    /// Tells it from others of that node's process.
+    public let id: String
+    /// When it was answered, in milliseconds since 1970.
+    public let finishedAtMs: UInt64
+    /// What it did.
+    public let operation: String
+    /// `resp`, `http` or `grpc`; nil if `command` is.
+    public let transport: String?
+    /// The client's command, route or method; nil in the record of a leader that did not see the client.
+    public let command: String?
+    /// The client's user; nil if `command` is.
+    public let user: String?
+    /// Its key as text, cut off where it is long; what is not printable is escaped.
+    public let key: String
+    /// Its group; empty if unknown.
+    public let group: String
+    /// Its shard; empty if unknown.
+    public let shard: String
+    /// How many requests shared its entry or round.
+    public let requests: UInt64
+    /// How long it took, in microseconds.
+    public let totalUs: UInt64
+    /// Where the time went, in microseconds: queue, propose, sync, replicate, apply; empty if unknown.
+    public let stagesUs: [String: UInt64]
+    /// The index of the request's log entry, which nodes send but clients do not decode.
+    private var index: LogIndex = 0
+    /// The keys of `stagesUs` in chronological order.
+    private var stageNames: [String] = []
+
+    private enum CodingKeys: String, CodingKey {
+        case id, finishedAtMs, operation, transport, command, user, key, group, shard, requests, totalUs, stagesUs
+    }
+
+    package init(
+        id: String,
+        finishedAtMs: UInt64,
+        operation: String,
+        transport: String?,
+        command: String?,
+        user: String?,
+        key: String,
+        group: String,
+        shard: String,
+        index: LogIndex,
+        requests: UInt64,
+        totalUs: UInt64,
+        stagesUs: [(String, UInt64)]
+    ) {
+        self.id = id
+        self.finishedAtMs = finishedAtMs
+        self.operation = operation
+        self.transport = transport
+        self.command = command
+        self.user = user
+        self.key = key
+        self.group = group
+        self.shard = shard
+        self.requests = requests
+        self.totalUs = totalUs
+        self.stagesUs = Dictionary(uniqueKeysWithValues: stagesUs)
+        self.index = index
+        self.stageNames = stagesUs.map(\.0)
+    }
+}
+
+extension SlowRequest: CustomResponse {
+    func adjust(_ fields: inout ResponseFields) {
+        fields.omitNulls()
+        fields.insert("index", index, after: "shard")
+        fields.omit("stagesUs")
+        fields.insert("stagesUs", ResponseFields(stageNames.map { ($0, stagesUs[$0]) }), after: "totalUs")
+    }
+}
