@@ -1,7 +1,6 @@
 package import KVBase
 package import KVRequests
 
-/// The outcome of a command.
 package struct CommandOutcome {
     /// The reply's tokens, unless the command was refused.
     package var result: Result<[UInt8], ServiceError>
@@ -18,12 +17,14 @@ package struct CommandOutcome {
 
 /// Runs commands on hashes, lists, sets, sorted sets, streams and bits.
 ///
-/// A command is a pure function of its request, the rows and the context, so all replicas reach the same outcome. It changes
-/// nothing itself: the caller stores the outcome's changes. docs/design/collections.md gives the reasons.
+/// A command is a pure function of its request, the rows and the context, so all replicas reach the same outcome. It
+/// changes nothing itself: the caller stores the outcome's changes. docs/design/collections.md gives the reasons.
 ///
 /// All functions throw an `Interruption`, a `DecodingError` for damaged rows, or the errors of `rows`.
 package enum CollectionEngine {
-    /// Runs a command; `slot` is that of all its keys, or nil if `rows` has those of several slots.
+    /// Runs a command.
+    ///
+    /// `slot` is the slot of all its keys, or nil if the keys may span slots.
     package static func run(
         _ request: CollectionRequest,
         in slot: Slot?,
@@ -58,7 +59,7 @@ package enum CollectionEngine {
         _ context: CommandContext
     ) throws -> CommandOutcome {
         var context = context
-        // The caller knows the events of the whole command.
+        // The caller records the events of the whole command.
         context.recordsEvents = false
         let workspace = Workspace(rows, context, slot: nil, packedElementsMax: CollectionLimits.packedElementsMax)
         let call = Call(.load, [], workspace)
@@ -78,7 +79,7 @@ package enum CollectionEngine {
 
     /// Copies a value of any type to a key of any slot.
     ///
-    /// It gives other rows than `move`, so it is only for changes that are logged as rows.
+    /// It produces different rows than `move`, so use it only for changes that are logged as rows.
     package static func copy(
         _ row: KeyRow,
         from source: Bytes,

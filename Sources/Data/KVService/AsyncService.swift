@@ -2,16 +2,16 @@ package import KVAdminModel
 package import KVRequests
 import Synchronization
 
-// What callers off the hot path use (HTTP, administration, tests): one request, one `await`, an owned answer. Each call costs
-// an allocation or two and a hop between a thread and a task; edges that pipeline call `submit`.
+// `async` wrappers for callers off the hot path (HTTP, administration, tests). Each call costs an allocation or two and
+// a hop between a thread and a task, so servers that pipeline requests call `submit` instead.
 
 extension KeyValueService {
-    /// Submits a batch and waits for all replies, in the order of the batch's items.
+    /// Submits a batch and returns all replies, in the order of its items.
     ///
-    /// The tags of the items must be 0, 1, 2, …. Not ended by cancellation: a request that was submitted is answered.
+    /// The items' tags must be 0, 1, 2, …. Cancellation is ignored: a submitted request is always answered.
     package func replies(to batch: RequestBatch) async -> [Result<OwnedReply, ServiceError>] {
         guard !batch.items.isEmpty else { return [] }
-        // The sink's charges last until this task runs again.
+        // Keep the sink's memory charges until this task resumes.
         var kept: GatheringSink?
         defer { withExtendedLifetime(kept) {} }
         return await withCheckedContinuation { continuation in
@@ -21,22 +21,17 @@ extension KeyValueService {
         }
     }
 
-    /// Reads a value.
-    /// - Throws: what the service answered instead.
     package func get(_ key: [UInt8], consistency: Consistency = .linearizable) async throws(ServiceError) -> OwnedReply
     {
         try await one { batch in key.withUnsafeBytes { batch.get($0, tag: 0, consistency: consistency) } }
     }
 
     /// Reads length, version and expiry.
-    /// - Throws: what the service answered instead.
     package func head(_ key: [UInt8], consistency: Consistency = .linearizable) async throws(ServiceError) -> OwnedReply
     {
         try await one { batch in key.withUnsafeBytes { batch.head($0, tag: 0, consistency: consistency) } }
     }
 
-    /// Writes a value.
-    /// - Throws: what the service answered instead.
     package func put(
         _ key: [UInt8],
         _ value: [UInt8],
@@ -53,8 +48,6 @@ extension KeyValueService {
         }
     }
 
-    /// Removes a key.
-    /// - Throws: what the service answered instead.
     package func delete(
         _ key: [UInt8],
         condition: Condition = .none,
@@ -64,7 +57,6 @@ extension KeyValueService {
     }
 
     /// Sets or removes an expiry.
-    /// - Throws: what the service answered instead.
     package func expire(
         _ key: [UInt8],
         _ expiry: Expiry,
@@ -73,14 +65,10 @@ extension KeyValueService {
         try await one { batch in key.withUnsafeBytes { batch.expire($0, expiry, rule: rule, tag: 0) } }
     }
 
-    /// Adds to a decimal number.
-    /// - Throws: what the service answered instead.
     package func increment(_ key: [UInt8], by amount: Int64) async throws(ServiceError) -> OwnedReply {
         try await one { batch in key.withUnsafeBytes { batch.increment($0, by: amount, tag: 0) } }
     }
 
-    /// Adds bytes at the end of a value.
-    /// - Throws: what the service answered instead.
     package func append(_ key: [UInt8], _ suffix: [UInt8]) async throws(ServiceError) -> OwnedReply {
         try await one { batch in
             key.withUnsafeBytes { key in suffix.withUnsafeBytes { batch.append(key, $0, tag: 0) } }
@@ -88,7 +76,6 @@ extension KeyValueService {
     }
 
     /// Reads a page of keys.
-    /// - Throws: what the service answered instead.
     package func scan(_ request: ScanRequest) async throws(ServiceError) -> ScanPage {
         try await withCheckedContinuation { continuation in
             scan(request) { continuation.resume(returning: $0) }
@@ -96,22 +83,19 @@ extension KeyValueService {
     }
 
     /// Counts the keys of all shards.
-    /// - Throws: what the service answered instead.
     package func count(_ consistency: Consistency = .linearizable) async throws(ServiceError) -> UInt64 {
         try await withCheckedContinuation { continuation in
             count(consistency) { continuation.resume(returning: $0) }
         }.get()
     }
 
-    /// Sends a request to every shard; whether all of them said "done" rather than "absent".
-    /// - Throws: what the service answered instead.
+    /// Sends a request to every shard; returns whether all replied `done` rather than `absent`.
     package func submit(_ request: ShardRequest) async throws(ServiceError) -> Bool {
         try await withCheckedContinuation { continuation in
             submit(request) { continuation.resume(returning: $0) }
         }.get()
     }
 
-    /// How this node stands.
     package func status() async -> NodeStatus {
         await withCheckedContinuation { continuation in
             status { continuation.resume(returning: $0) }
@@ -119,7 +103,6 @@ extension KeyValueService {
     }
 
     /// Counts and hashes this node's own tablets.
-    /// - Throws: what the service answered instead.
     package func digest() async throws(ServiceError) -> [TabletDigest] {
         try await withCheckedContinuation { continuation in
             digest { continuation.resume(returning: $0) }
@@ -136,7 +119,7 @@ extension KeyValueService {
     }
 }
 
-/// Collects the replies to one batch, whose tags count from 0, and hands them over when the last is there.
+/// Collects the replies to one batch, whose tags count from 0, and delivers them together.
 package final class GatheringSink: ReplySink {
     private struct State {
         var replies: [Result<OwnedReply, ServiceError>?]
@@ -151,7 +134,7 @@ package final class GatheringSink: ReplySink {
     private let state: Mutex<State>
     private let completion: @Sendable ([Result<OwnedReply, ServiceError>]) -> Void
 
-    /// Waits for so many replies, at least one, then calls `completion` with them in the order of their tags.
+    /// Calls `completion` with `count` replies in tag order; `count` must be positive.
     package init(
         count: Int,
         bytesMax: Int = .max,
@@ -180,7 +163,7 @@ package final class GatheringSink: ReplySink {
             state.bytesLeft -= (try? result.get())?.value?.count ?? 0
             state.replies[Int(tag)] = state.bytesLeft < 0 ? .failure(Self.overflow) : result
             if state.bytesLeft < 0 {
-                // The batch has failed, so its values need not wait for the remaining replies.
+                // The batch has failed, so free its values without waiting for the remaining replies.
                 for index in state.replies.indices where !state.charges.isEmpty && state.replies[index] != nil {
                     state.replies[index] = .failure(Self.overflow)
                 }
@@ -189,7 +172,7 @@ package final class GatheringSink: ReplySink {
             state.missing -= 1
             return state.missing == 0 ? state.replies.compactMap { $0 } : nil
         }
-        // Outside the lock: who waits may go on from here.
+        // Outside the lock, because the completion can run arbitrary code.
         if let all { completion(all) }
     }
 }

@@ -52,7 +52,9 @@ private struct RangeScan: Sendable {
         }
     }
 
-    /// Finds the next key, and drops the ranges before it; a user's prefixes repeat in all databases, and most are empty.
+    /// Finds the next key and drops the ranges before it.
+    ///
+    /// A user's prefixes repeat in all databases, so most ranges are empty.
     private func skipEmpty(_ ranges: ArraySlice<KeyRange>, _ rows: [ScanPage.Row]) {
         guard ranges.count > 2, let near = ranges.first, let far = ranges.last else { return read(ranges, after: rows) }
         let (low, high) = request.isReversed ? (far, near) : (near, far)

@@ -2,24 +2,27 @@ package import KVAdminModel
 package import KVBase
 package import KVRequests
 
-/// What every edge speaks to.
+/// The interface through which all protocol servers use the store.
 ///
-/// Any thread.
+/// Thread-safe.
 package protocol KeyValueService: ChangeService {
-    /// Serves the requests of a batch and hands each one's reply to `sink`, exactly once. The batch is copied from, not kept.
-    /// Writes of one batch to one shard take effect in their order; a read sees what was answered before the batch was submitted, and
-    /// may or may not see the batch's writes. A write is answered after a majority has it on stable
-    /// storage and this cluster's leader has applied it.
+    /// Runs a batch of requests, and delivers each reply to `sink` exactly once.
+    ///
+    /// The batch is copied. Its writes to one shard take effect in order. A read sees all writes acknowledged before
+    /// the batch was submitted, and may or may not see the batch's own writes. A write is acknowledged once it is
+    /// durable on a majority and applied by the leader.
     func submit(_ batch: borrowing RequestBatch, to sink: any ReplySink)
 
-    /// Reads a page of keys in key order, merged over all shards. Linearizable within each shard at its own moment unless
-    /// `stale`. `completion` is called once, on any thread.
+    /// Reads a page of keys in key order, merged over all shards.
+    ///
+    /// Unless the scan is `stale`, it is linearizable within each shard, but not across shards. `completion` is called
+    /// once, on any thread.
     func scan(_ request: ScanRequest, completion: @escaping @Sendable (Result<ScanPage, ServiceError>) -> Void)
 
     /// Counts by database the keys of the shards that have one of these slots, or of all shards if `slots` is nil.
     ///
-    /// With a `database`, only its count is valid. Expired keys that are not swept yet may be counted. Takes time in proportion to
-    /// the data, off the request path. `completion` is called once, on any thread.
+    /// With a `database`, only its count is valid. Expired keys that are not swept yet may be counted. Takes time in
+    /// proportion to the data, off the request path. `completion` is called once, on any thread.
     func census(
         _ consistency: Consistency,
         of database: Database?,
@@ -27,35 +30,39 @@ package protocol KeyValueService: ChangeService {
         completion: @escaping @Sendable (Result<KeyCensus, ServiceError>) -> Void
     )
 
-    /// Keeps the place where a SCAN goes on, for as long as a bounded table allows, and returns its cursor, which every node of the
-    /// cluster understands. `previous` is the cursor that the page was asked with, 0 for the first: it stays valid, the one before it does not.
+    /// Stores the key at which a SCAN resumes in a bounded table, and returns a cursor that works on every node.
+    ///
+    /// `previous` is the cursor of the current page, or 0 for the first page. It stays valid, but older cursors do not.
     func keepScanPosition(_ key: [UInt8], after previous: UInt64) -> UInt64
 
-    /// Finds the place of a cursor, at whichever node keeps it: the key to go on at, or `cursorExpired`. `completion` is called once,
-    /// on any thread.
+    /// Asks the node that owns a cursor for the key at which to resume; fails with `cursorExpired` if it is unknown.
+    ///
+    /// `completion` is called once, on any thread.
     func scanPosition(_ cursor: UInt64, completion: @escaping @Sendable (Result<[UInt8], ServiceError>) -> Void)
 
     /// The cursors that this node keeps itself, for callers that cannot wait for another node.
     var ownScanPositions: ScanPositions? { get }
 
-    /// Sends a request to every shard. `completion` is called once, on any thread: with whether every shard said "done" rather than
-    /// "absent", or with the first failure; what was done in other shards stays.
+    /// Sends a request to every shard.
+    ///
+    /// `completion` is called once, on any thread, with whether all shards replied `done` rather than `absent`, or with
+    /// the first failure. A failure does not undo the request in other shards.
     func submit(_ request: ShardRequest, completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void)
 
-    /// How this node stands.
     func status(completion: @escaping @Sendable (NodeStatus) -> Void)
 
-    /// The slow requests that this node keeps, newest first, with where their time went. `completion` is called once, on any
-    /// thread.
+    /// This node's slow log, newest first.
+    ///
+    /// `completion` is called once, on any thread.
     func slowRequests(completion: @escaping @Sendable ([SlowRequestRecord]) -> Void)
 
-    /// Adds a request that an edge found slow to those.
+    /// Adds a request that a protocol server measured to the slow log.
     func noteSlow(_ request: ServedRequest)
 
     /// Counts and hashes this node's own tablets, each at one applied index. Reads all data, off the request path.
     func digest(completion: @escaping @Sendable (Result<[TabletDigest], ServiceError>) -> Void)
 
-    /// The limits that edges enforce while they read, before a whole request is there.
+    /// The limits that protocol servers enforce while they are still reading a request.
     var requestLimits: RequestLimits { get }
 
     /// The node's hub for pub/sub and tracking; nil if the service has none, so that each listener makes its own.
@@ -67,20 +74,22 @@ package protocol KeyValueService: ChangeService {
     /// The shards and groups of the slots, as this node knows them.
     var shardLayout: ShardLayout { get }
 
-    /// Serves a command as soon as one of its keys has something for it; of several clients, the one that came first is served.
+    /// Runs a command as soon as one of its keys has data; clients are served in order of arrival.
     ///
-    /// `completion` is called once, on any thread: with the command's reply, or with nil if its time is up or it was withdrawn.
+    /// `completion` is called once, on any thread, with the reply, or with nil after a timeout or `withdraw`.
     func block(_ request: BlockingRequest, completion: @escaping @Sendable (Result<OwnedReply?, ServiceError>) -> Void)
 
     /// Ends the wait of a client; if an element is already on its way, the client still gets it.
     func withdraw(_ client: UInt64)
 
-    /// Ends the wait of the command with this claim immediately; elements that were popped for it go back to their key.
+    /// Ends the wait of the command with this claim immediately, and puts back any elements popped for it.
     ///
-    /// The client needs a new `ClaimStamp.client` afterwards, because a shard remembers only one claim for each client.
+    /// The client then needs a new `ClaimStamp.client`, because a shard remembers only one claim per client.
     func dismiss(_ claim: ClaimStamp, because error: ServiceError)
 
-    /// Calls `start`, on any thread, when a sink may have a reply of this size; the charge is nil without a memory limit.
+    /// Calls `start`, on any thread, once memory for a reply is reserved.
+    ///
+    /// The charge is nil if there is no memory limit.
     func reserve(
         _ bytes: Int,
         for sink: any ReplySink,
@@ -116,7 +125,7 @@ extension KeyValueService {
 }
 
 extension KeyValueService {
-    /// A service that keeps no times has no slow requests.
+    /// By default, a service has no slow log.
     package func slowRequests(completion: @escaping @Sendable ([SlowRequestRecord]) -> Void) { completion([]) }
     package func noteSlow(_ request: ServedRequest) {}
 

@@ -2,12 +2,13 @@ package import KVBase
 package import KVRequests
 import Synchronization
 
-/// Where unfinished SCANs that began at this node go on.
+/// Maps this node's SCAN cursors to the keys at which the scans resume.
 ///
-/// A cursor has 53 bits, since JavaScript's numbers have no more: 16 of the node's id, below them a number. The numbers start at
-/// random, so that a cursor from before a restart is unknown rather than another scan's. Of a scan that goes on, the last two cursors
-/// are kept: one more than it needs, since a reply may be lost. The table is bounded; the oldest cursor is forgotten first.
-/// Scans that have had to start over get a second table, so that the churn of other scans cannot make them start over again.
+/// A cursor has 53 bits, to fit a JavaScript number: 16 bits of the node's id, then a counter. The counter starts at a
+/// random value, so a cursor from before a restart is not mistaken for another scan's.
+///
+/// Each scan keeps its last two cursors, because a reply may be lost. When the table is full, the oldest cursor is
+/// evicted. Restarted scans use a second table, so that other scans cannot evict them again.
 package final class ScanPositions: Sendable {
     private typealias Position = (key: [UInt8], previous: UInt64?)
 
@@ -46,16 +47,18 @@ package final class ScanPositions: Sendable {
     private let capacity: Int
     private let state: Mutex<State>
 
-    /// An empty table of at most `capacity` positions; `random` is where its numbers start.
+    /// An empty table of at most `capacity` positions; `random` seeds the cursor counter.
     package init(node: NodeID, capacity: Int, random: UInt64) {
         self.node = Self.bits(node)
         self.capacity = max(1, capacity)
-        // Half of them are left, so that the numbers do not end.
+        // Start in the lower half of the range, so that the counter does not run out.
         let last = random & Self.numberMask >> 1
         state = Mutex(State(last: last))
     }
 
-    /// A cursor for going on at `key`, for a scan that came here with the cursor `previous`; 0 where it began.
+    /// Returns a cursor that resumes at `key`.
+    ///
+    /// `previous` is the scan's last cursor, or 0 for a new scan.
     package func keep(_ key: [UInt8], after previous: UInt64, hasRestarted: Bool = false) -> UInt64 {
         state.withLock { state in
             let previous = previous >> Self.numberBits == node ? previous & Self.numberMask : nil
@@ -71,9 +74,9 @@ package final class ScanPositions: Sendable {
         }
     }
 
-    /// Where a cursor goes on; nil where it is not, or no longer, known here.
+    /// The key at which a cursor resumes; nil if this node does not know the cursor.
     ///
-    /// It stays valid, so that a lost reply can be asked for again.
+    /// The cursor stays valid, so that a client can retry after a lost reply.
     package func find(_ cursor: UInt64) -> [UInt8]? {
         guard cursor >> Self.numberBits == node else { return nil }
         return state.withLock { $0[cursor & Self.numberMask]?.key }
@@ -85,20 +88,19 @@ package final class ScanPositions: Sendable {
     /// Whether only another node can know a cursor.
     package func isForeign(_ cursor: UInt64) -> Bool { cursor != 0 && cursor >> Self.numberBits != node }
 
-    /// Whether a cursor may be of that node.
+    /// Whether `node` may have issued the cursor.
     package static func isOf(_ cursor: UInt64, _ node: NodeID) -> Bool { cursor >> numberBits == bits(node) }
 
-    /// The cursor in the eight bytes that ask another node for its position.
+    /// Decodes the cursor in a peer's request for its position.
     package static func cursor(in bytes: some Collection<UInt8>) -> UInt64? {
         bytes.count == 8 ? bytes.reduce(0) { $0 << 8 | UInt64($1) } : nil
     }
 
-    /// The bytes that ask for a cursor's position.
+    /// Encodes a cursor for asking a peer for its position.
     package static func bytes(of cursor: UInt64) -> [UInt8] {
         (0..<8).map { UInt8(truncatingIfNeeded: cursor >> (56 - 8 * UInt64($0))) }
     }
 
-    /// The answer to a cursor that nobody knows.
     package static let expired = ServiceError(.cursorExpired, "the cursor has expired: start again at 0")
 
     private static func bits(_ node: NodeID) -> UInt64 { node.rawValue & 0xffff }

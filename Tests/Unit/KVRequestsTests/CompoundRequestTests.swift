@@ -36,7 +36,7 @@ private func transaction(_ keys: String...) -> RequestBatch? {
 }
 
 @Test
-func `a transaction that only reads is no write where it is all or nothing, for its maker as for who receives it`()
+func `sender and receiver treat a read-only all-or-nothing transaction as a read`()
     throws
 {
     func isWrite(_ flags: RequestFlags, _ fill: (inout RequestBatch, UnsafeRawBufferPointer) -> Void) throws -> Bool {
@@ -68,7 +68,7 @@ func `a transaction that only reads is no write where it is all or nothing, for 
 
 @Test func `keys of different slots make no transaction, whoever encodes it`() throws {
     #expect(transaction("a", "b") == nil)
-    // By hand: the second key's request copied behind the first's.
+    // Build the invalid transaction directly, by appending the second key's request to the first.
     var other = RequestBatch()
     other.put("b", "v")
     var forged = try #require(transaction("a")).single
@@ -123,7 +123,7 @@ func `a transaction that only reads is no write where it is all or nothing, for 
         var mutated = session.single
         for _ in 0...(next() % 3) { mutated[Int(next()) % mutated.count] = UInt8(truncatingIfNeeded: next()) }
         mutated.removeLast(Int(next() % 4))
-        // Either is right; that it returns is the test.
+        // Decoding may succeed or fail, but must not trap.
         _ = try? decode(mutated)
         mutated.withUnsafeBytes { _ = try? Request($0, from: .logged) }
     }
@@ -145,7 +145,7 @@ func `decimal numbers add exactly`(a: String, b: String, sum: String) throws {
     "", "-", ".", "1e", "1e+", "abc", "1 ", " 1", "0x10", "nan", "inf", "1e21", "1e9999", "1.2.3", "1e5x",
     "2e21", "-9e21", "1000000000000000000000", "99999999999999999999999", "-99999999999999999999999.9", "9e9999",
 ])
-func `what is no decimal number is refused`(text: String) {
+func `an invalid decimal number is refused`(text: String) {
     #expect(utf8(text).withUnsafeBytes { DecimalNumber($0) } == nil)
 }
 

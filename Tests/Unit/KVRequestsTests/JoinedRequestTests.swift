@@ -2,11 +2,11 @@ import KVBase
 import KVRequests
 import Testing
 
-/// Requests that take effect together have a bound together.
+/// Joined requests have a combined size limit.
 struct JoinedRequestTests {
     private static let half = [UInt8](repeating: 1, count: Limits.batchBytesMax / 2)
 
-    /// A batch of chains, each of so many writes with values of these lengths.
+    /// Each inner array gives the value lengths of one chain of joined writes.
     private func batch(_ chains: [[Int]]) -> RequestBatch {
         var batch = RequestBatch()
         var tag: UInt64 = 0
@@ -30,7 +30,7 @@ struct JoinedRequestTests {
         return (refused, rest.map { $0.items.map(\.tag) })
     }
 
-    @Test func `what fits, and what stands alone, is left as it is`() {
+    @Test func `chains that fit and single requests are kept`() {
         let half = Self.half.count
         for chains in [[], [[1]], [[1, 2, 3], [half]], [[half], [half], [half]], [[half, half - 200]]] {
             let found = outcome(batch(chains))
@@ -38,7 +38,7 @@ struct JoinedRequestTests {
         }
     }
 
-    @Test func `a chain that is too long goes as a whole, and what stands around it stays in its order`() throws {
+    @Test func `a chain that is too long is removed whole, and the other requests keep their order`() throws {
         let half = Self.half.count
         let found = outcome(batch([[5], [half, half, 1], [7, 7], [1, half, half], [9]]))
         #expect(found.refused == [1, 2, 3, 6, 7, 8])
@@ -55,13 +55,13 @@ struct JoinedRequestTests {
         }
     }
 
-    @Test func `many short ones count what surrounds them`() {
+    @Test func `the framing of many short requests counts towards the limit`() {
         let count = Limits.batchBytesMax / 64
         let found = outcome(batch([Array(repeating: 0, count: count)]))
         #expect(found.refused.count == count)
     }
 
-    /// A batch of one transaction on these keys, cut into runs of a slot.
+    /// One transaction on these keys, split into a chain at each change of slot.
     private func transaction(_ keys: [String]) -> RequestBatch {
         var batch = RequestBatch()
         for key in keys {

@@ -2,7 +2,7 @@ import KVBase
 import KVRequests
 import Testing
 
-/// Moments in requests and replies are moved between real time and that of a log.
+/// Times in requests and replies are shifted between real time and log time.
 @Suite struct `moments that clients name` {
     private static let moment: UInt64 = 1_700_000_000_000
 
@@ -48,7 +48,7 @@ import Testing
         #expect(try Self.moved(expire, by: -5_000) == [.at(milliseconds: 1)])
     }
 
-    @Test func `what names none stays as it is`() throws {
+    @Test func `a request without absolute times is unchanged`() throws {
         for expiry in [Expiry.none, .keep, .after(milliseconds: 5)] {
             #expect(try Self.moved(Self.batch { Self.put(&$0, $1, expiry) }, by: 5_000) == nil)
         }
@@ -93,7 +93,7 @@ import Testing
             reply.movingMoments(earlierBy: 5_000, isOfTransaction: true) { moved in
                 try? ReplyFormat.decode(moved.value ?? .empty) { _, reply in found.append(reply.expiresAt) }
             }
-            // To anybody else these bytes are a value.
+            // Outside a transaction, the same bytes are an opaque value.
             reply.movingMoments(earlierBy: 5_000, isOfTransaction: false) {
                 #expect($0.value?.elementsEqual(bytes) == true)
             }

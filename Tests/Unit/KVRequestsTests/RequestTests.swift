@@ -54,7 +54,7 @@ private func bytes(of item: RequestBatch.Item, in batch: RequestBatch) -> [UInt8
     Array(batch.bytes[Int(item.offset)..<Int(item.offset + item.length)])
 }
 
-/// Decodes and touches every view, so that one that points outside is caught by tools that watch memory.
+/// Decodes a request and reads every view, so that sanitizers catch any that is out of bounds.
 private func digest(_ bytes: [UInt8], _ origin: Request.Origin = .submitted) throws -> Int {
     try bytes.withUnsafeBytes { buffer in
         let request = try Request(buffer, from: origin)
@@ -162,7 +162,7 @@ private func digest(_ bytes: [UInt8], _ origin: Request.Origin = .submitted) thr
         }
         for origin in [Request.Origin.submitted, .logged] where (try? digest(mutated, origin)) != nil { accepted += 1 }
     }
-    // Many mutations only change a value or a number and are requests still: the decoder was not simply refusing all.
+    // Many mutations leave a valid request. This checks that the decoder does not simply refuse everything.
     #expect(accepted > 100)
 }
 

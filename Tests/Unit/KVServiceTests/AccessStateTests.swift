@@ -38,7 +38,7 @@ import Testing
         #expect(state == before)
     }
 
-    @Test func `a bootstrap does nothing where there is an administrator, a recovery does`() {
+    @Test func `a bootstrap does nothing if there is an administrator, except in a recovery`() {
         var state = state(root)
         #expect(state.apply(.bootstrap("eve", hash: "x", isRecovery: false)) == .unchanged)
         #expect(state.apply(.bootstrap("root", hash: "new", isRecovery: true)) == .applied)

@@ -4,7 +4,7 @@ import KVRequests
 import KVService
 import Testing
 
-/// Answers every request from a script, the last first, so that order is the sink's work.
+/// Answers requests in reverse order, to check that the sink reorders the replies.
 private final class ScriptedService: KeyValueService {
     let answer: @Sendable (Request) -> OwnedReply?
     let requestLimits = RequestLimits()
@@ -96,7 +96,7 @@ private final class ScriptedService: KeyValueService {
     #expect(try await service.expire([1], .none).version == 9)
 }
 
-@Test func `no value is told from an empty one`() async throws {
+@Test func `a missing value differs from an empty value`() async throws {
     let none = ScriptedService { _ in OwnedReply(.absent) }
     let empty = ScriptedService { _ in OwnedReply(.found, value: []) }
     #expect(try await none.get([1]).value == nil)

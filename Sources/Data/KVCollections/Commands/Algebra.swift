@@ -2,7 +2,7 @@
 struct Algebra {
     enum Operation { case intersection, union, difference }
 
-    /// How the scores of a member in several sets become one.
+    /// How a member's scores from several sets are combined.
     enum Aggregate { case sum, minimum, maximum }
 
     private let operation: Operation

@@ -2,7 +2,6 @@ import KVBase
 import KVRequests
 
 extension Call {
-    /// Runs the command.
     func dispatch() throws {
         switch command {
         case .hset, .hmset: try setFields()

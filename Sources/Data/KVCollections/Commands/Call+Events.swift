@@ -3,12 +3,14 @@ import KVRequests
 // The keyspace events of a command. Only a leader with listeners records them, so they must not affect the outcome.
 
 extension Call {
-    /// Names an event of the command; a command that names none gets its usual event for each key that it changed.
+    /// Records a keyspace event.
+    ///
+    /// A command that records none gets its `usualEvent`.
     func notice(_ event: KeyEvent, _ key: Bytes) {
         if workspace.context.recordsEvents { notices.append((event, key)) }
     }
 
-    /// The command's events, in Redis's order: new keys, the changes, and then the keys that are gone.
+    /// The command's events in Redis's order: new keys, then changes, then deleted keys.
     func events(of changes: RowChanges) throws -> KeyEvents {
         var events = KeyEvents()
         func add(_ event: KeyEvent, _ key: Bytes) { key.withUnsafeBytes { events.append(event, $0) } }
@@ -25,7 +27,7 @@ extension Call {
         func end(_ index: Int, _ left: KeyEvent, _ right: KeyEvent) -> KeyEvent {
             arguments[index].matches("LEFT") ? left : right
         }
-        // The word for the end follows the count and the keys.
+        // The position of LEFT, RIGHT, MIN or MAX, which follows the count and the keys.
         var endIndex: Int { Int(arguments[0].integer ?? 0) + 1 }
         switch command {
         case .lmove: return [(end(3, .lpush, .rpush), arguments[1]), (end(2, .lpop, .rpop), arguments[0])]

@@ -74,7 +74,7 @@ extension Call {
         reply(.ok)
         guard let list = try edit(arguments[0], .list) else { return }
         let kept = ranks(from: start, through: stop, count: list.count)
-        // The larger part goes first, because it may be dropped as a whole.
+        // Remove the larger part first, because it may be dropped as a whole.
         if kept.lowerBound > list.count - kept.upperBound {
             try list.remove(0..<kept.lowerBound)
             try list.remove(kept.count..<list.count)
@@ -99,7 +99,7 @@ extension Call {
         guard let list = try edit(arguments[0], .list) else { return reply(0) }
         var found = try indices(of: arguments[2], in: list, isReversed: count < 0, countMax: abs(count)).sorted()[...]
         reply(found.count)
-        // From the back, so that the other indices stay valid; neighbours go together.
+        // Remove from the back, so that the other indices stay valid. Adjacent matches are removed as one range.
         while let last = found.popLast() {
             var first = last
             while found.last == first - 1 { first = found.removeLast() }

@@ -39,7 +39,7 @@ private struct SortOptions {
         }
     }
 
-    /// Accepts a pattern only if every key that it can form is in `slot`, which takes a tag before the star; nil allows any slot.
+    /// Accepts a pattern only if a hash tag before its star keeps all its keys in `slot`; nil allows any slot.
     private static func checked(_ pattern: Bytes, _ option: String, _ slot: Slot?) throws -> Bytes {
         guard let slot, !SortKeys.stays(pattern, in: slot) else { return pattern }
         throw ServiceError.refused(

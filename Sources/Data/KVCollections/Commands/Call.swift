@@ -3,19 +3,19 @@ import KVRequests
 
 /// One command while it runs: its arguments, the collections that it edits, and its reply so far.
 ///
-/// The commands themselves are in one file for each type. They check their arguments in the same order as Redis, so that a
-/// command with two faults gets the same error.
+/// The commands themselves are in one file for each type. They check their arguments in the same order as Redis, so
+/// that a command with two faults gets the same error.
 final class Call {
     private(set) var command: CollectionCommand
     /// The arguments after the name; the command's arity has been checked.
     private(set) var arguments: [Bytes]
     let workspace: Workspace
-    /// How far the log's time is ahead of the moments in the arguments.
+    /// How far log time is ahead of real time; this is added to Unix times in the arguments.
     private(set) var millisecondsAhead: UInt64 = 0
     var draws = Draws(seed: 0, 0)
     var result: [UInt8] = []
     var rest: Listing?
-    /// The events that the command has named itself.
+    /// The events recorded by `notice`.
     var notices: [(event: KeyEvent, key: Bytes)] = []
     private var edited: [StoredCollection] = []
 
@@ -31,7 +31,7 @@ final class Call {
         try turn(to: request)
     }
 
-    /// Takes the command and the arguments of a request; what was edited stays open, and the reply so far stays.
+    /// Switches to the next request of a series, keeping the open collections and the reply so far.
     func turn(to request: CollectionRequest) throws {
         try workspace.spend(request.encodedArguments.count)
         let bytes = Array(request.encodedArguments)
@@ -43,7 +43,7 @@ final class Call {
         draws = Draws(seed: workspace.context.secret ^ request.seed, workspace.context.revision)
     }
 
-    /// Runs `body` and saves what it edited; a refusal discards all changes.
+    /// Runs `body` and saves the edited collections; a refusal discards all changes.
     func outcome(_ body: () throws -> Void) throws -> CommandOutcome {
         do {
             try body()
@@ -131,7 +131,7 @@ final class Call {
         return score
     }
 
-    /// Whether the argument is the first of two words; it must be one of them.
+    /// True if the argument is `first`, false if it is `second`; otherwise throws a syntax error.
     func choice(_ index: Int, _ first: StaticString, or second: StaticString) throws -> Bool {
         guard arguments[index].matches(first) || arguments[index].matches(second) else { throw ServiceError.syntax }
         return arguments[index].matches(first)
@@ -171,7 +171,7 @@ final class Call {
         try workspace.spend(byteCount + 16)
     }
 
-    /// Replies with a key as the clients of its database know it.
+    /// Replies with a key's name, without its database prefix.
     func reply(key: Bytes) throws { try reply(Database.name(of: key)) }
 
     /// Replies with values whose number is known only afterwards; `body` writes them and returns their header.

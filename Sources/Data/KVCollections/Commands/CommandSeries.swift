@@ -1,9 +1,10 @@
 package import KVBase
 package import KVRequests
 
-/// The outcome of consecutive commands on one spread collection, which was opened and saved once for all of them.
+/// The outcome of consecutive commands on one spread collection, which is opened and saved only once.
 ///
-/// The rows and the replies equal those of running the commands one by one, byte for byte. Anything unusual is left to that way.
+/// Rows and replies are byte-identical to those from running the commands one by one, which is the fallback for unusual
+/// cases.
 package struct CommandSeries {
     package struct Step {
         /// Where the command's reply is in `replies`.
@@ -16,12 +17,12 @@ package struct CommandSeries {
     package let replies: [UInt8]
     package let changes: RowChanges
     package let workBytes: Int
-    /// The changes were never larger than this after any of the commands.
+    /// An upper bound on the size of the changes after any of the commands.
     package let changedBytesMax: Int
 
-    /// Runs requests for one key of this type; nil if one is refused, or if the collection gives up its pages.
+    /// Runs requests on one key; nil if one is refused, or if the collection drops its pages.
     ///
-    /// - Throws: the same as `CollectionEngine`.
+    /// - Throws: the same errors as `CollectionEngine`.
     package init?(
         _ requests: [CollectionRequest],
         type: ValueType,

@@ -13,8 +13,8 @@ private struct CommonSubsequence {
     private(set) var matches: [Match] = []
 
     init(_ a: [UInt8], _ b: [UInt8]) {
-        // One row of lengths, and one bit for each pair of bytes: whether the way back drops the byte of a.
-        // The limit on the number of pairs keeps the shorter string, and so each length, within 16 bits.
+        // Keep one row of lengths, and one bit per byte pair that says whether backtracking drops the byte of `a`. The
+        // limit on pairs keeps the shorter string, and so each length, within 16 bits.
         var lengths = [UInt16](repeating: 0, count: a.isEmpty ? 0 : b.count)
         var dropsFirst = [UInt8](repeating: 0, count: (a.count * b.count + 7) / 8)
         for i in a.indices {

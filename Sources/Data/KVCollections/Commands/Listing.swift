@@ -1,7 +1,7 @@
 import KVBase
 import KVRequests
 
-/// Elements that a reply has announced and must still deliver.
+/// The elements that a long reply still has to deliver.
 package struct Listing: Sendable {
     /// Which parts of each element the reply shows.
     enum Columns {
@@ -14,7 +14,7 @@ package struct Listing: Sendable {
 
     let key: Bytes
     let columns: Columns
-    /// The ranks that are left of a list or a sorted set.
+    /// The remaining ranks of a list or a sorted set.
     var ranks = 0..<0
     var isReversed = false
     /// The next position in a hash or a set.

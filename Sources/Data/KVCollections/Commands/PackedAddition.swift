@@ -3,14 +3,14 @@ package import KVRequests
 
 /// The shortcut for HSET, SADD, LPUSH, RPUSH or ZADD of one element to a collection that stays packed.
 ///
-/// SAFETY: it holds views into the request and the row; whoever makes one keeps both alive and unchanged.
+/// SAFETY: it holds views into the request and the row; the caller keeps both alive and unchanged.
 package struct PackedAddition: PackedEdit {
     package let type: ValueType
     private var number = 1
 
     private var cells: UnsafeRawBufferPointer
     private var count: Int
-    /// The cell that goes, or the empty range where the new one is inserted.
+    /// The cell to replace, or an empty range at the insertion point.
     private var replaced: Range<Int>
     private var score: SortableScore?
     private var member: UnsafeRawBufferPointer
@@ -74,7 +74,9 @@ package struct PackedAddition: PackedEdit {
         return reader.isAtEnd
     }
 
-    /// Finds the element's place; returns false unless it is new, or a field with a plain old value.
+    /// Finds the element's position.
+    ///
+    /// Returns true if the element is new, or is a field with an inline value and no expiry.
     private mutating func place(_ command: CollectionCommand) throws -> Bool {
         var (reader, start) = (CellReader(cells), command == .lpush ? 0 : cells.count)
         while type != .list, !reader.isAtEnd {

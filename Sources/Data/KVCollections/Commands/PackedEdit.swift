@@ -3,19 +3,19 @@ package import KVRequests
 
 /// A shortcut for one of the commonest writes, which add or remove one element of a packed collection.
 ///
-/// `CollectionEngine` would spend most of such a command on allocations. The row and the reply here must equal the engine's, byte
-/// for byte. Anything unusual or wrong is left to the engine.
+/// `CollectionEngine` would spend most of such a command on allocations. The row and the reply here must equal the
+/// engine's, byte for byte. Anything unusual or wrong is left to the engine.
 package protocol PackedEdit {
     /// Nil if the shortcut does not apply; `row` is nil for an absent key.
     init?(_ request: CollectionRequest, on row: (kind: ValueKind, bytes: UnsafeRawBufferPointer)?)
 
     var type: ValueType { get }
-    /// It may be a view into the old row.
+    /// May be a view into the old row.
     var reply: ResultToken { get }
     /// The size of the new row; 0 if the key is removed.
     var size: Int { get }
 
-    /// Writes the new row into memory of its size.
+    /// Writes the new row; `bytes` must have exactly `size` bytes.
     func write(to bytes: UnsafeMutableRawBufferPointer)
 }
 

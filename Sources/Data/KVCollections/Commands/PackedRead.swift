@@ -5,7 +5,7 @@ package import KVRequests
 ///
 /// The reply must equal the engine's, byte for byte. Anything unusual or wrong is left to the engine.
 ///
-/// SAFETY: it holds a view into the request; whoever makes one keeps that alive and unchanged.
+/// SAFETY: it holds a view into the request; the caller keeps those bytes alive and unchanged.
 package struct PackedRead {
     private enum Selection {
         case field(UnsafeRawBufferPointer)

@@ -3,7 +3,7 @@ package import KVRequests
 
 /// The shortcut for HDEL, SREM, ZREM, LPOP, RPOP or LREM of one element that a packed collection has.
 ///
-/// SAFETY: it holds views into the row; whoever makes one keeps that alive and unchanged.
+/// SAFETY: it holds views into the row; the caller keeps those bytes alive and unchanged.
 package struct PackedRemoval: PackedEdit {
     package let type: ValueType
     package private(set) var reply = ResultToken.integer(1)

@@ -11,7 +11,7 @@ enum SortedRange {
     }
 
     case ranks(start: Int, stop: Int)
-    /// From the first score on, and below the second.
+    /// The lower bound is inclusive, and the upper bound exclusive.
     case scores(SortableScore, SortableScore)
     case members(MemberBound, MemberBound)
 
@@ -90,7 +90,9 @@ extension Call {
         reply(ranks.count)
     }
 
-    /// ZRANGE and its older forms, and ZRANGESTORE; options may choose what the command's name leaves open.
+    /// ZRANGE, its older forms, and ZRANGESTORE.
+    ///
+    /// If `kind` or `isReversed` is nil, the command's options decide.
     func sortedRange(_ kind: SortedRange.Kind?, isReversed: Bool?) throws {
         let source = command.storesInFirstKey ? 1 : 0
         let options = try RangeOptions(self, from: source + 3, kind: kind, isReversed: isReversed)

@@ -1,6 +1,6 @@
 import KVRequests
 
-// Places are members of a sorted set, whose scores name cells of the map.
+// Geo commands store locations as members of a sorted set. Each score encodes a cell of the map.
 
 extension Call {
     /// GEOADD.

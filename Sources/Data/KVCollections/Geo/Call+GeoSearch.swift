@@ -13,7 +13,7 @@ extension Call {
 
     /// The work of measuring one candidate's distance, in the unit of `Workspace.spend`.
     private static let candidateWorkBytes = 256
-    /// A search with COUNT collects this many matches more than twice its count before it drops the worst.
+    /// A search with COUNT drops its worst matches once it holds twice the count plus this many.
     private static let surplusMatchesMax = 1_024
 
     /// GEOSEARCH, GEORADIUS and their other forms.
@@ -60,7 +60,7 @@ extension Call {
             try set.visit(range.resolve(in: set)) { element in
                 try workspace.spend(Self.candidateWorkBytes)
                 guard let meters = area.meters(to: GeoPoint(score: element.score)) else { return true }
-                // The copy lets go of the member's page.
+                // Copy the member, so that its page can be freed.
                 matches.append(
                     Match(member: Array(element.member)[...], score: element.score, meters: meters, number: found)
                 )

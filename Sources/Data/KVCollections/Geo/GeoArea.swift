@@ -8,7 +8,7 @@ struct GeoArea {
 
     /// Half the width of the Mercator map.
     private static let halfMapMeters = 20_037_726.37
-    /// The center's cell and its neighbours in Redis's order, which unsorted replies show.
+    /// The center's cell and its neighbours in Redis's order, which is visible in unsorted replies.
     private static let directions: [(east: Int, north: Int)] = [
         (0, 0), (0, 1), (0, -1), (1, 0), (-1, 0), (1, 1), (-1, 1), (1, -1), (-1, -1),
     ]

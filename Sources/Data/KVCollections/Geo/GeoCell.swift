@@ -1,7 +1,7 @@
 /// A cell of the grid that results from halving the map `level` times in both directions.
 ///
-/// A member's score interleaves the bits of its column and row at the finest level. The members in any cell therefore have
-/// one range of scores. As in Redis, the map's eastern and northern edges lie in an extra column and row.
+/// A member's score interleaves the bits of its column and row at the finest level. The members in any cell therefore
+/// have one range of scores. As in Redis, the map's eastern and northern edges lie in an extra column and row.
 struct GeoCell: Equatable {
     static let levelMax = 26
 

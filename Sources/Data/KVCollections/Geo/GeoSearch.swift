@@ -20,7 +20,7 @@ struct GeoSearch {
     private var center: GeoPoint?
     private var shape: GeoArea.Shape?
     private var metersPerUnit = 1.0
-    // Options of GEOSEARCH may be repeated, but these exclude each other in pairs.
+    // Options may be repeated, but FROMMEMBER excludes FROMLONLAT, and BYRADIUS excludes BYBOX.
     private var isFromMember = false
     private var isFromPoint = false
     private var isByRadius = false
@@ -31,7 +31,7 @@ struct GeoSearch {
         self.call = call
         self.set = set
         isGeosearch = call.command == .geosearch || call.command == .geosearchstore
-        // The least number of arguments leaves out only the options.
+        // The options start after the minimum number of arguments.
         var index = isGeosearch ? 1 : -call.command.arity - 1
         switch call.command {
         case .geosearch: break

@@ -1,7 +1,7 @@
 /// Trigonometric functions that give the same bits on every processor and with every C library.
 ///
-/// Their results decide stored rows, so they use only IEEE 754's basic operations, and any change to them is a change of
-/// format. They are nearly always correctly rounded, as glibc's are, so distances nearly always equal Redis's to the last bit.
+/// Stored rows depend on the results, so any change here is a format change. Only basic IEEE 754 operations are used.
+/// Like glibc's, the results are nearly always correctly rounded, so distances nearly always equal Redis's exactly.
 enum Trigonometry {
     private static let halfPi = DoubleDouble(0x1.921f_b544_42d1_8p0, plus: 0x1.1a62_6331_45c0_7p-54)
 

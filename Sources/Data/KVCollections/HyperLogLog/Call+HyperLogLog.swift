@@ -14,7 +14,9 @@ extension Call {
         reply(isChanged)
     }
 
-    /// PFCOUNT, which is a read and so cannot cache its result in the value, as Redis does.
+    /// PFCOUNT.
+    ///
+    /// Unlike in Redis it is a pure read, so it does not cache its result in the value.
     func countHyperLogLogs() throws {
         var union = Registers()
         for key in arguments {

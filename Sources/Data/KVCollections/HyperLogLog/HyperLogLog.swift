@@ -8,7 +8,7 @@ struct HyperLogLog {
 
     private(set) var bytes: [UInt8]
 
-    /// One without elements.
+    /// An empty HyperLogLog.
     init() {
         bytes = Format.magic + repeatElement(0, count: Format.headerSize - Format.magic.count)
         bytes[Format.encodingOffset] = Format.Encoding.sparse.rawValue
@@ -34,7 +34,7 @@ struct HyperLogLog {
 
     mutating func discardCachedCount() { bytes[Format.headerSize - 1] |= Format.staleBit }
 
-    /// Raises each of the registers to this HyperLogLog's value for it.
+    /// Sets each of `registers` to the maximum of its value and this HyperLogLog's value.
     func merge(into registers: inout Registers) throws(ServiceError) {
         guard !isDense else {
             for index in 0..<Format.registerCount { registers.raise(index, to: denseValue(index)) }
@@ -115,7 +115,9 @@ struct HyperLogLog {
         throw .damagedHyperLogLog
     }
 
-    /// Joins runs of equal values around a split; Redis takes five steps, each of which joins two runs or passes one.
+    /// Joins runs of equal values around a split.
+    ///
+    /// As in Redis, it takes five steps that each join or skip a run.
     private mutating func joinRuns(from offset: Int) {
         var start = offset
         for _ in 0..<5 {

@@ -2,7 +2,6 @@
 //
 //   "HYLL" · u8 encoding · 3 unused bytes · u64 cached count · registers
 
-/// The numbers of a stored HyperLogLog.
 enum HyperLogLogFormat {
     enum Encoding: UInt8 {
         /// Six bits for each register, lowest bits first.

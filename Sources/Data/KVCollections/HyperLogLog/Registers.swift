@@ -16,7 +16,7 @@ struct Registers {
         var sum = count * Self.tau((count - Double(histogram[HyperLogLogFormat.rankMax])) / count)
         for rank in (1..<HyperLogLogFormat.rankMax).reversed() { sum = (sum + Double(histogram[rank])) / 2 }
         sum += count * Self.sigma(Double(histogram[0]) / count)
-        // The factor is 1 / (2 ln 2). Only made-up registers overflow, and Redis then answers the least integer too.
+        // The factor is 1 / (2 ln 2). Only forged registers overflow; Redis then also returns `Int64.min`.
         return Int64(exactly: (0.721_347_520_444_481_703_680 * count * count / sum).rounded()) ?? .min
     }
 
@@ -32,7 +32,7 @@ struct Registers {
         }
     }
 
-    /// Corrects for saturated registers; `share` is that of the others.
+    /// Corrects for saturated registers; `share` is the fraction that is not saturated.
     private static func tau(_ share: Double) -> Double {
         guard share > 0, share < 1 else { return 0 }
         var (root, weight, sum) = (share, 0.5, 1 - share)

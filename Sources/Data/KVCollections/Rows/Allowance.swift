@@ -1,6 +1,7 @@
-/// Lets commands pass their fixed limits, up to sizes that the leader chooses.
+/// Lets commands exceed their fixed limits, up to sizes that the leader chooses.
 ///
-/// All replicas must have the same one. So the leader logs it with the commands, or logs a write that has used it in parts.
+/// All replicas must reach the same outcome. The leader therefore either logs the allowance with the commands, or logs
+/// the write in parts.
 package struct Allowance: Sendable {
     package enum Use: Comparable, Sendable { case unused, used, exceeded }
 

@@ -42,7 +42,7 @@ extension Bytes {
     /// Whether this is `word`, in any letter case; `word` is in capitals.
     func matches(_ word: StaticString) -> Bool { withUnsafeBytes { isWord($0, word) } }
 
-    /// The same as `==`, which compares one byte at a time through a protocol.
+    /// Faster than `==`, which compares one byte at a time through a protocol.
     func equals(_ other: Bytes) -> Bool { count == other.count && compared(to: other) == 0 }
 
     func compared(to other: Bytes) -> Int { withUnsafeBytes { a in other.withUnsafeBytes { compare(a, $0) } } }

@@ -3,7 +3,8 @@ package import KVBase
 // The rows of collections. docs/formats/collections.md
 //
 //   key row's bytes   packed   varint count · cells
-//                     spread   u64 id · u64 seed · varint next page · varint buckets · varint members · varint member bytes ·
+//                     spread   u64 id · u64 seed · varint next page · varint buckets ·
+//                              varint members · varint member bytes ·
 //                              varint tree elements · varint tree height · cells of the tree's root
 //   head              0x02 · u16 slot · u64 id                            → the key that owns the id
 //   page              0x03 · u16 slot · u64 id · u8 part · u64 number     → cells, or a long value
@@ -11,7 +12,7 @@ package import KVBase
 //
 // Numbers in row keys are big-endian.
 
-/// The numbers that decide what replicas store; changing one takes a new feature level.
+/// Constants that determine the stored bytes; changing one requires a new feature level.
 package enum CollectionFormat {
     package static let headPrefix: UInt8 = 2
     package static let pagePrefix: UInt8 = 3
@@ -25,7 +26,7 @@ package enum CollectionFormat {
     /// A table gains a bucket if the average bucket has more members or more bytes than this.
     static let bucketMembersMax = 16
     static let bucketBytesMax = 512
-    /// The bytes that a changed row counts beyond its value: its key, and its framing in a batch.
+    /// The bytes counted for a changed row besides its value: its key, and its framing in a batch.
     package static let rowOverheadBytes = 48
 
     /// The most bytes that one command may read; a few seconds of work.
@@ -45,7 +46,7 @@ package enum CollectionFormat {
     }
 }
 
-/// When the pages of a tree are split; tests use small limits to get deep trees.
+/// The sizes at which tree pages split; tests use small limits to get deep trees.
 package struct PageLimits: Sendable {
     package var leafBytesMax = 768
     package var branchBytesMax = 1_024
@@ -99,7 +100,7 @@ package struct PageKey: Hashable, Comparable, Sendable {
         return key
     }
 
-    /// Hands over the row's key without allocating.
+    /// Calls `body` with the row's key, without allocating.
     package func withRowKey(_ body: (UnsafeRawBufferPointer) throws -> Void) rethrows {
         try withUnsafeTemporaryAllocation(byteCount: 20, alignment: 1) { bytes in
             bytes[0] = part == .head ? CollectionFormat.headPrefix : CollectionFormat.pagePrefix

@@ -3,13 +3,16 @@ package import KVRequests
 
 /// The rows of one shard, or of a group, as commands read them.
 ///
-/// Commands only look up single rows, so they never step over deleted ones. Any error ends the command and changes nothing.
+/// Commands only look up single rows, so they never step over deleted ones. Any error ends the command and changes
+/// nothing.
 package protocol CollectionRows {
     /// The row of a key; nil if the key is absent or has expired.
     func row(of key: Bytes) throws -> KeyRow?
     /// A row of a spread collection; nil if there is none.
     func page(_ key: PageKey) throws -> [UInt8]?
-    /// Says that a page which was read will change; a cache may drop its copy, so that the page can change in place.
+    /// Hints that a page is about to change.
+    ///
+    /// A cache may drop its reference, so that the page can be edited in place.
     func willChange(_ key: PageKey)
 }
 
@@ -23,7 +26,9 @@ package struct KeyRow: Sendable, Equatable {
     /// In milliseconds since 1970; 0 for never.
     package var expiresAt: UInt64
     package var bytes: [UInt8]
-    /// Set in rows that are read; whoever stores a changed row gives it its version.
+    /// Valid in rows that were read.
+    ///
+    /// A changed row gets its version when it is stored.
     package var version: UInt64
 
     package init(kind: ValueKind, expiresAt: UInt64, bytes: [UInt8], version: UInt64 = 0) {
@@ -51,11 +56,13 @@ package enum Interruption: Error {
     case needsMemory
 }
 
-/// Everything beside the rows that a command's outcome depends on.
+/// All inputs of a command other than its request and the rows.
 package struct CommandContext: Sendable {
     /// The logged time, which decides what has expired.
     package var time: UInt64
-    /// The leader's clock; a read that meets an expiry between the two times is interrupted.
+    /// The leader's clock.
+    ///
+    /// A read is interrupted if it finds an expiry between `time` and `wallTime`.
     package var wallTime: UInt64
     /// The shard's last revision; new collections take their ids from the numbers after it.
     package var revision: UInt64 = 0
@@ -63,13 +70,15 @@ package struct CommandContext: Sendable {
     package var secret: UInt64 = 0
     /// After reading this many bytes the command is interrupted, so that a worker can run it.
     package var interruptionBytes = Int.max
-    /// The command is interrupted once it gathers more bytes in memory; never set for a command that replicas repeat.
+    /// A command that holds more bytes in memory is interrupted.
+    ///
+    /// Never set this for a command that replicas apply.
     package var heldBytesMax = Int.max
     /// A listing pauses once its reply has this many bytes; the outcome then holds the rest.
     package var partBytes = Int.max
     package var allowance = Allowance()
     package var pageLimits = PageLimits()
-    /// Whether the outcome shall list its keyspace events.
+    /// Whether the outcome includes keyspace events.
     package var recordsEvents = false
 
     package init(time: UInt64) {

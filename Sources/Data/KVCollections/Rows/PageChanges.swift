@@ -1,7 +1,7 @@
 /// Changed pages, in the order of their first change; nil removes a page.
 ///
-/// Most commands change a few pages, for which a dictionary would cost more than the change itself. So a short list is searched
-/// directly, and a longer one gets an index with open addressing.
+/// Most commands change a few pages, for which a dictionary would cost more than the change itself. So a short list is
+/// searched directly, and a longer one gets an index with open addressing.
 package struct PageChanges: Sequence, Sendable {
     package struct Element: Sendable {
         package let key: PageKey
@@ -25,9 +25,9 @@ package struct PageChanges: Sequence, Sendable {
 
     package func makeIterator() -> IndexingIterator<[Element]> { entries.makeIterator() }
 
-    /// Visits the changes in order, and names to `prefetch` the memory of a page that comes a little later.
+    /// Visits the changes in order, and calls `prefetch` with the memory of a page a few steps ahead.
     ///
-    /// After a long entry, the pages have left the processor's cache, and retaining each would wait for it.
+    /// After a long entry the pages are no longer in the CPU cache, so retaining each one would stall.
     package func visit(prefetch: (UnsafeRawPointer, _ count: Int) -> Void, _ body: (PageKey, [UInt8]?) -> Void) {
         for position in 0..<count {
             if let (address, count) = memory(at: position + 4) { prefetch(address, count) }
@@ -36,7 +36,9 @@ package struct PageChanges: Sequence, Sendable {
         }
     }
 
-    /// SAFETY: an array is one reference, which is read here as an address; the result is only a hint and is never dereferenced.
+    /// SAFETY: an array is one reference, read here as an address.
+    ///
+    /// The address is a hint and is never dereferenced.
     private func memory(at position: Int) -> (address: UnsafeRawPointer, count: Int)? {
         guard position < entries.count, let offset = MemoryLayout<Element>.offset(of: \.page) else { return nil }
         return entries.withUnsafeBytes { bytes in
@@ -64,7 +66,9 @@ package struct PageChanges: Sequence, Sendable {
         for change in other.entries { set(change.key, to: change.page) }
     }
 
-    /// Like the subscript, but gives the page away, so that it can change without a copy; the caller must set it again.
+    /// Like the subscript, but moves the page out so that it can be edited in place.
+    ///
+    /// The caller must set it again.
     mutating func lend(_ key: PageKey) -> [UInt8]?? {
         guard let position = position(of: key) else { return nil }
         return .some(entries[position].page.take())

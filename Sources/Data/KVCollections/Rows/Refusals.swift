@@ -1,8 +1,8 @@
 import KVBase
 import KVRequests
 
-// Sessions store the reply to a write, and replicas compare those rows. So the texts of all refusals in this module are part of
-// a stored format: never reword them. Most are Redis's own.
+// Sessions store the reply to a write, and replicas compare those rows. So the texts of all refusals in this module are
+// part of a stored format: never reword them. Most are Redis's own.
 
 extension ServiceError {
     static func refused(_ text: String) -> ServiceError { ServiceError(.badRequest, text) }

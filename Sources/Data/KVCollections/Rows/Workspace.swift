@@ -48,7 +48,7 @@ final class Workspace {
         return row
     }
 
-    /// The row of a key as it was before the command, without counting as work: only some replicas ask.
+    /// Like `row(of:)`, but not counted as work, because only some replicas call it.
     func uncountedRow(of key: Bytes) throws -> KeyRow? { try rows.row(of: key) }
 
     func set(_ key: Bytes, to row: KeyRow?) { changes.keys.append((key, row)) }

@@ -79,9 +79,9 @@ extension Call {
         for field in fields { try reply(field) }
     }
 
-    /// Whether a reply that may end early should still take this entry; the first entry always fits.
+    /// Whether this entry still fits into a reply that may be truncated; the first entry always fits.
     func hasRoom(for entry: StreamEntry?, after count: Int) -> Bool {
-        // A field's token has one byte more than the stored field, which has at least one.
+        // A field's token is one byte longer than the stored field, so at most twice as long.
         count == 0 || result.count + 2 * (entry?.encodedFields.count ?? 0) <= StreamFormat.replyBytesMax
     }
 }
@@ -103,6 +103,6 @@ extension ServiceError {
 }
 
 extension Bytes {
-    /// As an error message quotes it.
+    /// The text, shortened for quoting in an error message.
     var shown: String { prefix(256).prefix { $0 != 0 }.text }
 }

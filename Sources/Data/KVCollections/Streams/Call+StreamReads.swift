@@ -104,7 +104,7 @@ extension Call {
             if options.expectsAcknowledgement { consumer.activeAt = current.now }
             count = ids.count
         }
-        // A read that finds nothing changes no row; the Redis listener resets the consumer's time with a request of its own.
+        // An empty read changes no row. The Redis server updates the consumer's seen time with a separate request.
         guard count > 0 else { return nil }
         consumer.seenAt = current.now
         try current.put(consumer)

@@ -60,7 +60,7 @@ extension Call {
         }
         let id =
             switch wanted {
-            // After an id from the future, the sequence counts on until the time has caught up.
+            // If the last id is in the future, increment its sequence number until the clock catches up.
             case .automatic: max(next, StreamID(workspace.context.time, 0))
             case .nextSequence(let time): StreamID(time, time == last.milliseconds ? next.sequence : 0)
             case .exactly(let id): id

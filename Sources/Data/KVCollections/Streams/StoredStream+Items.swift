@@ -4,7 +4,7 @@ import KVRequests
 // Whole streams: reading and writing them as items, and verifying them.
 
 extension StoredStream {
-    /// The number of items; the consumers' indexes are not among them, because the pending entries imply them.
+    /// The number of items, excluding the consumers' indexes, which are derived from the pending entries.
     func itemCount() throws -> Int { try records.count - ranks(StreamSection.owned.prefix()).count }
 
     /// Visits the items from a cursor on while `body` returns true; returns the next cursor, or 0 at the end.
@@ -55,7 +55,9 @@ extension StoredStream {
         }
     }
 
-    /// Adds or overwrites items, given as members and values in turn; any order works, and repeating does no harm.
+    /// Adds or overwrites items, given as alternating members and values.
+    ///
+    /// Loading is idempotent and works in any order.
     func load(_ values: ArraySlice<Bytes>) throws {
         for index in stride(from: values.startIndex, to: values.endIndex, by: 2) {
             try workspace.hold(values[index + 1].count)

@@ -1,11 +1,12 @@
 import KVBase
 
-// A stream is one ordered tree. Each element is a record: a key, and a value behind it. docs/formats/streams.md
+// A stream is one ordered tree. Each element is a record: a key followed by a value. docs/formats/streams.md
 //
 //   state      0                                    · id last · id last deleted · varint added · varint next number
 //   group      1 · name                             · varint number · id last delivered · varint entries read + 1
 //   consumer   2 · varint group · name              · varint number · varint seen at · varint active at
-//   pending    3 · varint group · id                · varint delivered at · varint deliveries · varint consumer · its name
+//   pending    3 · varint group · id                · varint delivered at · varint deliveries ·
+//                                                     varint consumer · its name
 //   owned      4 · varint group · varint consumer · id
 //   entry      5 · id                               · repeated: varint length · field or value
 //
@@ -14,9 +15,9 @@ import KVBase
 //
 // No key is the beginning of another key, so a key alone finds its record in one descent.
 
-/// The numbers that decide what replicas store for streams; changing one takes a new feature level.
+/// Constants that determine the stored bytes of streams; changing one requires a new feature level.
 enum StreamFormat {
-    /// A reply of XREAD, XREADGROUP or XAUTOCLAIM takes no further entry that would carry it past this size.
+    /// XREAD, XREADGROUP and XAUTOCLAIM stop before an entry that would make the reply larger than this.
     static let replyBytesMax = 8 << 20
     /// The most entries that one XREADGROUP delivers, or that one XAUTOCLAIM examines.
     static let deliveriesMax = 50_000
@@ -32,7 +33,7 @@ enum StreamFormat {
 enum StreamSection: UInt8 {
     case state, group, consumer, pending, owned, entry
 
-    /// The beginning of the keys under these numbers of a group and a consumer.
+    /// The key prefix for this section and the given group and consumer numbers.
     func prefix(_ numbers: UInt64...) -> [UInt8] {
         var prefix = [rawValue]
         prefix.reserveCapacity(48)
@@ -62,7 +63,9 @@ extension StreamRecord {
     }
 }
 
-/// The facts of a stream that outlast its entries; this record keeps an empty stream in existence.
+/// A stream's metadata.
+///
+/// This record keeps the stream in existence when it has no entries.
 struct StreamState: StreamRecord, Equatable {
     var lastID = StreamID.zero
     /// The largest id that XDEL has removed.
@@ -92,7 +95,7 @@ struct ConsumerGroup: StreamRecord {
     let name: Bytes
     let number: UInt64
     var lastID = StreamID.zero
-    /// How many entries the stream had ever had up to `lastID`; nil if that is unknown.
+    /// How many entries were ever added up to `lastID`; nil if unknown.
     var readCount: Int64?
 
     static func key(_ name: Bytes) -> [UInt8] { StreamSection.group.prefix().with(name: name) }
@@ -121,7 +124,7 @@ struct Consumer: StreamRecord {
     let name: Bytes
     let number: UInt64
     var seenAt: Int64
-    /// When it last got an entry; 0 for never.
+    /// When the consumer last received an entry; 0 for never.
     var activeAt: Int64 = 0
 
     var key: [UInt8] { StreamSection.consumer.prefix(group).with(name: name) }
@@ -276,6 +279,6 @@ extension [UInt8] {
 }
 
 extension Int64 {
-    /// One more, unless a client has set the counter to its maximum.
+    /// Saturates, because a client can set a counter to its maximum.
     var incremented: Int64 { self == .max ? self : self + 1 }
 }

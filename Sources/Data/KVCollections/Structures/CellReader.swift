@@ -2,10 +2,10 @@ import KVBase
 
 /// Reads the varints and fields of a page.
 ///
-/// This is the innermost loop of every command. It decodes short numbers without a loop, and leaves those of over three bytes to
-/// `ByteReader`.
+/// This is the innermost loop of every command. It decodes short numbers without a loop, and leaves those of over three
+/// bytes to `ByteReader`.
 ///
-/// SAFETY: it holds a view; whoever makes one keeps the bytes alive. Every length is checked before it is used.
+/// SAFETY: it holds a view; the caller keeps the bytes alive. Every length is checked before it is used.
 struct CellReader {
     let bytes: UnsafeRawBufferPointer
     private(set) var offset: Int
@@ -64,7 +64,7 @@ struct CellReader {
 
     /// Skips short cells whose keys certainly come before a key with this `leadingWord`; it may stop early.
     ///
-    /// The bytes behind a shorter key are compared too. They can only make its number greater, and so end the skipping.
+    /// For a key under eight bytes, the following bytes are compared too. That can only end the skipping early.
     ///
     /// - Parameters:
     ///   - word: The leading word of the key that is sought.
@@ -81,7 +81,7 @@ struct CellReader {
             guard offset &+ 1 &+ keyLength < end else { break }
             let valueLength = length(at: offset &+ 1 &+ keyLength)
             guard keyLength | valueLength < 0x80 else { break }
-            // Neighbours mostly have equal lengths. The processor guesses that, and need not wait for each length to be loaded.
+            // Adjacent cells mostly have equal lengths. Branch prediction then avoids waiting for each length to load.
             let (size, countBefore) = (2 &+ keyLength &+ valueLength, count)
             while offset &+ size < end, length(at: offset) == keyLength,
                 length(at: offset &+ 1 &+ keyLength) == valueLength

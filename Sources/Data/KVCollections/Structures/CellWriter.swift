@@ -2,7 +2,7 @@
 ///
 /// Appending to an array checks its capacity and uniqueness for every piece, which costs more than copying a page.
 ///
-/// SAFETY: it holds a view; whoever makes one keeps the memory alive. Every write is checked against the end.
+/// SAFETY: it holds a view; the caller keeps the memory alive. Every write is checked against the end.
 struct CellWriter {
     private let bytes: UnsafeMutableRawBufferPointer
     private var offset: Int

@@ -7,11 +7,11 @@ extension CountedTree {
     private struct Edit {
         /// The change in the number of elements.
         var growth: Int
-        /// Where an element was added at either end of the leaf, the offset between it and the others.
+        /// If an element was added at either end of the leaf, the offset between it and the other elements.
         ///
         /// Splitting there leaves full pages behind if elements arrive in order.
         var cut: Int?
-        /// False once the way back to the root has reached a branch that stays as it is.
+        /// False once the update has propagated up to a branch that does not change.
         var changesPage = true
     }
 
@@ -39,7 +39,9 @@ extension CountedTree {
         try edit(at: .element(element), &space) { try Self.remove(element, from: &$0, at: $1) }
     }
 
-    /// Replaces an element of an ordered tree; the pages above the point where their two ways part stay as they are.
+    /// Replaces an element of an ordered tree.
+    ///
+    /// Pages above the common ancestor of both positions do not change.
     mutating func replace(_ old: Bytes, with new: Bytes, _ space: inout PageSpace) throws {
         var page = exchange(&root, with: Page())
         try space.workspace.spend(page.size)
@@ -178,7 +180,8 @@ extension CountedTree {
         } else {
             try space.setNode(child.number, to: below)
             if edit.growth != 0 { branch.replaceValue(of: cell, with: child.number, UInt64(child.count + edit.growth)) }
-            // Only at the moment of shrinking, or a small page would rewrite a huge neighbour with every change.
+            // Merge only when the page crosses the threshold, or every change to a small page would rewrite a huge
+            // neighbour.
             let merges = below.size < bytesMax / 4 && sizeBefore >= bytesMax / 4
             if merges { try merge(&branch, height, cell.start, &space) }
             edit.changesPage = merges || edit.growth != 0

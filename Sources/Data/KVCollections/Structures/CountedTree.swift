@@ -2,12 +2,14 @@ import KVBase
 
 /// A sequence of elements in a B+ tree whose branches count the elements below them.
 ///
-/// An element is found by its rank in logarithmic time. If the tree is *ordered*, an element is also found by its bytes.
+/// An element is found by its rank in logarithmic time. If the tree is *ordered*, an element is also found by its
+/// bytes.
 ///
 /// Invariants:
 /// 1. All leaves are `height` steps below the root, and no page but the root is empty.
 /// 2. A leaf's cells have the elements as keys. A branch's cells have a `Child` as value.
-/// 3. In an ordered tree, the key of a branch's cell is above all elements of earlier children, and not above its own child's.
+/// 3. In an ordered tree, the key of a branch's cell is above all elements of earlier children,
+///    and not above its own child's.
 ///    The key of a branch's first cell is never read.
 /// 4. While the collection is packed, the root is the only leaf, whatever its size.
 struct CountedTree {
@@ -94,7 +96,7 @@ struct CountedTree {
         _ = try visit(root, height, ranks, isReversed, space) { try body($0.bytes[$1]) }
     }
 
-    /// The same with views, which spare the reference counting of slices.
+    /// Like `visit`, but with views, which avoid the reference counting of slices.
     func visitViews(
         _ ranks: Range<Int>,
         isReversed: Bool,

@@ -4,8 +4,8 @@ import KVBase
 ///
 /// This is linear hashing: the table grows and shrinks by one bucket at a time, so no command rehashes it as a whole.
 ///
-/// A member's *position* is the low 32 bits of its hash, reversed. Each bucket then covers one range of positions, which a split
-/// cuts in half. A scan walks the positions upwards, so its cursor stays valid however the table changes.
+/// A member's *position* is the low 32 bits of its hash, reversed. Each bucket then covers one range of positions,
+/// which a split cuts in half. A scan walks the positions upwards, so its cursor stays valid however the table changes.
 struct MemberTable {
     /// All cells in the order of insertion, while the collection is packed.
     var packed = Page()
@@ -47,7 +47,7 @@ struct MemberTable {
         return try set(member, at: &spot, to: value, space)
     }
 
-    /// The same for a member whose spot is known, which saves reading its bucket again.
+    /// Sets a member whose spot is known, which saves reading its bucket again.
     @discardableResult
     mutating func set(_ member: Bytes, at spot: inout Spot, to value: Bytes?, _ space: PageSpace) throws -> Bytes? {
         let old = spot.value
@@ -56,7 +56,7 @@ struct MemberTable {
         return old
     }
 
-    /// Gives a member another value than it has, or removes it if the value is nil.
+    /// Stores a value that differs from the member's current value, or removes the member if `value` is nil.
     mutating func change(_ member: Bytes, at spot: inout Spot, to value: Bytes?, _ space: PageSpace) throws {
         var page = exchange(&spot.page, with: Page())
         if bucketCount == 0 { packed = Page() } else { space.workspace.release(space.key(.bucket, spot.bucket)) }
@@ -132,7 +132,9 @@ struct MemberTable {
         return UInt64((bits & 0x5555_5555) << 1 | (bits >> 1) & 0x5555_5555)
     }
 
-    /// The largest power of two that is not above `bucketCount`; the buckets below `bucketCount - round` are split already.
+    /// The largest power of two up to `bucketCount`.
+    ///
+    /// The buckets below `bucketCount - round` are already split.
     private var round: Int { 1 << (Int.bitWidth - 1 - bucketCount.leadingZeroBitCount) }
 
     private func bucket(covering position: UInt64) -> Range<UInt64> {

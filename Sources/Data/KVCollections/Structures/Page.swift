@@ -68,9 +68,10 @@ struct Page {
         }
     }
 
-    /// The first cell whose key is above `bound`, or also equal to it; and how many cells come before it.
+    /// Finds the first cell whose key is greater than `bound`, or equal to it if `orEqual`.
     ///
-    /// - Returns: the starts of that cell, or the page's size, and of the cell before it.
+    /// - Returns: that cell's offset (the page size if there is none), the previous cell's offset, and the number of
+    ///   cells skipped.
     @inline(__always)
     func seek(above bound: Bytes, orEqual: Bool, from offset: Int = 0) throws -> (start: Int, previous: Int, index: Int)
     {

@@ -1,7 +1,7 @@
 /// SipHash-1-3, which places members in buckets.
 ///
-/// Each collection has a secret seed, so a client cannot choose members that all land in one bucket. Swift's own hasher would not
-/// do, because its results differ between processes.
+/// Each collection has a secret seed, so a client cannot choose members that all land in one bucket. Swift's own hasher
+/// would not do, because its results differ between processes.
 struct SipHash {
     private var v: (UInt64, UInt64, UInt64, UInt64)
 
@@ -48,7 +48,7 @@ struct SipHash {
     }
 }
 
-/// Random numbers that every replica, and every release, draws alike.
+/// A random number generator that gives the same sequence on every replica and in every release.
 struct Draws {
     let seed: UInt64
     let secondSeed: UInt64

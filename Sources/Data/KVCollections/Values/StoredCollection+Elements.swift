@@ -4,7 +4,7 @@ import KVRequests
 // Operations that all types share.
 
 extension StoredCollection {
-    /// After this many vacant places, a draw reads the whole collection instead.
+    /// After hitting this many vacant positions, a random draw scans the whole collection instead.
     private static let attemptsMax = 1_000
 
     /// Adds an element, at the end of a list.
@@ -21,7 +21,9 @@ extension StoredCollection {
         }
     }
 
-    /// Visits all elements: lists and sorted sets in their order; the values of a hash are read only if they are wanted.
+    /// Visits all elements, in order for lists and sorted sets.
+    ///
+    /// A hash's values are read only if `withValues`.
     func visitAll(withValues: Bool = true, _ body: (Element) throws -> Void) throws {
         guard !isRanked else {
             return try visit(0..<count) {
@@ -100,7 +102,7 @@ extension StoredCollection {
         return found
     }
 
-    /// Fewer than `count` distinct random elements.
+    /// Distinct random elements; `wanted` must be less than `count`.
     func sample(_ wanted: Int, _ draws: inout Draws, withValues: Bool = true) throws -> [Element] {
         if wanted * 3 > count {
             var all = try elements(withValues: withValues)
@@ -122,7 +124,7 @@ extension StoredCollection {
     func remove(_ ranks: Range<Int>) throws {
         guard !ranks.isEmpty else { return }
         isChanged = true
-        // If little stays, copying that is cheaper than removing the rest.
+        // If few elements remain, copying them is cheaper than removing the range.
         guard ranks.count <= max(1_024, 16 * (count - ranks.count)) else { return try keep(allBut: ranks) }
         if type == .sortedSet, space.isSpread {
             try tree.visit(ranks, space) { entry in

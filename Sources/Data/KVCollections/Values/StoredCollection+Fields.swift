@@ -41,7 +41,8 @@ struct Field {
     func isExpired(at time: UInt64) -> Bool { expiresAt != 0 && expiresAt <= time }
 }
 
-// An expired field is hidden from the moment its time is logged. It stays stored until the sweeper purges it, or it is set again.
+// An expired field is hidden from the moment its time is logged. It stays stored until the sweeper purges it, or it is
+// set again.
 
 extension StoredCollection {
     /// A field that exists and has not expired.
@@ -73,7 +74,7 @@ extension StoredCollection {
         try changed()
     }
 
-    /// Stores or removes a field, with its long value and its entry among the expiries; returns what was stored before.
+    /// Stores or removes a field, including its value page and its expiry index entry; returns the old field.
     @discardableResult
     func store(_ name: Bytes, field: Field?) throws -> Field? {
         var spot = try table.spot(of: name, space)

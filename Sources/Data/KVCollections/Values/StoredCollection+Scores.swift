@@ -1,6 +1,6 @@
 import KVBase
 
-/// Eight bytes that sort like the score, or the moment, that they stand for.
+/// A score or a time, encoded as eight bytes that sort in numeric order.
 struct SortableScore {
     let bits: UInt64
 

@@ -1,7 +1,9 @@
 import KVBase
 
 extension StoredCollection {
-    /// Reads every page, and throws if anything contradicts the key's row; no field may have expired at the context's time.
+    /// Reads every page, and throws if any contradicts the key's row.
+    ///
+    /// No field may have expired at the context's time.
     func verify() throws {
         func require(_ holds: Bool, _ what: String) throws { if !holds { throw DecodingError.inconsistent(what) } }
         if space.isSpread { try require(space.workspace.page(space.key(.head)) == Array(key), "a wrong head") }

@@ -1,7 +1,6 @@
 import KVBase
 import KVRequests
 
-/// One element of a collection.
 struct Element {
     /// The field, the member, or the element of a list.
     var member: Bytes
@@ -21,7 +20,8 @@ struct Element {
 /// | sorted set | member → score, if spread | score and member                         |
 /// | stream     |                           | records; see `StoredStream`              |
 ///
-/// A collection starts *packed* in its key's row. Once it outgrows that row it is *spread* over pages, and it stays spread.
+/// A collection starts *packed* in its key's row. Once it outgrows that row it is *spread* over pages, and it stays
+/// spread.
 final class StoredCollection {
     let key: Bytes
     let type: ValueType

@@ -3,13 +3,13 @@ import KVBase
 // The properties of a command that depend on its arguments.
 
 extension CollectionCommand {
-    /// Whether it accepts this many arguments, the name not counted.
+    /// Whether the command accepts this many arguments after its name.
     package func accepts(argumentCount: Int) -> Bool {
         let arity = arity
         return arity >= 0 ? argumentCount + 1 == arity : argumentCount + 1 >= -arity
     }
 
-    /// Whether it is a write that only reads with these arguments.
+    /// Whether this is a write command that only reads with these arguments, such as SORT without STORE.
     package func changesNothing(count: Int, _ argument: (Int) -> UnsafeRawBufferPointer) -> Bool {
         switch self {
         case .sort: SortKeys(count: count, argument).destination == nil
@@ -19,7 +19,7 @@ extension CollectionCommand {
         }
     }
 
-    /// The command that gives the same reply to these arguments without going through the log, or else this command.
+    /// The `_RO` variant of a GEORADIUS command that stores nothing, which avoids the log; otherwise `self`.
     package func readOnlyForm(count: Int, _ argument: (Int) -> UnsafeRawBufferPointer) -> CollectionCommand {
         guard keyLayout == .radius, radiusDestination(count: count, argument) == nil else { return self }
         return self == .georadius ? .georadiusRO : .georadiusbymemberRO
@@ -39,7 +39,7 @@ extension CollectionCommand {
         return destination
     }
 
-    /// The most elements that it returns or copies from one key; `Int.max` if its arguments set no limit.
+    /// The most elements that the command returns or copies from one key; `Int.max` if the arguments set no limit.
     func elementsReached(by arguments: [UnsafeRawBufferPointer]) -> Int {
         func count(at index: Int) -> Int? { decimal(arguments[index]).map { Int(clamping: $0.magnitude) } }
         let last = arguments.count - 1

@@ -118,9 +118,9 @@ extension CollectionCommand {
         case one
         /// One element for each argument after the key.
         case named
-        /// The argument after the key; one element without it.
+        /// A count after the key, which defaults to 1.
         case countAfterKey
-        /// A final `COUNT n`; this many elements without it.
+        /// A final `COUNT n` option, with its default.
         case countOption(default: Int)
         /// Two ranks, or `LIMIT offset count`.
         case range

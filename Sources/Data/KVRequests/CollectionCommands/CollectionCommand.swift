@@ -26,7 +26,7 @@ package enum CollectionCommand: UInt8, Sendable, CaseIterable {
     case hstrlen = 19
     case hscan = 20
     case hrandfield = 21
-    /// Also serves HTTL, HPTTL and HEXPIRETIME, which only show its moments differently.
+    /// Also serves HTTL, HPTTL and HEXPIRETIME, which only format the expiry times differently.
     case hpexpiretime = 22
 
     // Lists.
@@ -132,7 +132,7 @@ package enum CollectionCommand: UInt8, Sendable, CaseIterable {
     case pfcount = 185
     case pfmerge = 186
 
-    // Places, which are members of sorted sets.
+    // Geo commands, which work on sorted sets.
     case geoadd = 187
     case geodist = 188
     case geohash = 189
@@ -168,7 +168,9 @@ package enum CollectionCommand: UInt8, Sendable, CaseIterable {
     case xinfoStream = 225
     case xinfoGroups = 226
     case xinfoConsumers = 227
-    /// `key id`: 1 if an entry follows the id, else 0. `key > group`: how many entries the group has not been delivered.
+    /// `key id`: 1 if an entry follows the id, else 0.
+    ///
+    /// `key > group`: the number of entries not yet delivered to the group.
     case xready = 228
     /// `key`: the stream's last id; 0-0 if the key is absent.
     case xlast = 229

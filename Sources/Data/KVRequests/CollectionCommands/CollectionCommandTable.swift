@@ -1,7 +1,9 @@
 import KVBase
 
 // One row describes each command on collections. Routing, permissions, memory estimates, keyspace events and the Redis
-// command table all follow from it. `CollectionCommand.Row` explains the columns. COMMAND lists the rows in this order.
+// command table all follow from it. COMMAND lists the rows in this order.
+//
+// Columns: command, arity, effect, flags, labelled options, summary. See `CollectionCommand.Row`.
 //
 // To add a command:
 // 1. Give it a number in `CollectionCommand`.

@@ -1,10 +1,12 @@
-// Whole values as series of elements, the same for every type: for HTTP, gRPC, DUMP and RESTORE.
+// HTTP, gRPC, DUMP and RESTORE read and write values of every type as sequences of elements.
 
 /// One element of a collection; a string counts as one element.
 package struct CollectionElement: Equatable, Sendable {
     /// The field of a hash, the member of a set or a sorted set, the element of a list, or the string.
     package var member: [UInt8]
-    /// The value of a hash's field; with `member`, also an encoded `StreamItem`.
+    /// The value of a hash field.
+    ///
+    /// For a stream, `member` and `value` together encode a `StreamItem`.
     package var value: [UInt8]
     /// The score in a sorted set.
     package var score: Double
@@ -21,8 +23,8 @@ package struct CollectionElement: Equatable, Sendable {
 
 /// The result of `CollectionCommand.page`.
 ///
-/// Paging returns every field or member that exists throughout, exactly once. Lists and streams are paged by index, so their
-/// pages fit together only while the key's version stays the same.
+/// Paging returns every field or member that exists throughout, exactly once. Lists and streams are paged by index, so
+/// their pages fit together only while the key's version stays the same.
 package struct CollectionPage: Equatable, Sendable {
     /// A page ends after about this many bytes, unless the count is 0, which asks for the whole value.
     package static let bytesMax = 1 << 20
@@ -103,7 +105,7 @@ package struct CollectionLoad: Sendable {
 }
 
 extension ValueType {
-    /// Whether its elements have a value beside their member.
+    /// Whether elements of this type have both a member and a value.
     package var hasValues: Bool { self == .hash || self == .stream }
 
     /// How many values describe one element in a page or a load.

@@ -12,14 +12,14 @@ package enum CollectionLimits {
     package static let replyBytesMax = Limits.valueBytesMax + 4_096
 }
 
-/// A command on collections, decoded.
+/// A decoded command on collections.
 ///
-/// SAFETY: the arguments are a view; whoever decodes keeps the bytes alive while using them.
+/// SAFETY: the arguments are a view; the caller keeps the encoded bytes alive while using them.
 package struct CollectionRequest {
     package let command: CollectionCommand
     /// A collection is spread over rows once it has more elements than this.
     package let packedElementsMax: Int
-    /// How far the log's time is ahead of real time; moments in the arguments are later by this much.
+    /// How far log time is ahead of real time; this is added to Unix times in the arguments.
     package let millisecondsAhead: UInt64
     package let seed: UInt64
     /// The arguments after the command's name, each with its length before it.
@@ -49,12 +49,12 @@ package struct CollectionRequest {
     /// The arguments after the command's name.
     package var arguments: [UnsafeRawBufferPointer] {
         var (reader, arguments) = (ByteReader(encodedArguments), [UnsafeRawBufferPointer]())
-        // The initializer has read them before.
+        // The initializer has validated the arguments, so reading cannot fail.
         while !reader.isAtEnd, let argument = try? reader.readLengthPrefixed() { arguments.append(argument) }
         return arguments
     }
 
-    /// Whether it can read keys that its arguments do not name.
+    /// Whether the command can read keys that its arguments do not name.
     package var hasKeyPatterns: Bool { command.keyLayout == .sort }
 
     /// Visits the keys that the arguments name; `first` is the key in the request's header.

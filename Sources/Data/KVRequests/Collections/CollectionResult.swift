@@ -15,7 +15,8 @@ package enum CollectionResult: Equatable, Sendable {
 
     /// Decodes the value of a reply with the outcome `result`.
     ///
-    /// - Throws: `tooLarge` if the reply is only the first part of a long one; read such values with `CollectionCommand.page`.
+    /// - Throws: `tooLarge` if the reply is only the first part of a long one;
+    ///   read such values with `CollectionCommand.page`.
     package init(_ reply: OwnedReply) throws(ServiceError) {
         guard reply.integer == 0 else {
             throw ServiceError(.tooLarge, "the reply is too long for one piece: ask for fewer elements")

@@ -1,24 +1,25 @@
-/// The keys of one group as a program sees them: requests take effect for the program alone until it has ended.
+/// A program's view of one group's keys.
+///
+/// Its writes are invisible to others until the program ends.
 package protocol ProgramKeys: AnyObject {
-    /// The moment at which the whole program runs, in the clients' time, in milliseconds since 1970.
+    /// The time at which the whole program runs, as clients see it, in milliseconds since 1970.
     var time: UInt64 { get }
 
-    /// Serves an encoded request, and hands over its reply before it returns.
+    /// Runs an encoded request and passes the reply to `body` synchronously.
     ///
-    /// After a request for a key of another group, or past a limit, all requests fail, and so does the program.
+    /// If a request uses a key of another group or exceeds a limit, all later requests and the program fail.
     func serve(_ request: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void)
 
-    /// Visits the stored keys in a range in ascending order, until `body` declines one by returning false.
+    /// Visits the stored keys in a range in ascending order, until `body` returns false.
     ///
-    /// That works only if one group has all keys. A visit that resumes the last one can miss keys that were created since.
+    /// Requires that one group holds all keys. A resumed visit can miss keys that were created in between.
     func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType) -> Bool) throws(ServiceError)
 }
 
-/// The end of a program.
 package struct ProgramOutcome: Sendable {
-    /// The bytes for its caller.
+    /// The reply for the program's caller.
     package var answer: [UInt8]
-    /// Whether its writes shall take effect.
+    /// Whether the program's writes are to be applied.
     package var isCommitted: Bool
     /// Run at the leader once the writes are applied, before the caller is answered.
     package var afterCommit: [@Sendable () -> Void]

@@ -4,7 +4,8 @@ extension RequestBatch {
     /// Adds a command on collections, with the `count` arguments that follow its name.
     ///
     /// The reply has the outcome `result`, and the type, version and expiry of the first key after the command.
-    /// - Precondition: the command accepts that many arguments, and its keys are in one slot unless `makeLastSpanSlots` follows. Every receiver refuses it otherwise.
+    /// - Precondition: the command accepts that many arguments, and its keys are in one slot unless
+    ///   `makeLastSpanSlots` follows. Every receiver refuses it otherwise.
     package mutating func collection(
         _ command: CollectionCommand,
         count: Int,
@@ -14,7 +15,7 @@ extension RequestBatch {
         packedElementsMax: Int = CollectionLimits.packedElementsMax,
         _ argument: (Int) -> UnsafeRawBufferPointer
     ) {
-        // After an invalid count of keys, the next argument routes the command to where it is refused.
+        // If the key count is invalid, route by the next argument. The shard then refuses the command.
         let first = command.keyLayout == .first ? 0 : command.keyIndices(count: count, argument).first ?? 1
         let key = UnsafeRawBufferPointer(rebasing: argument(first).prefix(Limits.keyBytesMax))
         add(command.isWrite ? .collectionWrite : .collectionRead, [], key, Slot(key: key), tag: tag) { bytes in
@@ -63,7 +64,9 @@ extension RequestBatch {
         requireForLast(FeatureLevel.applications)
     }
 
-    /// Takes out the requests that need a higher feature level, with all requests that are joined to them; `refuse` hears of each.
+    /// Removes the requests that need a higher feature level, and those joined to them.
+    ///
+    /// Calls `refuse` for each.
     package func limited(toLevel level: UInt8, refuse: (_ tag: UInt64) -> Void) -> RequestBatch {
         var rest = RequestBatch()
         rest.redirects = redirects
@@ -82,7 +85,7 @@ extension RequestBatch {
 }
 
 extension Request {
-    /// Whether it holds a command on collections.
+    /// Whether the request contains a command on collections.
     var usesCollections: Bool {
         switch body {
         case .collection: true

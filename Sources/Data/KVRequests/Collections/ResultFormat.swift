@@ -1,6 +1,6 @@
 package import KVBase
 
-// The reply to a command on collections: a flat series of tokens, so that a long reply can be cut between any two.
+// The reply to a command on collections: a flat series of tokens, so a long reply can be split between any two.
 // Sessions store these bytes. docs/formats/collections.md
 //
 //   0 null · 1 null array · 2 ok · 3 pair     no fields

@@ -1,6 +1,6 @@
 /// Scores of sorted sets as text, as Redis 7.2 reads and writes them.
 package enum ScoreText {
-    /// The number that the text denotes; nil for NaN, for numbers that no double holds, and for other text.
+    /// Parses a score; nil for NaN, for numbers outside the range of `Double`, and for invalid text.
     package static func read(_ text: UnsafeRawBufferPointer) -> Double? {
         if let whole = decimal(text) { return Double(whole) }
         if text.first == UInt8(ascii: "0"), let start = text.firstIndex(where: { $0 != UInt8(ascii: "0") }),

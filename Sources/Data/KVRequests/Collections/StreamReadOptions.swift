@@ -65,7 +65,7 @@ package struct StreamReadOptions {
     private static func timeout(_ text: UnsafeRawBufferPointer) throws(ServiceError) -> Int64 {
         guard let milliseconds = decimal(text) else { throw refused("timeout is not an integer or out of range") }
         guard milliseconds >= 0 else { throw refused("timeout is negative") }
-        // The present time must fit on top.
+        // Adding the current time must not overflow.
         guard milliseconds < .max - (1 << 42) else { throw refused("timeout is out of range") }
         return milliseconds
     }

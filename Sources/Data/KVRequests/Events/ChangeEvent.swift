@@ -16,15 +16,21 @@ package struct ChangeEvent: Sendable, Equatable {
     package var type: ValueType?
     /// The logged time of the change, in milliseconds since 1970.
     package var time: UInt64
-    /// The string after the change; nil for other types, if it is superseded, and if the query wants no values.
-    package var value: [UInt8]?
-    /// When the key expires, in milliseconds since 1970; 0 for never, if it is superseded, and if the query wants no values.
-    package var expiresAt: UInt64
-    /// Whether the key has changed again, so that a later event follows and this value is gone; false if the query wants no values.
-    package var isSuperseded: Bool
-    /// For `flush`, the slots of the shard: the database's keys in these slots are gone.
+    /// The string after the change.
     ///
-    /// Every shard tells its own `flush`.
+    /// It is nil for other types, for a superseded event, or if the query wants no values.
+    package var value: [UInt8]?
+    /// When the key expires, in milliseconds since 1970.
+    ///
+    /// It is 0 if the key never expires, the event is superseded, or the query wants no values.
+    package var expiresAt: UInt64
+    /// Whether the key has changed again, so that this value is lost and a later event follows.
+    ///
+    /// Always false if the query wants no values.
+    package var isSuperseded: Bool
+    /// For `flush`, the slots whose keys were removed from the database.
+    ///
+    /// Each shard reports its own `flush`.
     package var slots: ClosedRange<Int>?
 
     package init(
@@ -54,17 +60,18 @@ package struct ChangeEvent: Sendable, Equatable {
 
 /// The answer to a `ChangeQuery`.
 package struct ChangePage: Sendable, Equatable {
-    /// The events of each shard, and so of each key, are in order; different shards have no common order.
+    /// Events are ordered within each shard, and so for each key, but not across shards.
     ///
-    /// A page without events tells progress: its position may have moved past changes to other keys.
+    /// An empty page still reports progress: its position may have moved past changes to other keys.
     package var events: [ChangeEvent]
     /// The position after all of these events, for the next query.
     ///
-    /// Give it to a consumer with or after the page's last event. A consumer that got only a part resumes from the previous position.
+    /// Give it to a consumer with or after the page's last event. A consumer that got only a part resumes from the
+    /// previous position.
     package var position: ChangePosition
     /// Whether more changes are known to be waiting, so that the next query returns immediately.
     package var hasMore: Bool
-    /// Counts it against the node's memory while it lives.
+    /// Counts this page against the node's memory budget until it is released.
     package var charge: ReplyCharge?
 
     package init(events: [ChangeEvent], position: ChangePosition, hasMore: Bool = false) {

@@ -1,4 +1,4 @@
-/// Why a `ChangeQuery` has no page.
+/// Why a `ChangeQuery` failed.
 ///
 /// If `error.isRetryable`, the same query may succeed later or at another node, and nothing is lost.
 package struct ChangeFailure: Error, Sendable, Equatable {

@@ -1,19 +1,19 @@
 package import KVBase
 
-/// The keys that a consumer wants to hear of: those with one of the names or prefixes, in one of the databases.
+/// Selects the keys that a consumer watches, by name or prefix and by database.
 ///
-/// The cluster's own keys never match. A `flush` matches if its database does.
+/// The cluster's internal keys never match. A `flush` matches if its database does.
 package struct ChangeFilter: Sendable, Equatable {
-    /// Whole names.
+    /// Exact key names.
     package var keys: [[UInt8]]
-    /// Beginnings of names; the empty prefix matches every name.
+    /// The empty prefix matches every key.
     package var prefixes: [[UInt8]]
     package var databases: DatabaseSet
 
     /// Every key of every database.
     package static let all = ChangeFilter(databases: .all)
 
-    /// A filter for these names and prefixes; if there are none of either, it matches every name.
+    /// If both `keys` and `prefixes` are empty, the filter matches every key.
     package init(keys: [[UInt8]] = [], prefixes: [[UInt8]] = [], databases: DatabaseSet = DatabaseSet(.first)) {
         self.keys = keys
         self.prefixes = keys.isEmpty && prefixes.isEmpty ? [[]] : prefixes

@@ -3,12 +3,15 @@ package import KVBase
 // docs/formats/change-position.md
 //
 //   text  = bytes in URL-safe Base64, without padding
-//   bytes = u8 version · u64 cluster · varint shard count · repeated: zigzag varint of (revision − previous shard's) · u32 CRC32C
+//   bytes = u8 version · u64 cluster · varint shard count ·
+//           repeated: zigzag varint of (revision − previous shard's) · u32 CRC32C
 
-/// A place in a cluster's history: for each shard, the revision through which a consumer has been told everything.
+/// A position in a cluster's history: for each shard, the revision up to which a consumer has received all changes.
 package struct ChangePosition: Sendable, Hashable {
     package static let shardsMax = 4_096
-    /// No valid text is longer; with 16 shards, a text has about 50 to 110 characters.
+    /// The maximum length of the text form.
+    ///
+    /// With 16 shards, it has about 50 to 110 characters.
     package static let textBytesMax = (15 + 10 * shardsMax) * 4 / 3 + 1
     private static let version: UInt8 = 1
 
@@ -22,7 +25,8 @@ package struct ChangePosition: Sendable, Hashable {
         self.revisions = revisions
     }
 
-    /// Parses `text`, which must be exactly what `text` returns for some position.
+    /// Parses the text form, and accepts only its canonical encoding.
+    ///
     /// - Throws: `badPosition`.
     package init(parsing text: some StringProtocol) throws(ServiceError) {
         guard text.utf8.count <= Self.textBytesMax, let bytes = Base64.decodeURLSafe(text),

@@ -1,9 +1,9 @@
 /// Asks for the changes after a position, and waits for some if there are none.
 package struct ChangeQuery: Sendable, Equatable {
     package enum Start: Sendable, Equatable {
-        /// After every write that was acknowledged before the query, and before every write that begins after its answer.
+        /// After all writes acknowledged before the query, and before all writes that begin after its reply.
         ///
-        /// A stream should ask first without waiting, so that its consumer has a position immediately.
+        /// A stream's first query should not wait, so that its consumer gets a position immediately.
         case now
         /// At the oldest change that is kept.
         case oldest
@@ -62,13 +62,13 @@ package enum ChangeLimits {
     package static let pageEventsMax = 10_000
     /// A page ends with the event that reaches this many bytes.
     package static let pageBytesMax = 1 << 20
-    /// The wait of a stream's queries, and so the interval at which an idle stream tells progress.
+    /// How long a stream's queries wait, which is also how often an idle stream reports progress.
     package static let progressMilliseconds: UInt64 = 20_000
     /// The longest wait of one query; a caller that wants to wait longer asks again from the page's position.
     package static let waitMillisecondsMax: UInt64 = 60_000
     /// How many keys and prefixes a filter may have together.
     package static let namesMax = 256
-    /// How many bytes they may have together.
+    /// The maximum total size of a filter's keys and prefixes.
     package static let nameBytesMax = 128 << 10
     /// How many queries may be open at one node; further ones get `overloaded`.
     package static let queriesMax = 10_000

@@ -35,7 +35,7 @@ package enum KeyEvent: UInt8, Sendable, CaseIterable {
         return "\(event)".map { $0.isUppercase ? separator + $0.lowercased() : String($0) }.joined()
     }
 
-    /// The letter that turns it on in `notify-keyspace-events`; nil if Redis has no such notification.
+    /// The letter that enables the event in `notify-keyspace-events`; nil if Redis has no such notification.
     package var eventClass: Character? {
         switch self {
         case .expired: "x"

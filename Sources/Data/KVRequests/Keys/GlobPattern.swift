@@ -18,11 +18,11 @@ package struct GlobPattern: Sendable {
     private var classes: [ByteSet] = []
     /// For each run of stars, the number of elements before it.
     private var stars: [UInt16] = []
-    /// What every match starts with.
+    /// The literal prefix of every match.
     package private(set) var prefix: [UInt8] = []
     package let byteCount: Int
 
-    /// - Throws: if it is longer than `bytesMax`.
+    /// - Throws: if the pattern is longer than `bytesMax`.
     package init(_ pattern: [UInt8]) throws(ServiceError) {
         guard pattern.count <= Self.bytesMax else {
             throw ServiceError(.tooLarge, "the pattern has \(pattern.count) bytes; the limit is \(Self.bytesMax)")
@@ -61,7 +61,8 @@ package struct GlobPattern: Sendable {
         return isNegated ? ~set : set
     }
 
-    /// Whether it matches all of `text`.
+    /// Whether the pattern matches all of `text`.
+    ///
     /// - Complexity: O(text × pattern / 64), plus O(pattern) for each distinct byte of the text.
     package func matches(_ text: [UInt8]) -> Bool {
         guard text.count >= elements.count else { return false }

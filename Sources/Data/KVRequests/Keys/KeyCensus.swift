@@ -7,7 +7,7 @@ package struct KeyCensus: Equatable, Sendable {
         package var keys: UInt64
         /// How many of the keys have an expiry.
         package var expiring: UInt64
-        /// The sum of those expiries in seconds since 1970; it stops at the greatest number.
+        /// The saturating sum of the expiry times, in seconds since 1970.
         package var expirySeconds: UInt64
 
         package init(keys: UInt64 = 0, expiring: UInt64 = 0, expirySeconds: UInt64 = 0) {
@@ -29,12 +29,12 @@ package struct KeyCensus: Equatable, Sendable {
         }
     }
 
-    /// By the database's number; the last is that of `Database.system`.
+    /// Indexed by database number; the last element is for `Database.system`.
     package private(set) var counts = [Count](repeating: Count(), count: Database.count + 1)
 
     package init() {}
 
-    /// A census that knows only a total, and takes all keys for those of database 0.
+    /// Attributes all keys to database 0, for callers that know only the total.
     package init(total: UInt64) { counts[0].keys = total }
 
     package subscript(_ database: Database) -> Count { counts[database.number] }

@@ -8,7 +8,7 @@ package struct ScanRequest: Sendable, Equatable {
     package var end: [UInt8]?
     /// Only keys that start with this.
     package var prefix: [UInt8]
-    /// How many keys at most, 1 … 10,000.
+    /// The maximum number of keys, 1 … 10,000.
     ///
     /// Pages also end after about 4 MiB of keys and values.
     package var limit: Int
@@ -18,12 +18,10 @@ package struct ScanRequest: Sendable, Equatable {
     package var isReversed: Bool
     /// Whether values are left out.
     package var keysOnly: Bool
-    /// How fresh it must be.
     package var consistency: Consistency
     /// Only shards that have one of these slots are read; nil for all.
     package var slots: SlotSet?
 
-    /// A scan of these keys.
     package init(
         start: [UInt8] = [],
         end: [UInt8]? = nil,
@@ -45,21 +43,17 @@ package struct ScanRequest: Sendable, Equatable {
     }
 }
 
-/// A page of a scan.
 package struct ScanPage: Sendable, Equatable {
-    /// A key with what belongs to it.
     package struct Row: Sendable, Equatable {
         /// The user's key.
         package var key: [UInt8]
-        /// The value; empty for a collection, and if only keys were asked for.
+        /// Empty for a collection, or if the scan has `keysOnly`.
         package var value: [UInt8]
-        /// The key's version.
         package var version: UInt64
-        /// When it expires, in milliseconds since 1970; 0 for never.
+        /// When the key expires, in milliseconds since 1970; 0 for never.
         package var expiresAt: UInt64
         package var type: ValueType
 
-        /// A row with these parts.
         package init(key: [UInt8], value: [UInt8], version: UInt64, expiresAt: UInt64, type: ValueType = .string) {
             self.type = type
             self.key = key
@@ -68,14 +62,13 @@ package struct ScanPage: Sendable, Equatable {
             self.expiresAt = expiresAt
         }
     }
-    /// The keys in order (descending where reversed).
+    /// In key order; descending if the scan is reversed.
     package var rows: [Row]
-    /// Whether keys after the last row may exist; the next page starts just behind its key.
+    /// Whether more keys may exist; the next page starts just after the last row's key.
     package var hasMore: Bool
-    /// Counts it against the node's memory while it lives.
+    /// Counts this page against the node's memory budget until it is released.
     package var charge: ReplyCharge?
 
-    /// A page with these rows.
     package init(rows: [Row], hasMore: Bool) {
         self.rows = rows
         self.hasMore = hasMore

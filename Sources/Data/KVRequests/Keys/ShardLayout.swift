@@ -1,11 +1,13 @@
 package import KVBase
 
-/// A node's view of where slots live, from which edges choose how to send requests over several slots.
+/// A node's map from slots to shards and groups.
+///
+/// Protocol servers use it to choose how to send requests that span slots.
 package struct ShardLayout: Sendable {
     package var locate: @Sendable (Slot) -> (shard: ShardID, group: GroupID) = { _ in (ShardID(0), GroupID(1)) }
     /// Whether there are several data groups, so that any shard can move to another log.
     package var isDivided = false
-    /// False while a node is connected whose release cannot run requests in the lane.
+    /// False while any connected node runs a release without the leader executor.
     package var hasLeaderExecutor = true
     package var plantedBugs: PlantedBugs = []
 
@@ -17,7 +19,9 @@ extension ServiceError {
     /// Earlier releases end their refusal with the same words.
     private static let apartAdvice = "give them a common {tag}, which keeps keys together"
 
-    /// The refusal of two keys in different groups; each key is given as the message shall show it.
+    /// The error for two keys in different groups.
+    ///
+    /// Pass the keys formatted for display.
     package static func apart(_ key: String, in group: GroupID, _ other: String, in otherGroup: GroupID) -> ServiceError
     {
         let places = "\(key) is in group \(group) and \(other) is in group \(otherGroup)"

@@ -1,14 +1,12 @@
 package import KVBase
 
-/// What one tablet holds, for comparing replicas.
+/// A summary of one tablet's contents, for comparing replicas.
 package struct TabletDigest: Sendable, Equatable {
-    /// The group.
     package var group: GroupID
-    /// The shard.
     package var shard: ShardID
-    /// The tablet's applied index at which it was read.
+    /// The tablet's applied index when the digest was computed.
     package var appliedIndex: LogIndex
-    /// How many keys it holds.
+    /// The number of keys.
     package var keys: UInt64
     /// A hash over keys, versions, expiries and values in key order.
     package var hash: UInt64
@@ -17,7 +15,6 @@ package struct TabletDigest: Sendable, Equatable {
     /// How many shards the cluster has; set together with `replicas`.
     package var shardCount: Int?
 
-    /// A digest with these parts.
     package init(group: GroupID, shard: ShardID, appliedIndex: LogIndex, keys: UInt64, hash: UInt64) {
         self.group = group
         self.shard = shard

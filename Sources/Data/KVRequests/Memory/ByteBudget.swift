@@ -1,10 +1,9 @@
 import Synchronization
 
-/// How many bytes an edge holds for all its clients together: what they did not read, or did not send to the end.
+/// Limits the bytes that a protocol server buffers for all its clients: unread replies or incomplete requests.
 ///
-/// Any thread.
+/// Thread-safe.
 package final class ByteBudget: Sendable {
-    /// How many there may be.
     package let bytesMax: Int
     private let used = Atomic(0)
     private let whole: ByteBudget?
@@ -21,12 +20,11 @@ package final class ByteBudget: Sendable {
 
     package var isHalfUsed: Bool { bytes > bytesMax / 2 || whole?.isHalfUsed == true }
 
-    /// Counts bytes, also beyond the bound; whether they are within it.
+    /// Adds bytes unconditionally, and returns whether the total is still within the limit.
     package func add(_ count: Int) -> Bool {
         let fitsWhole = whole?.add(count) ?? true
         return used.add(count, ordering: .relaxed).newValue <= bytesMax && fitsWhole
     }
 
-    /// Forgets bytes that were counted.
     package func remove(_ count: Int) { if count > 0 { _ = add(-count) } }
 }

@@ -1,15 +1,17 @@
 import Synchronization
 
-/// A node's memory for large results, from their admission until a socket has taken them. docs/design/memory.md
+/// A node's memory budget for large results, from admission until they are written to a socket.
 ///
-/// Any thread.
+/// Thread-safe. See docs/design/memory.md.
 package final class ReplyBudget: Sendable {
     /// Smaller replies never wait, and are not charged.
     @inlinable package static var chargedBytesMin: Int { 4 << 10 }
 
     /// Large results wait while this much is used.
     package let bytesMax: Int
-    /// The output that waits for clients; its own bound is for replies that could not wait.
+    /// Output that clients have not read yet.
+    ///
+    /// Its separate limit covers replies that could not be delayed.
     package let unread: ByteBudget
     fileprivate let charged = Atomic(0)
     private let waiting = Atomic(0)
@@ -25,7 +27,7 @@ package final class ReplyBudget: Sendable {
     package var isOverrun: Bool { bytes > bytesMax + bytesMax / 2 }
     /// How many requests wait for memory.
     package var waitingCount: Int { waiting.load(ordering: .relaxed) }
-    /// Whether clients that have stopped reading must go now, instead of after their write timeout.
+    /// Whether clients that have stopped reading must be disconnected now, before their write timeout.
     package var needsRoom: Bool { isStarved.load(ordering: .relaxed) || isOverrun }
 
     /// Charges replies that are in memory already; nil if they are small.
@@ -40,13 +42,13 @@ package final class ReplyBudget: Sendable {
     }
 }
 
-/// A part of a `ReplyBudget`, which is returned when the last reference goes.
+/// A reservation in a `ReplyBudget`, which is released with the last reference to this object.
 package final class ReplyCharge: Sendable, Equatable {
     package let bytes: Int
     private let budget: ReplyBudget
     private let hasEnded = Atomic(false)
 
-    /// Takes the bytes, whether or not there is room.
+    /// Reserves the bytes, even if that exceeds the budget.
     package init(_ bytes: Int, to budget: ReplyBudget) {
         self.bytes = bytes
         self.budget = budget
@@ -55,7 +57,7 @@ package final class ReplyCharge: Sendable, Equatable {
 
     deinit { end() }
 
-    /// Returns the bytes early.
+    /// Releases the reservation early.
     package func end() {
         if !hasEnded.exchange(true, ordering: .relaxed) { budget.charged.subtract(bytes, ordering: .relaxed) }
     }
@@ -63,14 +65,14 @@ package final class ReplyCharge: Sendable, Equatable {
     package static func == (one: ReplyCharge, other: ReplyCharge) -> Bool { one === other }
 }
 
-/// How much a sink wants a large reply at present.
+/// Whether a sink is ready for a large reply.
 package enum ReplyDemand: Sendable {
-    /// Its client has yet to take earlier replies.
+    /// The client has not read earlier replies yet.
     case later
-    /// As soon as the budget has room.
+    /// The reply can be sent as soon as the budget has room.
     case ready
     /// The sink holds charges that it can return only after it has this reply.
     case blocked
-    /// Its client has left.
+    /// The client has disconnected.
     case gone
 }

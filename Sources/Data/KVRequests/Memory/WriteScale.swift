@@ -11,7 +11,7 @@ package struct WriteScale {
         case assumed(Int)
     }
 
-    /// Shorter values weigh nothing.
+    /// Shorter values are ignored in the estimate.
     private static let valueBytesMin = 16 << 10
     /// The guess for the answer of a script in a transaction.
     private static let answerBytes = 1 << 20
@@ -56,14 +56,14 @@ package struct WriteScale {
         }
     }
 
-    /// Returns the weight of a further request, in bytes.
+    /// Adds a request and returns its weight: the estimated extra memory in bytes.
     package mutating func add(_ bytes: UnsafeRawBufferPointer, _ stored: (UnsafeRawBufferPointer) -> Stored) -> Int {
         guard let request = try? Request(bytes, from: .logged) else { return 0 }
         switch request.body {
         case .put, .delete: return request.flags.contains(.returnPrevious) ? weigh(stored(request.key)) : 0
         case .rename(_, let options):
             let value = stored(request.key)
-            // Only a copy needs the elements; renaming into another slot runs in the lane, one request at a time.
+            // Only a copy needs the elements. A rename across slots runs in the leader executor, one at a time.
             return max(weigh(value), options.contains(.keepsSource) ? Self.weigh(elements: .max, of: value) : 0)
         case .program: return Self.answerBytes
         case .get, .expire, .append: return weigh(stored(request.key))
@@ -85,7 +85,7 @@ package struct WriteScale {
         }
     }
 
-    /// The most that a command returns or copies of stored elements, up to the size of the longest reply.
+    /// The most bytes of stored elements that a command returns or copies, capped at the maximum reply size.
     private static func weighElements(
         of request: CollectionRequest,
         _ stored: (UnsafeRawBufferPointer) -> Stored
@@ -143,7 +143,7 @@ package struct WriteScale {
     }
 
     private mutating func weigh(_ stored: Stored, grownTo end: Int = 0, counted: Int = 0) -> Int {
-        // A command that would pass the longest value fails without growing anything.
+        // A command that would exceed the maximum value size fails without growing anything.
         var certain = end <= Limits.valueBytesMax ? end : 0
         if case .bytes(let count) = stored { certain = max(certain, count) }
         certain = certain < Self.valueBytesMin ? 0 : max(0, certain - counted)

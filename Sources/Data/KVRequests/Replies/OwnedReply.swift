@@ -1,19 +1,18 @@
-/// The answer to one request, owned by whoever got it.
+/// A `Reply` that owns its bytes.
 package struct OwnedReply: Sendable, Equatable {
-    /// How it ended; never `failed`, which is thrown instead.
+    /// Never `failed`; failures are thrown instead.
     package var outcome: Reply.Outcome
-    /// The key's version after the request; 0 where it is absent.
+    /// The key's version after the request; 0 if the key is absent.
     package var version: UInt64
     /// When the key expires, in milliseconds since 1970; 0 for never.
     package var expiresAt: UInt64
-    /// A number where the outcome has one.
+    /// The meaning depends on `outcome`.
     package var integer: Int64
-    /// Bytes where the outcome has some; nil is "no value", not "empty".
+    /// Nil if the outcome has no value, which differs from an empty value.
     package var value: [UInt8]?
     /// The type of the key's value, for `found` and `result`.
     package var type: ValueType
 
-    /// An answer with these parts.
     package init(
         _ outcome: Reply.Outcome,
         version: UInt64 = 0,
@@ -30,7 +29,6 @@ package struct OwnedReply: Sendable, Equatable {
         self.type = type
     }
 
-    /// A copy of `reply`.
     package init(copying reply: borrowing Reply) {
         self.init(
             reply.outcome,
@@ -42,7 +40,7 @@ package struct OwnedReply: Sendable, Equatable {
         )
     }
 
-    /// Hands it over as a borrowed reply.
+    /// Calls `body` with a borrowed view of this reply.
     package func lend(_ body: (borrowing Reply) -> Void) {
         (value ?? []).withUnsafeBytes { bytes in
             let lent = value == nil ? nil : bytes

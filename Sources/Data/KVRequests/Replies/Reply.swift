@@ -1,43 +1,49 @@
-/// The answer to one request, borrowed: `value` is a view that is valid only during the call that hands it over, so that a
-/// read copies bytes once, into the edge's own buffer.
+/// A borrowed reply to one request.
+///
+/// `value` is valid only during the call that delivers the reply. A read therefore copies its bytes only once, into the
+/// protocol server's buffer.
 package struct Reply {
     /// How a request ended.
     package enum Outcome: UInt8, Sendable {
-        /// A write took effect: `version`; `value` is the previous one where asked for and there.
+        /// A write took effect with `version`.
+        ///
+        /// `value` is the previous value, if it was requested and existed.
         case done = 0
         /// A get or head found the key: `version`, `expiresAt`, `integer` (length), and for a get `value`.
         case found = 1
         /// A get, head, expire or delete found no key.
         case absent = 2
-        /// An increment's new number, an append's new length, an expire's 1 or 0 in `integer`; `version` where changed.
+        /// `integer` is an increment's result, an append's new length, or an expire's 1 or 0.
+        ///
+        /// `version` is set if the key changed.
         case number = 3
-        /// The condition did not hold, nothing changed: `version` is the present one (0 absent), `value` the present value
-        /// where the previous one was asked for.
+        /// The condition failed and nothing changed.
+        ///
+        /// `version` is the current version, or 0 if the key is absent. `value` is the current value if the request has
+        /// `returnPrevious`.
         case conditionFailed = 4
-        /// Nothing else applies: `error` says why.
+        /// The request failed; only `error` is meaningful.
         case failed = 5
         /// A command on collections ran: `value` holds `ResultToken`s. If `integer` is not 0, more follow (`readOn`).
         case result = 6
     }
 
-    /// How it ended.
     package var outcome: Outcome
-    /// The key's version after the request; 0 where it is absent.
+    /// The key's version after the request; 0 if the key is absent.
     package var version: UInt64
     /// When the key expires, in milliseconds since 1970; 0 for never.
     package var expiresAt: UInt64
-    /// A number where the outcome has one.
+    /// The meaning depends on `outcome`.
     package var integer: Int64
-    /// Bytes where the outcome has some; nil is "no value", not "empty".
+    /// Nil if the outcome has no value, which differs from an empty value.
     ///
     /// SAFETY: valid only until the call that passed the reply returns.
     package var value: UnsafeRawBufferPointer?
     /// The type of the key's value, for `found` and `result`.
     package var type: ValueType
-    /// Why it failed.
+    /// Set if the outcome is `failed`.
     package var error: ServiceError?
 
-    /// A reply with these parts.
     package init(
         _ outcome: Outcome,
         version: UInt64 = 0,
@@ -56,20 +62,25 @@ package struct Reply {
         self.error = error
     }
 
-    /// A failure.
     package static func failed(_ error: ServiceError) -> Reply { Reply(.failed, error: error) }
 }
 
-/// Whoever waits for replies: a connection of an edge, a proxying peer, an `async` caller.
+/// A receiver of replies: a client connection, a proxying peer or an `async` caller.
 package protocol ReplySink: AnyObject, Sendable {
-    /// The reply to the request that was submitted with `tag`. Called exactly once for each, in any order, on the node's home
-    /// scheduler or inside `submit` itself; copies what it needs of `reply.value` before it returns.
+    /// Delivers the reply to the request that was submitted with `tag`.
+    ///
+    /// Called exactly once per request, in any order, on the node's home scheduler or inside `submit`. The sink must
+    /// copy `reply.value` to use it later.
     func complete(_ tag: UInt64, _ reply: borrowing Reply)
 
-    /// Whether a reply of this size is welcome now; it is asked again until it is. On the home scheduler.
+    /// Whether the sink can accept a reply of this size now.
+    ///
+    /// Polled on the home scheduler until it can.
     func demand(for tag: UInt64, bytes: Int) -> ReplyDemand
 
-    /// Holds a charge until the reply, which comes later, has been passed on. On the home scheduler.
+    /// Holds a charge until the future reply for `tag` has been sent.
+    ///
+    /// Called on the home scheduler.
     func keep(_ charge: ReplyCharge, for tag: UInt64)
 }
 

@@ -1,13 +1,13 @@
 package import KVBase
 
-// Replies as bytes: to another node, as the reply to a transaction, and kept for a session's retries. docs/formats/proxy.md
+// The encoding of replies for other nodes, for transactions and for a session's retries. docs/formats/proxy.md
 //
 //   repeated: varint tag · u8 outcome · u8 flags · varint version · varint expiry · i64 integer
 //             [· varint length · value] [· text code · text message] [· varint leader]
 //   flags     1 value · 2 error · 4 leader (only with error) · 8, 16, 32 the ValueType
 //   text      varint length · UTF-8
 
-/// Replies as bytes.
+/// Encodes and decodes replies.
 package enum ReplyFormat {
     static let hasValue: UInt8 = 1
     static let hasError: UInt8 = 2
@@ -15,7 +15,6 @@ package enum ReplyFormat {
     static let knownFlags: UInt8 = 63
     static let typeShift: UInt8 = 3
 
-    /// Appends a reply.
     package static func append(_ reply: borrowing Reply, tag: UInt64, to bytes: inout [UInt8]) {
         var flags = reply.type.rawValue << typeShift
         if reply.value != nil { flags |= hasValue }
@@ -34,9 +33,9 @@ package enum ReplyFormat {
         }
     }
 
-    /// Hands over replies one after the other, as views into the bytes.
+    /// Decodes replies one by one, as views into `bytes`.
     ///
-    /// - Throws: what is wrong with the first reply that is none; those before it were handed over.
+    /// - Throws: at the first malformed reply, after the earlier ones were delivered.
     package static func decode(
         _ bytes: UnsafeRawBufferPointer,
         _ body: (_ tag: UInt64, _ reply: borrowing Reply) -> Void

@@ -1,4 +1,4 @@
-// The stored refusals name the limits that hold without an allowance. Clients are told the setting that raises them instead.
+// Stored errors quote the built-in limits. Before a client sees them, they are reworded to name the setting to raise.
 
 extension ServiceError {
     /// Whether a higher `limits.atomic_bytes` or `limits.atomic_read_bytes` would have let the request pass.

@@ -1,17 +1,18 @@
 package import KVBase
 
-/// Why a request was not served, the same for every edge; each edge has one table from codes to its own.
+/// Why a request failed, independent of the protocol.
+///
+/// Each protocol server maps the codes to its own errors.
 package struct ServiceError: Error, Equatable, Sendable {
     /// The kind of failure.
     ///
-    /// Open: an edge treats one that it does not know as `internalError`.
+    /// The set can grow: protocol servers treat an unknown code as `internalError`.
     package struct Code: Hashable, Sendable, RawRepresentable {
         /// The name as HTTP shows it.
         package let rawValue: String
-        /// The code with this name.
         package init(rawValue: String) { self.rawValue = rawValue }
 
-        /// The request makes no sense; the message says what would.
+        /// The request is invalid; the message says how to correct it.
         package static let badRequest = Code(rawValue: "bad_request")
         /// A key, value or batch over its limit.
         package static let tooLarge = Code(rawValue: "too_large")
@@ -19,15 +20,15 @@ package struct ServiceError: Error, Equatable, Sendable {
         package static let notAnInteger = Code(rawValue: "not_an_integer")
         /// The value is not a decimal number with or without a fraction.
         package static let notANumber = Code(rawValue: "not_a_number")
-        /// A number would leave 64 bits, or a value its limit.
+        /// A number would overflow 64 bits, or a value would exceed its size limit.
         package static let outOfRange = Code(rawValue: "out_of_range")
         /// The key holds a value of another type; nothing was done.
         package static let wrongType = Code(rawValue: "wrong_type")
         /// No leader was found in time; nothing was done.
         package static let noLeader = Code(rawValue: "no_leader")
-        /// This replica is not the leader and was told not to proxy.
+        /// This replica is not the leader, and the request must not be proxied.
         package static let notLeader = Code(rawValue: "not_leader")
-        /// The shard is moving or its epoch is another; nothing was done.
+        /// The shard is moving or has a different epoch; nothing was done.
         package static let moving = Code(rawValue: "moving")
         /// A queue is full; nothing was done.
         package static let overloaded = Code(rawValue: "overloaded")
@@ -49,34 +50,32 @@ package struct ServiceError: Error, Equatable, Sendable {
         package static let changesOff = Code(rawValue: "changes_off")
         /// A position in the change stream is malformed, from another cluster, or ahead of the history.
         package static let badPosition = Code(rawValue: "bad_position")
-        /// Nobody proved who asks, or not rightly; nothing was done.
+        /// Credentials are missing or wrong; nothing was done.
         package static let unauthenticated = Code(rawValue: "unauthenticated")
-        /// Who asks may not do this; nothing was done.
+        /// The caller lacks the permission; nothing was done.
         package static let permissionDenied = Code(rawValue: "permission_denied")
-        /// A change of users that what there is does not allow; nothing was done.
+        /// A change to users conflicts with the existing users; nothing was done.
         package static let accessConflict = Code(rawValue: "user_conflict")
         /// A user or token that does not exist.
         package static let accessNotFound = Code(rawValue: "user_not_found")
-        /// What is named does not exist.
+        /// The named resource does not exist.
         package static let notFound = Code(rawValue: "not_found")
-        /// What is asked for does not go with how things stand, and nothing was done.
-        ///
-        /// The message has the values.
+        /// The request conflicts with the current state, which the message describes; nothing was done.
         package static let conflict = Code(rawValue: "conflict")
-        /// A failure of the program; the message has what is known.
+        /// An unexpected failure in the server; the message has the details.
         package static let internalError = Code(rawValue: "internal")
     }
 
-    /// The kind.
     package let code: Code
-    /// What was attempted, on what, and what to do.
+    /// Names the failed operation, its target and the remedy.
     package let message: String
-    /// Where the leader is, where known: its address for clients of the edge that asked.
+    /// The leader, if known.
+    ///
+    /// The protocol server translates it into an address for its client.
     package var leader: NodeID?
-    /// With `leader`: the key's slot, where the caller asked to be sent there.
+    /// The key's slot, set together with `leader` if the caller asked for redirects.
     package var slot: Slot?
 
-    /// An error of this kind.
     package init(_ code: Code, _ message: String, leader: NodeID? = nil, slot: Slot? = nil) {
         self.code = code
         self.message = message
@@ -84,7 +83,7 @@ package struct ServiceError: Error, Equatable, Sendable {
         self.slot = slot
     }
 
-    /// This error for a request that changes nothing, and whose outcome therefore cannot be unknown.
+    /// Replaces `unknownOutcome`, which makes no sense for a request that changes nothing.
     package var withoutEffect: ServiceError {
         guard code == .unknownOutcome else { return self }
         return ServiceError(.timeout, "the read was not confirmed in time, and nothing was changed; try again")
@@ -100,7 +99,7 @@ package struct ServiceError: Error, Equatable, Sendable {
 }
 
 extension ServiceError.Code {
-    /// Every kind that this version makes, for the edges' tables and the tests over them.
+    /// Every code that this version produces, for the protocol servers' error tables and their tests.
     package static let all: [ServiceError.Code] = [
         .badRequest, .tooLarge, .notAnInteger, .notANumber, .outOfRange, .noLeader, .notLeader, .moving, .overloaded,
         .diskFull, .unknownOutcome, .timeout, .corruption, .unavailable, .cursorExpired, .notFound, .conflict,

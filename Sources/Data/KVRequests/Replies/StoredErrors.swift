@@ -2,8 +2,9 @@ import KVBase
 
 // The texts in this file are part of a stored format: never reword them.
 //
-// Sessions and idempotency keys store the reply to a write, and those rows enter the hash that replicas compare. If two releases
-// worded a reply differently, healthy replicas would be quarantined during an upgrade. See docs/formats/tablet-rows.md.
+// Sessions and idempotency keys store the reply to a write, and those rows enter the hash that replicas compare. If two
+// releases worded a reply differently, healthy replicas would be quarantined during an upgrade. See
+// docs/formats/tablet-rows.md.
 
 extension Decision.Failure {
     /// The error that the client gets.

@@ -1,13 +1,13 @@
 package import KVBase
 
-/// A command that waits until one of its keys has something for it, such as BLPOP.
+/// A command that waits until one of its keys has data, such as BLPOP.
 package struct BlockingRequest: Sendable, Equatable {
     /// One key, with the two encoded requests that serve the command from it.
     package struct Source: Sendable, Equatable {
         package var key: [UInt8]
         /// A read whose result is an integer: how many waiting clients the key can serve.
         package var probe: [UInt8]
-        /// The command without waiting; a null result means that the key had nothing.
+        /// The non-blocking form of the command; a null result means that the key was empty.
         package var take: [UInt8]
 
         /// Takes both requests from a batch that has the probe and then the command.
@@ -30,7 +30,7 @@ package struct BlockingRequest: Sendable, Equatable {
     package var sources: [Source]
     /// Nil waits without a limit.
     package var timeoutMilliseconds: UInt64?
-    /// Whether a probe that fails ends a wait that has begun; otherwise the key counts as empty.
+    /// Whether a failed probe ends an ongoing wait; otherwise the key counts as empty.
     package var endsWithProbeError = false
 
     package init(claim: ClaimStamp, sources: [Source], timeoutMilliseconds: UInt64?) {
@@ -85,7 +85,7 @@ extension OwnedReply {
 }
 
 extension ServiceError {
-    /// Tells a client that waits at a node which is cut off to go elsewhere.
+    /// Tells a blocked client to use another node, because this node is partitioned from the cluster.
     package static let cutOff = ServiceError(
         .noLeader,
         "this node has lost contact with the cluster's leaders; connect to another node, or see 'kvctl status'"

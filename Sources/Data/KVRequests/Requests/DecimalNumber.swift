@@ -1,9 +1,8 @@
-/// A decimal number with 17 places behind the point, exactly: what INCRBYFLOAT adds.
+/// An exact fixed-point number with 17 decimal places, for INCRBYFLOAT.
 ///
-/// Every machine computes the same, which binary floating point of 80 bits, as Redis uses it, does not promise. The magnitude is
-/// below 10²¹; further places are rounded, halves away from zero.
+/// Unlike Redis's 80-bit floating point, it gives the same result on every machine. The magnitude is below 10²¹.
+/// Further places are rounded, with halves away from zero.
 package struct DecimalNumber: Equatable, Sendable {
-    /// How many places are behind the point.
     package static let fractionDigitsMax = 17
     /// The longest text that is read.
     package static let textBytesMax = 256
@@ -22,7 +21,7 @@ package struct DecimalNumber: Equatable, Sendable {
         return power
     }
 
-    /// The number that a text writes: a sign, digits with or without a point, an exponent; nil for anything else and what is too big.
+    /// Parses digits with an optional sign, point and exponent; nil if the text is invalid or the number too large.
     package init?(_ text: UnsafeRawBufferPointer) {
         guard !text.isEmpty, text.count <= Self.textBytesMax else { return nil }
         var index = 0
@@ -31,7 +30,7 @@ package struct DecimalNumber: Equatable, Sendable {
             isNegative = text[0] == UInt8(ascii: "-")
             index = 1
         }
-        // The digits without the point, and how many of them are behind it.
+        // Collect the digits, and count those after the decimal point.
         var digits: [UInt8] = []
         var fractionDigits = 0
         var hasPoint = false
@@ -74,15 +73,15 @@ package struct DecimalNumber: Equatable, Sendable {
         return isNegative ? -number : number
     }
 
-    /// Digits with so many places as a multiple of 10⁻¹⁷.
+    /// Converts digits with `fractionDigits` decimal places into a multiple of 10⁻¹⁷.
     private static func scale(_ digits: [UInt8], _ fractionDigits: Int) -> Int128? {
-        // How many digits count; behind them zeros follow, or one more decides the rounding.
+        // The number of digits in the result. Missing digits are zeros; the first extra digit decides the rounding.
         let count = digits.count - fractionDigits + fractionDigitsMax
         guard count >= 0 else { return 0 }
         var magnitude: Int128 = 0
         for index in 0..<count {
             if index >= digits.count, magnitude == 0 { return 0 }
-            // Ten times the bound is more than 128 bits hold.
+            // Check first, because ten times the bound overflows 128 bits.
             guard magnitude < tenthOfBound else { return nil }
             magnitude = magnitude * 10 + (index < digits.count ? Int128(digits[index]) : 0)
         }
@@ -90,9 +89,9 @@ package struct DecimalNumber: Equatable, Sendable {
         return magnitude < bound ? magnitude : nil
     }
 
-    /// The sum; nil where it is too big.
+    /// The sum; nil if it is too large.
     package func adding(_ other: DecimalNumber) -> DecimalNumber? {
-        // Twice the bound is more than 128 bits hold.
+        // Twice the bound overflows 128 bits.
         let (sum, overflows) = scaled.addingReportingOverflow(other.scaled)
         return !overflows && sum.magnitude < Self.bound.magnitude ? DecimalNumber(scaled: sum) : nil
     }

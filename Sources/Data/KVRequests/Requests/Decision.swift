@@ -1,52 +1,51 @@
 import KVBase
 
-/// What one write does, decided from the request, the key's present row and the entry's time, and nothing else: the same on
-/// every replica and in every replay, and for an edge that has to know beforehand.
+/// The effect of one write, computed only from the request, the key's row and the entry's time.
 ///
-/// | request   | reads the row                                   | key absent or expired            | key present                   |
-/// |-----------|-------------------------------------------------|----------------------------------|-------------------------------|
-/// | put       | if it has a condition, keeps or returns         | sets                             | sets                          |
-/// | delete    | unless blind without condition and return       | absent, unless a condition fails | removes                       |
-/// | expire    | always                                          | absent                           | by rule; 1 changed, 0 not     |
-/// | increment | always                                          | counts as 0, never expires       | adds, keeps the expiry        |
-/// | append    | always                                          | counts as empty, never expires   | appends, keeps the expiry     |
-/// | set range | always                                          | counts as empty, never expires   | writes, keeps the expiry      |
-/// | add decimal | always                                        | counts as 0, never expires       | adds, keeps the expiry        |
-/// | sweep     | always                                          | removes if expired, same version | nothing                       |
+/// It is the same on every replica, in every replay, and in a protocol server that predicts it.
+///
+/// | request     | reads the row | key absent or expired            | key present               |
+/// | ----------- | ------------- | -------------------------------- | ------------------------- |
+/// | put         | if needed (1) | sets                             | sets                      |
+/// | delete      | if needed (2) | absent, unless a condition fails | removes                   |
+/// | expire      | always        | absent                           | by rule; 1 changed, 0 not |
+/// | increment   | always        | counts as 0, never expires       | adds, keeps the expiry    |
+/// | append      | always        | counts as empty, never expires   | appends, keeps the expiry |
+/// | set range   | always        | counts as empty, never expires   | writes, keeps the expiry  |
+/// | add decimal | always        | counts as 0, never expires       | adds, keeps the expiry    |
+/// | sweep       | always        | removes if expired, same version | nothing                   |
+///
+/// 1. If it has a condition, keeps the expiry, or returns the previous value.
+/// 2. If it is not blind, has a condition, or returns the previous value.
 ///
 /// A new expiry that is not after the entry's time removes the key. A blind delete removes whatever is there.
 /// A request that computes with the old value, or returns it, fails if the key holds a collection.
 package struct Decision {
-    /// What becomes of the row.
+    /// The change to the key's row.
     package enum Change {
-        /// It stays as it is.
         case none
-        /// It goes.
         case remove
-        /// It gets these bytes, one part after the other.
+        /// Stores the concatenation of both buffers.
         case set(UnsafeRawBufferPointer, UnsafeRawBufferPointer, expiresAt: UInt64)
-        /// It gets a number in decimal.
+        /// Stores an integer as decimal text.
         case setNumber(Int64, expiresAt: UInt64)
-        /// It gets a number with a fraction in decimal.
+        /// Stores a fixed-point number as decimal text.
         case setDecimal(DecimalNumber, expiresAt: UInt64)
-        /// Its bytes, the first, get others in the middle, zeros before those where they are too few.
+        /// Writes the second buffer over the first at an offset, padding any gap with zeros.
         case splice(UnsafeRawBufferPointer, UnsafeRawBufferPointer, at: Int, expiresAt: UInt64)
     }
 
-    /// What becomes of the row.
     package var change: Change
-    /// How the request ended.
     package var outcome: Reply.Outcome
     /// The reply's number.
     package var integer: Int64 = 0
-    /// Whether the reply carries the value from before, where there was one.
+    /// Whether the reply carries the previous value, if there was one.
     package var returnsPrevious = false
-    /// Why it failed.
     package var failure: Failure?
 
     /// Why a write fails.
     ///
-    /// Without text: a decision costs no allocation.
+    /// It has no message, so that a decision needs no allocation.
     package enum Failure: Equatable, Sendable {
         case isRead
         case keepsExpiry
@@ -75,7 +74,7 @@ package struct Decision {
         }
     }
 
-    /// Whether it depends on the row's bytes too, rather than on its version and expiry alone.
+    /// Whether the request depends on the stored value, and not only on its version and expiry.
     package static func readsValue(_ request: Request) -> Bool {
         switch request.body {
         case .put, .delete: request.flags.contains(.returnPrevious)
@@ -94,8 +93,8 @@ package struct Decision {
     /// Decides one write.
     ///
     /// - Parameters:
-    ///   - request: A write; a read that stands in the log changes nothing and fails.
-    ///   - row: The present row, expired or not; nil where there is none or the request does not read it.
+    ///   - request: A write; a logged read changes nothing and fails.
+    ///   - row: The present row, expired or not; nil if there is none or the request does not read it.
     ///   - time: The entry's time.
     package init(_ request: Request, row: StoredValue?, time: UInt64) {
         let live: StoredValue? = if let row, !row.isExpired(at: time) { row } else { nil }
@@ -193,7 +192,7 @@ package struct Decision {
             return
         }
         let isPermanent = expiry == .none
-        // No expiry counts as the latest moment of all.
+        // A key without an expiry compares as expiring last.
         let before = live.expiresAt == 0 ? UInt64.max : live.expiresAt
         let after = isPermanent ? UInt64.max : moment.expiresAt
         let applies =
@@ -280,7 +279,7 @@ package struct Decision {
 }
 
 extension Condition {
-    /// Whether it holds for a key's row that is not expired.
+    /// Whether the condition holds; `live` is nil if the key is absent or expired.
     package func holds(for live: StoredValue?) -> Bool {
         switch self {
         case .none: true
@@ -292,7 +291,7 @@ extension Condition {
 }
 
 extension Expiry {
-    /// When a key with this expiry expires (0 for never) and whether that is over at `time`; nil where the moment is too far.
+    /// The absolute expiry time (0 for never), and whether it has passed at `time`; nil if it is out of range.
     fileprivate func moment(at time: UInt64, keeping present: UInt64) -> (expiresAt: UInt64, isOver: Bool)? {
         switch self {
         case .none: return (0, false)
@@ -307,6 +306,5 @@ extension Expiry {
 }
 
 extension UnsafeRawBufferPointer {
-    /// No bytes.
     package static var empty: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: nil, count: 0) }
 }

@@ -1,9 +1,9 @@
 package import KVBase
 
-/// The most that the requests of one log entry can write to each shard, whatever the keys hold.
+/// An upper bound on the bytes that one log entry writes to each shard, whatever the keys hold.
 ///
-/// A shard refuses a request that does not fit into its part of the entry, and other shards do not learn of that. Joined
-/// requests are therefore atomic only if each is sure to fit. These bounds mirror the limits of `ShardStateMachine`.
+/// A shard refuses a request that exceeds its limit for the entry, without telling other shards. Joined requests are
+/// therefore atomic only if each is sure to fit. These bounds mirror the limits of `ShardStateMachine`.
 package struct EntryLoad {
     private struct Shard {
         var rowBytes = 0
@@ -33,7 +33,7 @@ package struct EntryLoad {
         switch request.body {
         case .get, .head, .check: return true
         case .put(let value, _, _):
-            // Values that the entry spells out have a higher limit, which no entry reaches.
+            // Values that are contained in the entry have a higher limit, which no entry reaches.
             _ = addRow(bytes: shortRowBytesMax + value.count)
             return true
         case .delete: return addRow(bytes: 0)
@@ -55,9 +55,9 @@ extension RequestBatch {
     /// The longest encoded reply that holds a number or an error.
     private static let shortReplyBytesMax = 512
 
-    /// Whether `joinAsChain` keeps the requests from the item `first` on atomic; otherwise they need the lane.
+    /// Whether `joinAsChain` keeps `items[first...]` atomic; otherwise they need the leader executor.
     ///
-    /// No link may fail alone: its writes must fit into an entry that the chain begins, and its replies into their limit.
+    /// No link may fail alone, so all writes must fit into one empty entry and all replies within their limit.
     package func mayChain(from first: Int, in layout: ShardLayout) -> Bool {
         let parts = items[first...]
         if layout.isDivided {

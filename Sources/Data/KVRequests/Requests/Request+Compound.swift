@@ -1,6 +1,6 @@
 package import KVBase
 
-// Requests that hold others or are about no single key: transactions, sessions, tokens.
+// Requests that contain other requests or have no single key: transactions, sessions and idempotency tokens.
 
 extension Request {
     /// Reads the fields of the operations that are off the hot path.
@@ -128,7 +128,7 @@ extension Request {
         let start = reader.offset
         let bytes = try reader.readBytes(reader.remaining)
         guard origin == .submitted else { return bytes }
-        // Read only now: one that holds another of its kind is refused before it is read, so nothing nests deeply.
+        // Check the operation before decoding the inner request, so that nesting depth stays bounded.
         guard let number = bytes.first, let operation = Operation(rawValue: number), operation.mayBeOnce else {
             throw .invalid(offset: start, what: "a request in a session that does not write keys")
         }
@@ -161,9 +161,10 @@ extension Request {
         }
     }
 
-    /// Whether it is a transaction that only reads, under conditions or none, and needs no place in the log.
+    /// Whether this is a view: a read-only transaction, possibly with conditions, that bypasses the log.
     ///
-    /// *All or nothing* says that nobody counts on one. A leader of an older version logs it all the same, with the same answer.
+    /// The `allOrNothing` flag signals that the caller does not rely on log order. An older leader logs the transaction
+    /// anyway, and gives the same reply.
     package var isView: Bool {
         guard case .transaction(let bytes) = body, flags.contains(.allOrNothing) else { return false }
         var reader = ByteReader(bytes)
@@ -174,9 +175,11 @@ extension Request {
         return true
     }
 
-    /// Whether an encoded write does nothing but remove keys, or is what a session needs for that: a full disk takes it, since it makes room.
+    /// Whether an encoded write only removes data, or manages a session that removals need.
+    ///
+    /// Such writes are accepted on a full disk, because they free space.
     package static func isRemoval(_ bytes: UnsafeRawBufferPointer) -> Bool {
-        // What does not read is refused where it is to be done.
+        // A malformed request is refused when it is applied.
         guard let request = try? Request(bytes, from: .logged) else { return false }
         switch request.body {
         case .delete, .clear, .sweep, .sweepRecord, .openSession, .keepSession, .endSession, .clearDatabases, .settle:
@@ -196,7 +199,7 @@ extension Request {
 
     /// The requests of a transaction, as views into it.
     ///
-    /// - Throws: where the bytes are no transaction.
+    /// - Throws: if the bytes are not a transaction.
     package static func requests(
         ofTransaction bytes: UnsafeRawBufferPointer
     ) throws(DecodingError) -> [Request] {
@@ -208,15 +211,14 @@ extension Request {
 }
 
 extension Operation {
-    /// Whether it leaves everything as it is: what a view is made of.
+    /// Whether the operation is allowed in a view, which is a read-only transaction.
     var isOfViews: Bool { self == .get || self == .head || self == .check || self == .collectionRead }
 
-    /// Whether a transaction may hold it.
     package var mayBeInTransaction: Bool {
         (rawValue <= Self.check.rawValue && self != .readOn) || self == .collectionWrite
     }
 
-    /// Whether a session or a token may make it take effect once: a write of keys, or a transaction.
+    /// Whether a session or an idempotency token can deduplicate the operation: a key write or a transaction.
     package var mayBeOnce: Bool {
         isWrite && (rawValue < Self.check.rawValue || self == .transaction || self == .collectionWrite)
     }

@@ -1,15 +1,16 @@
 import KVBase
 
-// Clients name moments in real time: in requests when a key is to expire, in replies when it will. The log of a group has a time of its own, which may be
-// ahead (docs/design/core.md, "Reads, time and leases"). Moments are moved where requests enter the log, and back where replies leave it.
+// Requests and replies give expiry times ("moments") in real time. A group's log has its own time, which may be ahead
+// (docs/design/core.md, "Reads, time and leases"). Moments are shifted when a request enters the log, and shifted back
+// in its reply.
 
 extension Request {
-    /// A token's request must be the same bytes when it is sent again, so its moments move by whole minutes.
+    /// A retry with an idempotency token must have the same bytes, so its times are shifted by whole minutes.
     private static let tokenStepMilliseconds: Int64 = 60_000
 
-    /// An encoded write with its moments moved by `milliseconds`, to later or earlier ones; nil if it names none.
+    /// Shifts the absolute times in an encoded write by a signed offset; nil if it has none.
     package static func movingMoments(of bytes: UnsafeRawBufferPointer, by milliseconds: Int64) -> [UInt8]? {
-        // What cannot be read is refused when it is applied.
+        // A malformed request is refused when it is applied.
         try? moved(bytes, milliseconds)
     }
 
@@ -54,13 +55,13 @@ extension Request {
         guard try reader.readByte() == RequestBatch.expiryAt else { return nil }
         var made = Array(bytes[..<reader.offset])
         let moment = try reader.readVarint()
-        // One that is too far stays so, and the first moments of 1970 stay over.
+        // An out-of-range time must stay out of range. A past time must not become 0, which means "never".
         let isTooFar = moment > StoredValue.expiryMax - milliseconds.magnitude
         made.append(varint: isTooFar ? moment : UInt64(max(1, Int64(moment) + milliseconds)))
         return made + bytes[reader.offset...]
     }
 
-    /// The arguments stay as they are; the request records the distance.
+    /// Leaves the arguments unchanged, and records the offset in the request's `millisecondsAhead` field.
     private static func movedCollection(
         _ reader: inout ByteReader,
         of bytes: UnsafeRawBufferPointer,
@@ -90,9 +91,9 @@ extension Request {
         return isChanged ? made : nil
     }
 
-    /// Whether an encoded request is a transaction, by itself or as one that is done once.
+    /// Whether an encoded request is a transaction, possibly wrapped in a session or an idempotency token.
     package static func isTransaction(_ bytes: UnsafeRawBufferPointer) -> Bool {
-        // What cannot be read is refused when it is applied.
+        // A malformed request is refused when it is applied.
         guard let request = try? Request(bytes, from: .logged) else { return false }
         return switch request.body {
         case .transaction: true
@@ -103,7 +104,7 @@ extension Request {
 }
 
 extension Reply {
-    /// Hands the reply over with its moments moved to earlier ones; those inside a transaction's reply too.
+    /// Calls `body` with the reply's times shifted back, including those nested in a transaction's reply.
     package func movingMoments(
         earlierBy milliseconds: UInt64,
         isOfTransaction: Bool,
@@ -124,7 +125,7 @@ extension Reply {
                 }
             }
         } catch {
-            // Whoever asked finds out what is wrong with it.
+            // The receiver detects the malformed reply when it decodes it.
             return body(moved)
         }
         replies.withUnsafeBytes {

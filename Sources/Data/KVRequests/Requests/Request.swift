@@ -1,8 +1,8 @@
 package import KVBase
 
-/// One request, decoded: a view into its bytes.
+/// A decoded view of one request.
 ///
-/// SAFETY: key, value and suffix are views; whoever decodes keeps the bytes alive while using them.
+/// SAFETY: key, value and suffix are views; the caller keeps the encoded bytes alive while using them.
 package struct Request {
     /// The fields of the operation.
     package enum Body {
@@ -43,9 +43,9 @@ package struct Request {
         case shardOrder(ShardOrder)
         /// Internal: the fields as the collector wrote them.
         case collect(UnsafeRawBufferPointer)
-        /// Internal: the fields as the lane wrote them.
+        /// Internal: the fields as the leader executor wrote them.
         case rows(UnsafeRawBufferPointer)
-        /// Internal: the fields of an order about the history.
+        /// Internal: an encoded `HistoryOrder`.
         case history(UnsafeRawBufferPointer)
         /// The fields of `LoggedParts`.
         case runParts(UnsafeRawBufferPointer)
@@ -53,9 +53,9 @@ package struct Request {
         case allowance(bytes: UInt64, readBytes: UInt64)
     }
 
-    /// Where bytes come from, which decides what is believed of them.
+    /// The source of the bytes, which decides how strictly they are validated.
     package enum Origin: Sendable {
-        /// An edge or a peer: internal operations are refused and the slot must be the key's.
+        /// From a protocol server or a peer: internal operations are refused, and the slot must match the key.
         case submitted
         /// An entry of the log, whose checksum was verified and whose requests were checked when they were submitted.
         case logged
@@ -65,21 +65,19 @@ package struct Request {
         case nested
     }
 
-    /// What it does.
     package let operation: Operation
-    /// Its flags.
     package let flags: RequestFlags
-    /// The slot that its maker computed from the key.
+    /// The slot that the sender computed from the key.
     package let slot: Slot
     /// The user's key.
     package let key: UnsafeRawBufferPointer
-    /// The rest.
     package let body: Body
 
     /// Decodes all of `bytes`.
-    /// - Throws: `truncated`, `badVarint`, or `invalid` for an unknown operation, flag, condition, expiry or rule, a slot that is
-    ///   not the key's (not checked where `logged`), an internal operation (unless `logged`), a key or value over the hard
-    ///   limits, or bytes left over.
+    ///
+    /// - Throws: `truncated`, `badVarint` or `invalid`. A request is invalid if it has an unknown operation, flag,
+    ///   condition, expiry or rule, an oversized key or value, or trailing bytes. Unless `origin` is `logged`, a wrong
+    ///   slot or an internal operation is also invalid.
     package init(_ bytes: UnsafeRawBufferPointer, from origin: Origin = .submitted) throws(DecodingError) {
         var reader = ByteReader(bytes)
         let number = try reader.readByte()
@@ -94,7 +92,7 @@ package struct Request {
         guard key.count <= Limits.keyBytesMax else {
             throw .invalid(offset: 4, what: "a key of \(key.count) bytes, over \(Limits.keyBytesMax)")
         }
-        // Several keys, or none: what is inside has the slot, or any slot of the shard will do.
+        // A keyless operation has no key to check: its slot comes from inner requests, or only selects a shard.
         guard slot < Slot.count,
             origin == .logged || (operation.isKeyless ? key.isEmpty : Slot(key: key).rawValue == slot)
         else { throw .invalid(offset: 2, what: "slot \(slot)") }

@@ -1,22 +1,22 @@
 package import KVBase
 
-// Requests for the leader's lane, and claims.
+// Requests for the leader executor, and claims of blocked clients.
 
 extension RequestBatch {
     /// Lets the last request have keys in several slots of one group.
     ///
-    /// The leader's lane runs it, so it can overtake or trail this client's other writes that are in flight.
-    /// - Precondition: it is a rename, a command on collections or a transaction.
+    /// The leader executor runs it, so it can be reordered with this client's other writes in flight.
+    /// - Precondition: the request is a rename, a command on collections or a transaction.
     package mutating func makeLastSpanSlots() {
         wrapLast(.across, tag: nil) { _ in }
         requireForLast(FeatureLevel.applications)
     }
 
-    /// Makes one transaction of the requests from the item `first` on, whatever their slots are.
+    /// Joins `items[first...]` into one transaction, whatever their slots are.
     ///
-    /// It may hold programs, and transactions and requests that span slots themselves.
+    /// The items may include programs, transactions and requests that span slots.
     package mutating func joinAcrossSlots(from first: Int, tag: UInt64) {
-        // A program without keys has no slot that says anything about the group.
+        // Do not route by a program without keys, because its slot is arbitrary.
         let routed = items[first...].first { $0.operation != .program || bytes[Int($0.offset) + 4] != 0 }
         join(from: first, in: (routed ?? items[first]).slot, flags: [], tag: tag)
         makeLastSpanSlots()
@@ -24,7 +24,7 @@ extension RequestBatch {
 
     /// Like `joinAcrossSlots`, for requests of one slot each.
     ///
-    /// The lane logs those as they are, so the feature level need not rise.
+    /// The leader executor logs such requests unchanged, so they need no higher feature level.
     /// - Precondition: `ShardLayout.hasLeaderExecutor`.
     package mutating func joinForExecutor(from first: Int, tag: UInt64) {
         join(from: first, in: items[first].slot, flags: [], tag: tag)
@@ -57,7 +57,7 @@ extension RequestBatch {
         requireForLast(FeatureLevel.applications)
     }
 
-    /// Adds a request that returns the kept reply of a claim, or else keeps `reply` as that claim's.
+    /// Adds a request that returns a claim's stored reply, or stores `reply` if the claim has none.
     package mutating func settle(_ stamp: ClaimStamp, as reply: borrowing Reply, in slot: Slot, tag: UInt64) {
         var encoded: [UInt8] = []
         ReplyFormat.append(reply, tag: 0, to: &encoded)
@@ -76,7 +76,7 @@ extension RequestBatch {
 }
 
 extension Request {
-    /// The gets and heads of a request that `groupView` made, each with its length before it; nil for any other request.
+    /// The length-prefixed gets and heads of a request from `groupView`; nil for any other request.
     package var readsOfGroupView: UnsafeRawBufferPointer? {
         guard case .across(let bytes) = body, let inner = try? Request(bytes, from: .logged),
             case .transaction(let reads) = inner.body, inner.flags.contains(.allOrNothing)
@@ -130,14 +130,14 @@ extension Request {
         return .settle(stamp, reply: reply)
     }
 
-    /// Whether an encoded request must run in the leader's lane.
+    /// Whether an encoded request must run in the leader executor.
     package static func isForExecutor(_ bytes: UnsafeRawBufferPointer, _ operation: Operation) -> Bool {
         guard operation == .claim else { return operation == .program || operation == .across }
         guard case .claim(_, let inner) = try? Request(bytes, from: .logged).body else { return false }
         return inner.first == Operation.across.rawValue
     }
 
-    /// The lowest feature level at which every node can decode it; 0 if all can.
+    /// The lowest feature level at which every node can decode the request; 0 if all releases can.
     var featureLevel: UInt8 {
         func level(_ bytes: UnsafeRawBufferPointer) -> UInt8 { (try? Request(bytes, from: .logged))?.featureLevel ?? 0 }
         guard !key.hasDatabasePrefix else { return FeatureLevel.applications }
@@ -160,7 +160,7 @@ extension Operation {
 }
 
 extension UnsafeRawBufferPointer {
-    /// Every request asks this, so the first byte is tested without a call into another module.
+    /// This runs for every request, so the first byte is tested without a call into another module.
     @inline(__always)
     var hasDatabasePrefix: Bool { first == 0xff && Database(of: self) != .first }
 }

@@ -1,11 +1,11 @@
 package import KVBase
 
-// Requests that hold others: made from those that stand at the batch's end.
+// Compound requests are built by wrapping the last requests of the batch.
 
 extension RequestBatch {
-    /// Adds a write into the middle of a value; what is missing before it becomes zeros.
+    /// Adds a write at an offset within a value; any gap is filled with zeros.
     ///
-    /// - Precondition: offset and length together are at most `Limits.valueBytesMax`, or every receiver refuses it.
+    /// - Precondition: offset plus length is at most `Limits.valueBytesMax`, or every receiver refuses the request.
     package mutating func setRange(
         _ key: UnsafeRawBufferPointer,
         at offset: UInt64,
@@ -18,9 +18,9 @@ extension RequestBatch {
         }
     }
 
-    /// Adds an addition to a decimal number with a fraction; an absent key counts as 0.
+    /// Adds an increment by a fractional amount; an absent key counts as 0.
     ///
-    /// - Precondition: `amount` is a `DecimalNumber`, or every receiver refuses it.
+    /// - Precondition: `amount` is a `DecimalNumber`, or every receiver refuses the request.
     package mutating func addDecimal(_ key: UnsafeRawBufferPointer, _ amount: UnsafeRawBufferPointer, tag: UInt64) {
         add(.addDecimal, key, tag: tag) { $0.append(lengthPrefixed: amount) }
     }
@@ -57,7 +57,7 @@ extension RequestBatch {
         }
     }
 
-    /// Adds what keeps a session from expiring in the shard that has `slot`.
+    /// Adds a keep-alive for a session in the shard that has `slot`.
     package mutating func keepSession(_ session: UInt64, _ slot: Slot, tag: UInt64) {
         addKeyless(.keepSession, slot, tag: tag) { $0.append(littleEndian: session) }
     }
@@ -67,16 +67,16 @@ extension RequestBatch {
         addKeyless(.endSession, slot, tag: tag) { $0.append(littleEndian: session) }
     }
 
-    /// Whether the requests from the item `first` on leave everything as it is.
+    /// Whether all of `items[first...]` are read-only.
     package func onlyReads(from first: Int) -> Bool { items[first...].allSatisfy(\.operation.isOfViews) }
 
-    /// Makes one transaction of the requests from the item `first` on.
+    /// Joins `items[first...]` into one transaction.
     ///
-    /// With `.allOrNothing`, one that only reads is a view: it is served as a read and costs no entry of the log. Whoever needs it to
-    /// take its place behind writes that are under way leaves the flag out.
+    /// With `.allOrNothing`, a read-only transaction is a view: it is served as a read, without a log entry. Omit the
+    /// flag if it must be ordered after writes in flight.
     ///
-    /// - Returns: false, and nothing is changed, where their keys have different slots.
-    /// - Precondition: there is such an item.
+    /// - Returns: false, without changing the batch, if the keys have different slots.
+    /// - Precondition: `first` is a valid index.
     package mutating func joinAsTransaction(from first: Int, flags: RequestFlags = [], tag: UInt64) -> Bool {
         precondition(first < items.count, "no item \(first) of \(items.count)")
         let slot = items[first].slot
@@ -118,10 +118,10 @@ extension RequestBatch {
         items.indices[first...].reduce(0) { $0 + ($1 == first || items[$1].slot != items[$1 - 1].slot ? 1 : 0) }
     }
 
-    /// Makes transactions of the requests from the item `first` on, one for each run of the same slot.
+    /// Turns `items[first...]` into a chain of transactions, one for each run of requests with the same slot.
     ///
-    /// Each joins the one before, so that they stand in one log entry where their shards are of one group. Their tags are `tag` and
-    /// those that follow it. Their replies, one after the other, are those of the requests.
+    /// The transactions are joined, so they share a log entry if their shards are in one group. Their tags count up
+    /// from `tag`. Their concatenated replies are the replies to the requests.
     package mutating func joinAsChain(from first: Int, tag: UInt64) {
         var links: [(slot: Slot, body: [UInt8], needs: Needs)] = []
         var rest = items[first...]
@@ -140,7 +140,7 @@ extension RequestBatch {
         }
     }
 
-    /// The requests as a transaction holds them.
+    /// Encodes the requests as the body of a transaction.
     func transactionBody(_ items: ArraySlice<Item>) -> [UInt8] {
         var body: [UInt8] = []
         body.reserveCapacity(items.reduce(0) { $0 + Int($1.length) + 3 })
@@ -155,9 +155,9 @@ extension RequestBatch {
         return body
     }
 
-    /// Makes the last request one of a session.
+    /// Wraps the last request in a session.
     ///
-    /// - Precondition: it is a write of keys or a transaction.
+    /// - Precondition: the request is a key write or a transaction.
     package mutating func putLastInSession(_ stamp: SessionStamp, tag: UInt64? = nil) {
         wrapLast(.inSession, tag: tag) {
             $0.append(littleEndian: stamp.session)
@@ -166,9 +166,10 @@ extension RequestBatch {
         }
     }
 
-    /// Makes the last request one that takes effect once for a token.
+    /// Wraps the last request in an idempotency token.
     ///
-    /// - Precondition: it is a write of keys or a transaction; the token has 1 … `SessionLimits.tokenBytesMax` bytes.
+    /// - Precondition: the request is a key write or a transaction; the token has 1 … `SessionLimits.tokenBytesMax`
+    ///   bytes.
     package mutating func doLastOnce(token: [UInt8], keepMilliseconds: UInt64, tag: UInt64? = nil) {
         wrapLast(.once, tag: tag) {
             $0.append(lengthPrefixed: token)

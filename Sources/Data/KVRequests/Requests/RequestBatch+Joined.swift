@@ -1,10 +1,10 @@
 package import KVBase
 
-// Requests that must stand in one log entry have a bound together: an entry that no message can carry would never be committed, nor would
-// anything behind it.
+// Requests that must share a log entry have a combined size limit. An entry that is too large for a message could never
+// be committed, and would block all later entries.
 
 extension RequestBatch {
-    /// What a joined request counts beyond its own bytes: what surrounds it in an entry, and in a row.
+    /// The framing that a joined request needs in a log entry and in a row.
     private static let joinedOverheadBytes = 64
     /// A removal writes no row header.
     private static let removalOverheadBytes = 20
@@ -12,18 +12,18 @@ extension RequestBatch {
     /// The longest request that is logged, or sent to another node, in one piece.
     package static let wholeBytesMax = Limits.batchBytesMax + 256 << 10
 
-    /// Whether the requests from the item `first` on are too much for one transaction of the log; only the lane can run them.
+    /// Whether `items[first...]` are too large for one logged transaction, and so need the leader executor.
     package func outgrowsTransaction(from first: Int) -> Bool {
         items.count - first > SessionLimits.transactionRequestsMax
             || size(from: first, overhead: 4) > Limits.batchBytesMax
     }
 
-    /// Whether the requests from the item `first` on may be too long together, if each became a link of a chain.
+    /// Whether `items[first...]` may exceed the size limit if each became a link of a chain.
     func mayOutgrowChain(from first: Int) -> Bool {
         size(from: first, overhead: Self.joinedOverheadBytes + 16) > Limits.batchBytesMax
     }
 
-    /// Whether the requests from the item `first` on are too long to be joined.
+    /// Whether `items[first...]` are too long to be joined.
     package func outgrowsJoining(from first: Int) -> Bool { joinedSize(first..<items.count) > Limits.batchBytesMax }
 
     private func size(from first: Int, overhead: Int) -> Int {
@@ -51,16 +51,16 @@ extension RequestBatch {
         return bytes.withUnsafeBytes { body(UnsafeRawBufferPointer(rebasing: $0[range])) }
     }
 
-    /// Takes out the runs of joined reads, and hands each to `take`.
+    /// Removes the runs of joined reads, and passes each to `take`.
     ///
-    /// - Returns: the rest in the same order; nil if there are none.
+    /// - Returns: the remaining requests in order; nil if nothing was removed.
     package func withoutJoinedReads(_ take: (ArraySlice<Item>) -> Void) -> RequestBatch? {
         without({ !items[$0.lowerBound].isWrite }, take: { if !$0.isEmpty { take(items[$0]) } })
     }
 
-    /// Takes out the requests that join each other and are too long together; `refuse` hears of each, and of how many bytes they are.
+    /// Removes joined requests that are too long together, and calls `refuse` for each with their total size.
     ///
-    /// - Returns: the rest in the same order; nil where nothing was taken out.
+    /// - Returns: the remaining requests in order; nil if nothing was removed.
     package func withoutOutgrown(_ refuse: (_ tag: UInt64, _ bytes: Int) -> Void) -> RequestBatch? {
         without(
             { joinedSize($0) > Limits.batchBytesMax },
@@ -71,10 +71,10 @@ extension RequestBatch {
         )
     }
 
-    /// Takes out the transactions that join each other but cannot be done at once, since `home` is not the same for all their slots;
-    /// `refuse` hears of each.
+    /// Removes joined transactions that cannot be atomic because their slots have different `home` shards.
     ///
-    /// - Returns: the rest in the same order; nil where nothing was taken out.
+    /// Calls `refuse` for each.
+    /// - Returns: the remaining requests in order; nil if nothing was removed.
     package func withoutDivided(
         _ home: (Slot) -> ShardID?,
         refuse: (_ tag: UInt64) -> Void
@@ -87,7 +87,7 @@ extension RequestBatch {
         )
     }
 
-    /// Takes out those of the chains of requests that join each other for which `isTaken` holds, and hands them to `take`.
+    /// Removes the chains of joined requests that satisfy `isTaken`, and passes them to `take`.
     private func without(_ isTaken: (Range<Int>) -> Bool, take: (Range<Int>) -> Void) -> RequestBatch? {
         guard joins else { return nil }
         let taken = items.chains(where: isTaken)
@@ -117,13 +117,13 @@ extension RequestBatch {
         }
     }
 
-    /// What is said of transactions that join each other but cannot be done at once.
+    /// The error for joined transactions that cannot be applied atomically.
     package static let dividedError = ServiceError(
         .badRequest,
         "a transaction cannot span several shards in a cluster with several groups: give its keys the same {tag}"
     )
 
-    /// What is said of requests that are too long together.
+    /// The error for joined requests that are too long together.
     package static func outgrownError(bytes: Int) -> ServiceError {
         ServiceError(
             .tooLarge,

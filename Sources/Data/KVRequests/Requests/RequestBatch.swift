@@ -4,66 +4,62 @@ package import KVBase
 package enum Consistency: UInt8, Sendable {
     /// Sees every write that was acknowledged before it began.
     case linearizable = 0
-    /// The same, by the leader's lease instead of a round where leases are on.
+    /// Like `linearizable`, but relies on the leader's lease instead of a quorum round, if leases are enabled.
     case lease = 1
-    /// Whatever this node has applied, or the nearest node that has the key's group.
+    /// Reads the applied state of this node, or of the nearest node that hosts the key's group.
     case stale = 2
 }
 
-/// Requests on their way in: their bytes in one buffer, reused by whoever fills it.
+/// Encoded requests in one reusable buffer.
 ///
-/// A connection keeps one batch, fills it with what a read from the socket brought, submits it and empties it.
+/// A connection keeps one batch. After each socket read it fills the batch, submits it and empties it.
 package struct RequestBatch: Sendable {
-    /// Where one request stands and how it is to be treated.
+    /// The position and routing information of one request.
     package struct Item: Sendable {
-        /// Where its bytes start in `bytes`.
+        /// The request's start in `bytes`.
         package var offset: UInt32
-        /// How many bytes it has.
         package var length: UInt32
-        /// Whom the reply belongs to; the caller's own number.
+        /// Chosen by the caller, to match the reply with its request.
         package var tag: UInt64
-        /// The key's slot.
         package var slot: Slot
-        /// What it does.
         package var operation: Operation
-        /// Whether it goes through the log: every write, and a transaction unless it is a view.
+        /// Whether the request goes through the log: true for writes, and for transactions other than views.
         package var isWrite: Bool
         /// How fresh a read must be; writes ignore it.
         package var consistency: Consistency
-        /// Whether it must stand in the same log entry as the one before (MSET): all take effect at once or none.
+        /// Whether the request must share a log entry with the previous one, so that both are atomic (MSET).
         ///
         /// Joined gets and heads see one state of their group (MGET).
         package var joinsPrevious: Bool
-        /// Whether a node that does not lead the shard is to say who does instead of sending the request on.
+        /// Whether a node that does not lead the shard replies with the leader instead of forwarding the request.
         package var redirects = false
-        /// Whether another node sent it here, and takes it back if this node cannot serve it.
+        /// Whether another node forwarded the request; that node reroutes it if this node cannot serve it.
         package var isForwarded = false
-        /// Whether it holds a command on collections.
+        /// Whether the request contains a command on collections.
         package var usesCollections = false
-        /// The lowest feature level at which every node can decode it; 0 if all can.
+        /// The lowest feature level at which every node can decode the request; 0 if all releases can.
         package var featureLevel: UInt8 = 0
         /// Whether this read has already waited for the leader's time to be logged.
         package var hasWaitedForTime = false
     }
 
-    /// Whether any of them joins the one before.
+    /// Whether any item has `joinsPrevious`.
     package internal(set) var joins = false
 
     /// No item needs a higher feature level.
     package internal(set) var featureLevel: UInt8 = 0
 
-    /// What `redirects` is in the items that are added.
+    /// The value of `Item.redirects` for new items.
     package var redirects = false
 
     /// The requests' bytes, one after the other, in the form of RequestFormat.
     package private(set) var bytes: [UInt8] = []
-    /// The requests in the order they came.
+    /// In order of arrival.
     package internal(set) var items: [Item] = []
 
-    /// A batch of nothing.
     package init() {}
 
-    /// Empties the batch; memory up to `capacityBytesMax` is kept for the next.
+    /// Empties the batch, and keeps its buffer if that is no larger than `capacityBytesMax`.
     package mutating func removeAll(keepingAtMost capacityBytesMax: Int = 1 << 20) {
         bytes.removeAll(keepingCapacity: bytes.capacity <= capacityBytesMax)
         items.removeAll(keepingCapacity: items.capacity <= capacityBytesMax / 64)
@@ -83,7 +79,6 @@ package struct RequestBatch: Sendable {
         end()
     }
 
-    /// Adds a write of a value.
     package mutating func put(
         _ key: UnsafeRawBufferPointer,
         _ value: UnsafeRawBufferPointer,
@@ -100,7 +95,6 @@ package struct RequestBatch: Sendable {
         end()
     }
 
-    /// Adds a removal.
     package mutating func delete(
         _ key: UnsafeRawBufferPointer,
         tag: UInt64,
@@ -113,7 +107,7 @@ package struct RequestBatch: Sendable {
         end()
     }
 
-    /// Adds a change of expiry; `.none` makes the key stay for ever, `.keep` is refused at apply.
+    /// Adds a change of expiry; `.none` removes the expiry, and `.keep` is refused when applied.
     package mutating func expire(
         _ key: UnsafeRawBufferPointer,
         _ expiry: Expiry,
@@ -128,21 +122,21 @@ package struct RequestBatch: Sendable {
         requireForLast(rule.featureLevel)
     }
 
-    /// Adds an addition to a decimal number; an absent key counts as 0.
+    /// Adds an increment; an absent key counts as 0.
     package mutating func increment(_ key: UnsafeRawBufferPointer, by amount: Int64, tag: UInt64) {
         begin(.increment, [], key, tag, .linearizable)
         bytes.append(littleEndian: amount)
         end()
     }
 
-    /// Adds an addition of bytes at the end; an absent key counts as empty.
+    /// Adds a request that appends to a value; an absent key counts as empty.
     package mutating func append(_ key: UnsafeRawBufferPointer, _ suffix: UnsafeRawBufferPointer, tag: UInt64) {
         begin(.append, [], key, tag, .linearizable)
         bytes.append(lengthPrefixed: suffix)
         end()
     }
 
-    /// Adds a request of another batch as it stands there, under another tag.
+    /// Copies a request from another batch, with a new tag.
     package mutating func append(_ request: UnsafeRawBufferPointer, like item: Item, tag: UInt64, joinsPrevious: Bool) {
         var copy = item
         copy.offset = UInt32(bytes.count)
@@ -156,7 +150,8 @@ package struct RequestBatch: Sendable {
     }
 
     /// Adds a request that another node encoded.
-    /// - Throws: what `Request` throws where the bytes are no request.
+    ///
+    /// - Throws: if the bytes are not a valid `Request`.
     package mutating func append(
         encoded request: UnsafeRawBufferPointer,
         tag: UInt64,
@@ -223,7 +218,7 @@ package struct RequestBatch: Sendable {
         items[last].length = UInt32(bytes.count) - items[last].offset
     }
 
-    /// Adds a request of fields that `fields` writes.
+    /// Adds a request; `fields` writes the part after the key.
     mutating func add(
         _ operation: Operation,
         _ flags: RequestFlags,
@@ -244,7 +239,6 @@ package struct RequestBatch: Sendable {
         end()
     }
 
-    /// Takes the items from `first` on off.
     package mutating func removeItems(from first: Int) {
         guard first < items.count else { return }
         bytes.removeLast(bytes.count - Int(items[first].offset))
@@ -264,7 +258,7 @@ package struct RequestBatch: Sendable {
         }
     }
 
-    /// The kind of an expiry that is a moment.
+    /// The encoded kind of `Expiry.at`.
     static let expiryAt: UInt8 = 3
 
     private mutating func append(_ expiry: Expiry) {

@@ -1,6 +1,7 @@
 package import KVBase
 
-// The bytes of a request: made once by an edge, proxied, proposed and logged as they are, decoded at apply. docs/formats/request.md
+// The encoding of a request (docs/formats/request.md). A protocol server encodes it once. It is proxied and logged
+// unchanged, and decoded when it is applied.
 //
 //   u8 operation · u8 flags · u16 slot · varint key length · key · fields of the operation
 //
@@ -17,21 +18,23 @@ package import KVBase
 //   collection read, collection write   see CollectionRequest
 //   read on      i64 number            the next part of a long reply; the key is empty
 //   program      bytes                 for the leader's ProgramRunner; never logged
-//   clear        –                     all keys of the slot's shard; the key is empty, as in all that follow but the sweeps
+//   clear        –                     all keys of the slot's shard;
+//                                      the key is empty, as in all that follow but the sweeps
 //   transaction  repeated: varint length · request, all of the same slot, each with a number up to 24, or 26
-//   in session   u64 session · varint sequence · varint lowest outstanding · request (a write of one of the kinds above)
+//   in session   u64 session · varint sequence · varint lowest outstanding · request (one of the writes above)
 //   once         varint length · token · varint milliseconds to keep · request (likewise)
 //   open session u64 session · varint milliseconds
 //   keep session u64 session
 //   end session  u64 session
-//   across       request               a rename, a command on collections or a transaction with keys of several slots; never logged
+//   across       request               a rename, a command on collections or a transaction
+//                                      with keys of several slots; never logged
 //   claim        u64 client · varint sequence · request (a collection write, or across)
 //   settle       u64 client · varint sequence · reply
 //   clear databases   u16 one bit for each database
-//   advance time –                     internal: only a group's leader makes these three, no edge and no peer may submit them
+//   advance time –                     internal: only a group's leader may issue this and the following operations
 //   sweep        varint version
 //   sweep record –                     the key is the record's row key without its first byte
-//   shard order  u8 kind · fields      internal: what becomes of the shard itself (ShardOrder); the command's epoch is the order's
+//   shard order  u8 kind · fields      internal: a step of a shard move (ShardOrder); the command has the order's epoch
 //   collect      u64 id · u8 whole · repeated: u8 part · varint number     internal: removes pages that no key names
 //   rows         see LoggedRows        internal: the changes that a command over several slots made to one slot
 //   history      see HistoryOrder      internal: starts, trims or stops the shard's history of changes
@@ -41,11 +44,11 @@ package import KVBase
 //   kind         0 freeze · 1 resume, then varint since epoch · 2 release, then varint group ·
 //                3 adopt, then varint group · varint revision · u64 chained hash
 //
-//   how          bits: 1 the source stays (a copy) · 2 only where the destination is absent
+//   how          bits: 1 the source stays (a copy) · 2 only if the destination is absent
 //   condition    u8 0 none · 1 absent · 2 present · 3 version, then varint version
 //   expiry       u8 0 none · 1 keep · 2 in, then varint milliseconds · 3 at, then varint milliseconds since 1970
 
-/// What a request does.
+/// The kind of a request.
 ///
 /// The number is stored and sent.
 package enum Operation: UInt8, Sendable, CaseIterable {
@@ -71,9 +74,9 @@ package enum Operation: UInt8, Sendable, CaseIterable {
     case setRange = 21
     /// Adds to a decimal number with a fraction.
     case addDecimal = 22
-    /// Gives a value another key of the same slot, or copies it there.
+    /// Moves or copies a value to another key of the same slot.
     case rename = 23
-    /// Only inside a transaction: a condition that must hold for all of it.
+    /// A precondition of the enclosing transaction; invalid elsewhere.
     case check = 24
     /// Removes all keys of a shard.
     case clear = 25
@@ -81,11 +84,11 @@ package enum Operation: UInt8, Sendable, CaseIterable {
     case collectionWrite = 26
     /// Has the leader run a program, and log its writes as a transaction.
     case program = 27
-    /// Several requests that take effect at once.
+    /// Several requests that take effect atomically.
     case transaction = 32
-    /// A write that takes effect once however often it is sent, by its number in a session.
+    /// A write that is deduplicated by its sequence number in a session.
     case inSession = 33
-    /// A write that takes effect once however often it is sent, by a token.
+    /// A write that is deduplicated by an idempotency token.
     case once = 34
     /// Makes a session known to a shard.
     case openSession = 35
@@ -97,19 +100,19 @@ package enum Operation: UInt8, Sendable, CaseIterable {
     case across = 38
     /// Takes an element for a blocked client, at most once.
     case claim = 39
-    /// Finds out how a claim ended; if it has not taken anything, it never will.
+    /// Returns the outcome of a claim, and cancels the claim if it has not taken an element yet.
     case settle = 40
     /// Removes all keys of some databases from a shard.
     case clearDatabases = 41
-    /// Internal: changes nothing; its entry carries the leader's time, so that a key may be called expired from then on.
+    /// Internal: only logs the leader's time, so that reads can treat keys as expired up to that time.
     case advanceTime = 64
     /// Internal: removes a key that has the given version and is expired at the entry's time.
     case sweep = 65
     /// Internal: removes a session or a token's record that has expired at the entry's time.
     case sweepRecord = 66
-    /// Internal: has the group serve the shard no more, again, or from now on.
+    /// Internal: freezes, resumes, releases or adopts the shard.
     case shardOrder = 67
-    /// Internal: removes the rows of a collection that no key names any more.
+    /// Internal: removes the rows of a collection that no key refers to any more.
     case collect = 68
     /// Internal: stores rows that the leader has computed.
     case rows = 69
@@ -120,36 +123,34 @@ package enum Operation: UInt8, Sendable, CaseIterable {
     /// Internal: raises the limits of all commands of its entry to the leader's settings.
     case allowance = 72
 
-    /// Whether it goes through the log.
+    /// Whether the operation goes through the log.
     package var isWrite: Bool { rawValue >= 16 }
 
-    /// Whether only a group's leader makes it: requests from edges and peers with it are refused.
+    /// Whether only a group's leader may issue the operation; it is refused from protocol servers and peers.
     package var isInternal: Bool { rawValue >= 64 }
 
-    /// Whether it is more than one decision about one key.
+    /// Whether applying the operation takes more than a single `Decision` about one key.
     package var isCompound: Bool { rawValue >= 23 && rawValue < 64 || rawValue == 66 || rawValue >= 68 }
 
-    /// Whether its key is empty, so that only its slot routes it.
+    /// Whether the request's key is empty, so that it is routed by its slot alone.
     var isKeyless: Bool { self == .readOn || self == .clear || (isCompound && rawValue >= Self.transaction.rawValue) }
 }
 
 /// Bits of a request's second byte.
 package struct RequestFlags: OptionSet, Sendable {
-    /// The bits.
     package let rawValue: UInt8
-    /// Flags from bits.
     package init(rawValue: UInt8) { self.rawValue = rawValue }
-    /// The reply carries the value from before (put, delete).
+    /// The reply to a put or delete carries the previous value.
     package static let returnPrevious = RequestFlags(rawValue: 1)
     /// A delete whose caller does not care whether the key was there: it reads nothing.
     package static let blind = RequestFlags(rawValue: 2)
-    /// A transaction of which nothing takes effect where one of its requests fails or finds its own condition not to hold.
+    /// Rolls back the whole transaction if one of its requests fails or has a false condition.
     package static let allOrNothing = RequestFlags(rawValue: 4)
-    /// All bits that this version knows; a request with another is refused.
+    /// All bits that this version knows; a request with any other bit is refused.
     package static let known: RequestFlags = [.returnPrevious, .blind, .allOrNothing]
 }
 
-/// When a write takes effect.
+/// The precondition of a write.
 package enum Condition: Equatable, Sendable {
     case none
     /// The key must be absent (NX, `If-None-Match: *`).
@@ -160,15 +161,17 @@ package enum Condition: Equatable, Sendable {
     case version(UInt64)
 }
 
-/// What becomes of a key's expiry.
+/// The expiry that a write gives its key.
 package enum Expiry: Equatable, Sendable {
     /// Never expires.
     case none
-    /// As it was before.
+    /// Keeps the current expiry.
     case keep
     /// This many milliseconds after the log entry's time.
     case after(milliseconds: UInt64)
-    /// At this moment, in milliseconds since 1970. One that is past removes the key.
+    /// At this time, in milliseconds since 1970.
+    ///
+    /// A time in the past removes the key.
     case at(milliseconds: UInt64)
 }
 
@@ -179,57 +182,52 @@ package enum ExpireRule: UInt8, Sendable {
     case always = 0
     /// Only if there is no expiry.
     case ifNone = 1
-    /// Only if there is one.
+    /// Only if the key has an expiry.
     case ifSome = 2
-    /// Only if the new one is later (none counts as latest).
+    /// Only if the new expiry is later; no expiry counts as infinitely late.
     case ifLater = 3
-    /// Only if the new one is earlier (none counts as latest).
+    /// Only if the new expiry is earlier; no expiry counts as infinitely late.
     case ifEarlier = 4
-    /// Only if there is one, and the new one is earlier.
+    /// Only if the key has an expiry, and the new one is earlier.
     case ifSomeAndEarlier = 5
 
-    /// The lowest feature level at which every node knows it; 0 if all do.
+    /// The lowest feature level at which every node knows the rule; 0 if all releases do.
     var featureLevel: UInt8 { self == .ifSomeAndEarlier ? FeatureLevel.applications : 0 }
 }
 
-/// What becomes of a shard in a group, by the word of group 0.
+/// A step in moving a shard between groups, decided by the controller (group 0).
 ///
-/// The epoch that the command carries is that of the order; a tablet that is as far takes no notice.
+/// The command carries the order's epoch. A tablet that has already reached this step ignores the order.
 package enum ShardOrder: Equatable, Sendable {
-    /// The shard is served no more.
+    /// The group stops serving the shard.
     case freeze
-    /// The group keeps the shard that it had since this epoch, and serves it under the order's.
+    /// The group keeps the shard that it has held since this epoch, and serves it under the order's epoch.
     case resume(since: Epoch)
-    /// The data goes: this group has the shard.
+    /// The given group now owns the shard, so the local data is dropped.
     case release(to: GroupID)
     /// The shard comes from another group, which froze it with this revision and chained hash.
     case adopt(from: GroupID, revision: UInt64, chainedHash: UInt64)
 }
 
-/// How a value gets another key.
 package struct RenameOptions: OptionSet, Sendable {
-    /// The bits.
     package let rawValue: UInt8
-    /// Options from bits.
     package init(rawValue: UInt8) { self.rawValue = rawValue }
-    /// The source stays: a copy.
+    /// Copies instead of moving.
     package static let keepsSource = RenameOptions(rawValue: 1)
-    /// Only where the destination is absent.
+    /// Only if the destination is absent.
     package static let onlyIfAbsent = RenameOptions(rawValue: 2)
     /// All bits that this version knows.
     package static let known: RenameOptions = [.keepsSource, .onlyIfAbsent]
 }
 
-/// Which request of which session one is.
+/// Identifies a request within a session.
 package struct SessionStamp: Sendable, Equatable {
-    /// The session.
     package var session: UInt64
-    /// The request's number in it; a retry has the same.
+    /// The request's number in the session; a retry reuses it.
     package var sequence: UInt64
     /// The lowest number that the client still waits for: results below it may be forgotten.
     package var lowestOutstanding: UInt64
 
-    /// A stamp with these parts.
     package init(session: UInt64, sequence: UInt64, lowestOutstanding: UInt64) {
         self.session = session
         self.sequence = sequence
@@ -243,16 +241,16 @@ package enum SessionLimits {
     package static let resultsMax = 256
     /// How many bytes of results a session keeps in a shard.
     package static let resultBytesMax = 1 << 20
-    /// How long a session lives without being used unless told otherwise, in milliseconds.
+    /// How long an idle session lives by default.
     package static let lifeMillisecondsDefault: UInt64 = 60_000
-    /// The shortest and the longest life, in milliseconds.
+    /// The allowed lifetimes of an idle session.
     package static let lifeMilliseconds: ClosedRange<UInt64> = 1_000...86_400_000
     /// The longest token in bytes.
     package static let tokenBytesMax = 255
-    /// How long a token is remembered unless told otherwise, in milliseconds.
+    /// How long an idempotency token is remembered by default.
     package static let tokenMillisecondsDefault: UInt64 = 86_400_000
-    /// How many requests a transaction may have, unless the lane runs it.
+    /// How many requests a transaction may have, unless the leader executor runs it.
     package static let transactionRequestsMax = 100_000
-    /// The longest reply to a transaction without an allowance, in bytes.
+    /// The longest reply to a transaction, unless an `allowance` in its entry raises the limit.
     package static let transactionReplyBytesMax = Limits.valueBytesMax
 }

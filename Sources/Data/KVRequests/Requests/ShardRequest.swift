@@ -3,18 +3,17 @@ import Synchronization
 
 /// A request that concerns shards, not keys.
 package enum ShardRequest: Sendable, Equatable {
-    /// Makes a session known; its number is the caller's, drawn at random.
+    /// Opens a session, whose id the caller chooses at random.
     case openSession(UInt64, lifeMilliseconds: UInt64)
     /// Keeps a session from expiring; a shard that does not know it says "absent".
     case keepSession(UInt64)
-    /// Ends a session.
     case endSession(UInt64)
     /// Removes all keys, those of `Database.system` too.
     case clear
     /// Removes all keys of some databases.
     case clearDatabases(DatabaseSet)
 
-    /// Whether it removes keys.
+    /// Whether the request removes keys.
     package var clears: Bool { if case .clearDatabases = self { true } else { self == .clear } }
 
     /// Adds the request for the shard that has `slot` to a batch.
@@ -41,7 +40,7 @@ package final class ShardReplies: ReplySink {
     private let state: Mutex<State>
     private let completion: @Sendable (Result<Bool, ServiceError>) -> Void
 
-    /// Waits for so many replies, at least one, then calls `completion`.
+    /// Calls `completion` after `count` replies; `count` must be positive.
     package init(count: Int, _ completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void) {
         precondition(count > 0, "no replies to wait for")
         state = Mutex(State(missing: count))
@@ -59,7 +58,7 @@ package final class ShardReplies: ReplySink {
             guard state.missing == 0 else { return nil }
             return state.error.map { .failure($0) } ?? .success(state.isDone)
         }
-        // Outside the lock: the caller may go on from here.
+        // Outside the lock, because the completion can run arbitrary code.
         if let result { completion(result) }
     }
 }

@@ -1,20 +1,18 @@
-/// What a key has: a view into its row.
+/// A key's value and metadata, as a view into its row.
 ///
-/// SAFETY: `bytes` is a view; whoever makes one keeps the row alive while using it.
+/// SAFETY: `bytes` is a view; the caller keeps the row alive while using it.
 package struct StoredValue {
-    /// The greatest moment that an expiry may name: clients know signed numbers.
+    /// The latest possible expiry; clients use signed integers.
     package static let expiryMax = UInt64(Int64.max)
 
-    /// The key's version.
     package let version: UInt64
-    /// When it expires, in milliseconds since 1970; 0 for never.
+    /// When the key expires, in milliseconds since 1970; 0 for never.
     package let expiresAt: UInt64
     /// The user's bytes.
     package let bytes: UnsafeRawBufferPointer
     /// Whether the bytes are a string or encode a collection.
     package let kind: ValueKind
 
-    /// A value with these parts.
     package init(version: UInt64, expiresAt: UInt64, bytes: UnsafeRawBufferPointer, kind: ValueKind = .string) {
         self.kind = kind
         self.version = version

@@ -1,6 +1,6 @@
-// Arguments as Redis reads them.
+// Parses arguments by Redis's rules.
 
-/// Whether `bytes` is `word` but for the case of its letters; `word` is in capitals.
+/// Whether `bytes` equals `word`, ignoring case; `word` must be in upper case.
 @inlinable
 package func isWord(_ bytes: UnsafeRawBufferPointer, _ word: StaticString) -> Bool {
     guard bytes.count == word.utf8CodeUnitCount else { return false }
@@ -22,8 +22,7 @@ package func scanCursor(_ bytes: UnsafeRawBufferPointer) -> UInt64? {
     return isNegative ? 0 &- number : number
 }
 
-/// The number that `bytes` write in decimal: an optional minus sign, no leading zero, nothing else; nil for any other bytes and
-/// for what 64 bits do not hold.
+/// Parses a decimal integer with an optional minus sign and no leading zero; nil if it is invalid or overflows.
 package func decimal(_ bytes: UnsafeRawBufferPointer) -> Int64? {
     guard !bytes.isEmpty, bytes.count <= 20 else { return nil }
     let isNegative = bytes[0] == UInt8(ascii: "-")
@@ -34,7 +33,7 @@ package func decimal(_ bytes: UnsafeRawBufferPointer) -> Int64? {
     for byte in digits {
         guard byte >= UInt8(ascii: "0"), byte <= UInt8(ascii: "9") else { return nil }
         let digit = Int64(byte - UInt8(ascii: "0"))
-        // Counting downwards holds the smallest number, which has no positive twin.
+        // Accumulate negatively, because `Int64.min` has no positive counterpart.
         let (scaled, tooLong) = number.multipliedReportingOverflow(by: 10)
         let (next, tooFar) = scaled.subtractingReportingOverflow(digit)
         if tooLong || tooFar { return nil }

@@ -1,17 +1,17 @@
 import KVBase
 
-/// A slow request as its edge saw it, from its arrival to its answer.
+/// A slow request as its protocol server measured it, from arrival to reply.
 package struct ServedRequest: Sendable, Equatable {
     package enum Transport: String, Sendable { case resp, http, grpc }
 
     package var transport: Transport
     /// A Redis command, an HTTP method with its route, or a gRPC method.
     package var command: String
-    /// The start of its first key or its pattern; empty if it has neither.
+    /// The start of the request's first key or pattern; empty if it has neither.
     package var key: [UInt8]
     package var user: String
     package var nanoseconds: UInt64
-    /// How many requests of one pipeline it stands for.
+    /// How many pipelined requests this record represents.
     package var count = 1
 
     package init(_ transport: Transport, _ command: String, key: KeyStart, user: String, nanoseconds: UInt64) {

@@ -1,27 +1,25 @@
 package import KVBase
 
-/// A request that took longer than the configured bound, with where its time went: what the slow log keeps.
+/// A record in the slow log: a request that exceeded the configured duration, with its time per stage.
 ///
-/// An edge knows the command and the user, and a leader knows the stages. A record has both parts if they are on one node.
-/// At a leader, the write that waited longest in an entry stands for all of it.
+/// The protocol server knows the command and the user, and the leader knows the stages. A record has both parts if both
+/// are on one node. At the leader, the write that waited longest represents its whole entry.
 package struct SlowRequestRecord: Sendable, Equatable {
     /// The time of each stage, in nanoseconds, one after the other.
     package struct Stages: Sendable, Equatable {
-        /// From its arrival at the group's leader until its entry was proposed, or its round began.
+        /// From arrival at the leader until the entry was proposed, or the read's quorum round began.
         package var queue: UInt64 = 0
         /// Until the log thread began to write the entry; 0 for reads.
         package var propose: UInt64 = 0
-        /// Until it was on stable storage here; 0 for reads.
+        /// Until the entry was durable on this node; 0 for reads.
         package var sync: UInt64 = 0
-        /// Until a majority had it; for reads until a majority confirmed the leader.
+        /// Until a majority had the entry; for reads, until a majority confirmed the leader.
         package var replicate: UInt64 = 0
-        /// Until it was applied and answered.
+        /// Until the request was applied and answered.
         package var apply: UInt64 = 0
 
-        /// No time spent.
         package init() {}
 
-        /// All stages together.
         package var total: UInt64 { queue &+ propose &+ sync &+ replicate &+ apply }
 
         /// The stages by name, in order.
@@ -30,31 +28,27 @@ package struct SlowRequestRecord: Sendable, Equatable {
         }
     }
 
-    /// Grows by one with each; tells it from others of this process.
+    /// A sequence number, unique within this process.
     package var id: UInt64
-    /// When it was answered, in milliseconds since 1970.
+    /// In milliseconds since 1970.
     package var finishedAt: UInt64
-    /// Its group.
     package var group: GroupID
-    /// Its shard.
     package var shard: ShardID
     /// The operation at the leader; if nil, the group, shard, index and stages are unknown.
     package var operation: Operation?
     /// Nil if only the leader's part is known.
     package var served: ServedRequest?
-    /// Its key, cut off after `keyBytesMax`.
+    /// Truncated to `keyBytesMax`.
     package var key: [UInt8]
-    /// How many requests shared its entry or round, itself included.
+    /// How many requests shared the entry or read round, including this one.
     package var requests: Int
-    /// The index of its entry; for reads the index that they waited for.
+    /// The index of the write's entry, or the index that a read waited for.
     package var index: LogIndex
-    /// Where its time went.
     package var stages: Stages
 
     /// How much of a key is kept.
     package static let keyBytesMax = 64
 
-    /// A slow request with these parts.
     package init(
         id: UInt64,
         finishedAt: UInt64,
@@ -99,7 +93,7 @@ extension SlowRequestRecord {
     package var operationText: String { operation.map { "\($0)" } ?? served?.command ?? "" }
     package var knownStages: [(name: String, nanoseconds: UInt64)] { operation == nil ? [] : stages.named }
 
-    /// The key as text, with what is no printable ASCII as `\xNN`.
+    /// The key as text; bytes other than printable ASCII appear as `\xNN`.
     package var keyText: String {
         var text = ""
         for byte in key {

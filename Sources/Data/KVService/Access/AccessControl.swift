@@ -1,30 +1,32 @@
 package import KVRequests
 import Synchronization
 
-/// What this node has heard from group 0 of users: read by every edge, written by the node as it applies.
+/// This node's copy of the users in group 0.
 ///
-/// Any thread. A change is seen by the next request of every connection.
+/// The node updates it while applying entries, and the protocol servers read it.
+///
+/// Thread-safe. A change takes effect with each connection's next request.
 package final class AccessControl: Sendable {
     private struct State {
         var access = AccessState()
-        /// Who has a token, by its id.
+        /// User names by token id.
         var tokens: [UInt64: String] = [:]
     }
 
-    /// Notified after each change, for clients that wait and therefore send no next request.
+    /// Notified after each change, so that blocked clients are checked again without sending a request.
     package let observers = Observers()
     private let state = Mutex(State())
     private let generationNumber = Atomic<UInt64>(1)
     private let isOn: Atomic<Bool>
     private let isDemanded: Bool
 
-    /// Without users; `isDemanded` asks for authentication whatever group 0 says.
+    /// Starts without users; `isDemanded` requires authentication regardless of the cluster's setting.
     package init(isDemanded: Bool = false) {
         self.isDemanded = isDemanded
         isOn = Atomic(isDemanded)
     }
 
-    /// Takes over what group 0 says now.
+    /// Adopts the current state of group 0.
     package func update(_ access: AccessState) {
         var tokens: [UInt64: String] = [:]
         for (name, user) in access.users {
@@ -37,22 +39,18 @@ package final class AccessControl: Sendable {
         observers.notify()
     }
 
-    /// Whether clients must prove who they are.
+    /// Whether clients must authenticate.
     package var isRequired: Bool { isOn.load(ordering: .acquiring) }
 
-    /// Whether this node's configuration asks for it.
     package var isRequiredByConfiguration: Bool { isDemanded }
 
     /// Grows with each change.
     package var generation: UInt64 { generationNumber.load(ordering: .acquiring) }
 
-    /// Everything.
     package var current: AccessState { state.withLock { $0.access } }
 
-    /// Whether there is any user.
     package var hasUsers: Bool { state.withLock { !$0.access.users.isEmpty } }
 
-    /// A user by name.
     package func user(_ name: String) -> AccessUser? { state.withLock { $0.access.users[name] } }
 
     /// The owner of a token, and the digest of its secret.
@@ -65,24 +63,24 @@ package final class AccessControl: Sendable {
         }
     }
 
-    /// The principal as it stands now; nil where the user is gone or its credentials are others.
+    /// The principal with its current permissions; nil if the user was removed or the credentials changed.
     package func renewed(_ principal: Principal) -> Principal? {
         guard let user = user(principal.name), user.credentialVersion == principal.credentialVersion else { return nil }
         return Principal(principal.name, user)
     }
 }
 
-/// What administrators do with users.
+/// Changes users and their permissions.
 package protocol AccessAdministration: AnyObject, Sendable {
-    /// Has group 0 log a change; `completion` is called once, on any thread, when it is applied or with why not.
+    /// Proposes a change to group 0.
     ///
-    /// `notLeader` names the node that may take it.
+    /// `completion` is called once, on any thread, when the change is applied or has failed. A `notLeader` error names
+    /// the node to try.
     func change(_ command: AccessCommand, completion: @escaping @Sendable (ServiceError?) -> Void)
 }
 
 extension AccessAdministration {
-    /// Has group 0 log a change.
-    /// - Throws: why it did not.
+    /// Proposes a change to group 0, and waits until it is applied.
     package func change(_ command: AccessCommand) async throws(ServiceError) {
         let error: ServiceError? = await withCheckedContinuation { continuation in
             change(command) { continuation.resume(returning: $0) }

@@ -1,6 +1,6 @@
 package import KVBase
 
-// What group 0 logs and stores of users, beside the controller's commands. docs/formats/access.md
+// The encoding of user commands and state in group 0. docs/formats/access.md
 //
 //   command      u8 64 · u8 kind · fields
 //     1 add user          text name · u8 is administrator · text hash · grants
@@ -13,18 +13,18 @@ package import KVBase
 //     8 remove token      text name · u64 id
 //     9 enable            u8
 //    10 bootstrap         text name · text hash · u8 is recovery
-//   state        u8 version 1 · u8 is enabled · varint revision · varint count · per user: text name · u8 is administrator ·
+//   state        u8 version 1 · u8 is enabled · varint revision · varint count ·
+//                per user: text name · u8 is administrator ·
 //                text hash · varint credential version · grants · varint count · per token: u64 id · 32 bytes digest
 //   grants       varint count · per grant: varint length · prefix · u8 permissions (1 read, 2 write)
 //   text         varint length · UTF-8
 //
 // Users are ascending by name, grants by prefix, tokens by id, each once, so that equal states have equal bytes.
 
-/// The numbers of the format.
 package enum AccessFormat {
     /// The size of a SHA-256.
     static let tokenDigestBytes = 32
-    /// What a command starts with; the controller's own start with less.
+    /// The first byte of an access command; the controller's commands use lower numbers.
     package static let commandNumber: UInt8 = 64
 
     static let stateVersion: UInt8 = 1
@@ -41,7 +41,6 @@ package enum AccessFormat {
 }
 
 extension AccessCommand {
-    /// The command's bytes.
     package var encoded: [UInt8] {
         var bytes = [AccessFormat.commandNumber]
         switch self {
@@ -94,7 +93,7 @@ extension AccessCommand {
 
     /// Decodes all of `bytes`.
     ///
-    /// - Throws: `truncated`, `badVarint`, or `invalid` for what no encoder writes.
+    /// - Throws: `truncated`, `badVarint` or `invalid` if they are malformed.
     package init(_ bytes: UnsafeRawBufferPointer) throws(DecodingError) {
         var reader = ByteReader(bytes)
         let number = try reader.readByte()
@@ -166,7 +165,7 @@ extension AccessState {
 
     /// Decodes all of `bytes`.
     ///
-    /// - Throws: `truncated`, `badVarint`, or `invalid` for what no encoder writes.
+    /// - Throws: `truncated`, `badVarint` or `invalid` if they are malformed.
     package init(_ bytes: UnsafeRawBufferPointer) throws(DecodingError) {
         var reader = ByteReader(bytes)
         let version = try reader.readByte()

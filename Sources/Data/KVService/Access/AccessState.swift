@@ -1,40 +1,37 @@
 package import KVRequests
 
-/// Who may do what: the users, and whether every client must say who it is.
+/// The users, their permissions, and whether authentication is required.
 ///
-/// A pure state machine beside the controller's, in the same group: the leader of group 0 proposes encoded commands and every
-/// replica applies them in log order. A refusal changes nothing and is the same everywhere. Passwords come as slow hashes,
-/// tokens as digests: neither the log nor a tablet ever holds a secret.
+/// A pure state machine in group 0, next to the controller's. Every replica applies the commands in log order and
+/// refuses the same ones. Passwords arrive as slow hashes and tokens as digests, so no log or tablet holds a secret.
 package struct AccessState: Sendable, Equatable {
-    /// Whether clients must prove who they are; a node's configuration may ask for it too.
+    /// Whether clients must authenticate; a node's configuration can also require that.
     package private(set) var isEnabled = false
     /// The users by name.
     package private(set) var users: [String: AccessUser] = [:]
-    /// Grows with each change; credential versions are drawn from it, so that they never repeat for a name that was removed.
+    /// Grows with each change.
+    ///
+    /// Credential versions come from it, so they do not repeat if a user is recreated.
     package private(set) var revision: UInt64 = 0
 
-    /// No users, and nobody is asked.
+    /// No users, and authentication is off.
     package init() {}
 
-    /// A state with these parts, as a decoder read them.
     init(isEnabled: Bool, users: [String: AccessUser], revision: UInt64) {
         self.isEnabled = isEnabled
         self.users = users
         self.revision = revision
     }
 
-    /// What became of a command.
     package enum Outcome: Sendable, Equatable {
         case applied
-        /// The state was already so.
+        /// The command was valid but had nothing to change.
         case unchanged
-        /// Nothing changed; why.
+        /// Nothing was changed.
         case refused(ServiceError)
     }
 
-    /// Applies one command.
-    ///
-    /// The same on every replica.
+    /// Applies one command deterministically.
     package mutating func apply(_ command: AccessCommand) -> Outcome {
         var next = self
         next.revision += 1
@@ -48,7 +45,7 @@ package struct AccessState: Sendable, Equatable {
         return .applied
     }
 
-    /// Whether there is an administrator that can prove itself.
+    /// Whether any administrator has a password.
     package var hasAdministrator: Bool {
         users.values.contains { $0.isAdministrator && !$0.passwordHash.isEmpty }
     }
@@ -134,7 +131,7 @@ package struct AccessState: Sendable, Equatable {
 }
 
 extension AccessUser {
-    /// Adds grants; one for a prefix that has one takes its place.
+    /// Adds grants, replacing existing grants for the same prefixes.
     fileprivate mutating func grant(_ added: [AccessGrant]) throws(ServiceError) {
         for grant in added {
             guard grant.prefix.count <= AccessLimits.prefixBytesMax, !grant.permissions.isEmpty else {
@@ -155,19 +152,21 @@ package enum AccessCommand: Sendable, Equatable {
     case addUser(String, isAdministrator: Bool, passwordHash: String, grants: [AccessGrant])
     case setPassword(String, hash: String)
     case setAdministrator(String, Bool)
-    /// Grants for prefixes that have one already take its place.
+    /// Replaces existing grants for the same prefixes.
     case grant(String, [AccessGrant])
-    /// Takes the grants for exactly these prefixes.
+    /// Removes the grants for exactly these prefixes.
     case revoke(String, prefixes: [[UInt8]])
     case removeUser(String)
     case addToken(String, id: UInt64, digest: [UInt8])
     case removeToken(String, id: UInt64)
-    /// Whether clients must prove who they are.
+    /// Sets whether clients must authenticate.
     case enable(Bool)
-    /// Makes an administrator where there is none, or in a recovery gives it this password in any case.
+    /// Creates an administrator if there is none.
+    ///
+    /// With `isRecovery`, sets the password unconditionally.
     case bootstrap(String, hash: String, isRecovery: Bool)
 
-    /// What it does and to whom, without secrets, for the audit log.
+    /// The action and the affected user, without secrets, for the audit log.
     package var summary: (action: String, subject: String) {
         switch self {
         case .addUser(let name, _, _, _): ("user add", name)

@@ -1,18 +1,15 @@
 import KVBase
 package import KVRequests
 
-/// Who a client proved to be, with what it may do.
+/// An authenticated user and its permissions.
 package struct Principal: Sendable, Equatable {
-    /// The user's name.
     package let name: String
-    /// Whether it may do everything.
     package let isAdministrator: Bool
-    /// What it may do with which keys, ascending by prefix.
+    /// Sorted by prefix.
     package let grants: [AccessGrant]
-    /// The credentials that it was proven by.
+    /// The version of the credentials that the user logged in with.
     package let credentialVersion: UInt64
 
-    /// The user as a principal.
     package init(_ name: String, _ user: AccessUser) {
         self.name = name
         isAdministrator = user.isAdministrator
@@ -20,7 +17,9 @@ package struct Principal: Sendable, Equatable {
         credentialVersion = user.credentialVersion
     }
 
-    /// A user that another node has authenticated; it may do nothing until `AccessControl.renewed` has found its rights.
+    /// A user that another node has authenticated.
+    ///
+    /// It has no permissions until `AccessControl.renewed` looks them up.
     package init(_ name: String, credentialVersion: UInt64) {
         self.name = name
         self.credentialVersion = credentialVersion
@@ -28,10 +27,12 @@ package struct Principal: Sendable, Equatable {
         grants = []
     }
 
-    /// Whether it may do everything with every key outside `Database.system`.
+    /// Whether the user may read and write every key outside `Database.system`.
     package var isUnrestricted: Bool { isAdministrator || grants.first == AccessGrant(.all, prefix: []) }
 
-    /// Whether it may do all of this with a stored key; a grant applies to the name in every database.
+    /// Whether the user has all of `permissions` for a stored key.
+    ///
+    /// A grant applies in every database.
     ///
     /// - Complexity: O(grants), at most `AccessLimits.grantsMax`.
     package func mayDo(_ permissions: Permissions, with key: UnsafeRawBufferPointer) -> Bool {
@@ -46,19 +47,19 @@ package struct Principal: Sendable, Equatable {
         return false
     }
 
-    /// The prefixes of the names that it may read, ascending, none the beginning of another.
+    /// The key prefixes that the user may read, sorted and non-overlapping.
     package var readablePrefixes: [[UInt8]] {
         if isAdministrator { return [[]] }
         var prefixes: [[UInt8]] = []
         for grant in grants where grant.permissions.contains(.read) {
-            // Ascending: what covers a prefix comes before it, and everything between starts with it too.
+            // The grants are sorted, so only the last kept prefix can cover this one.
             if let last = prefixes.last, grant.prefix.starts(with: last) { continue }
             prefixes.append(grant.prefix)
         }
         return prefixes
     }
 
-    /// The stored keys that it may read, ascending and disjoint.
+    /// The ranges of stored keys that the user may read, ascending and disjoint.
     package var readableRanges: [KeyRange] {
         if isAdministrator { return [KeyRange(prefix: [])] }
         let prefixes = readablePrefixes
@@ -68,25 +69,25 @@ package struct Principal: Sendable, Equatable {
 }
 
 extension Request {
-    /// Whether a principal may have this done, everything inside it included.
+    /// Whether the principal may run this request and all requests nested in it.
     package func isAllowed(to principal: Principal) -> Bool {
         switch body {
         case .get, .head, .check: return principal.mayDo(.read, with: key)
         case .put, .delete, .expire: return principal.mayDo(flags.contains(.returnPrevious) ? .all : .write, with: key)
-        // Their answers tell what was there.
+        // These also need read permission, because their replies reveal something about the old value.
         case .increment, .append, .setRange, .addDecimal: return principal.mayDo(.all, with: key)
         case .rename(let destination, let options):
             let source: Permissions = options.contains(.keepsSource) ? .read : .all
             return principal.mayDo(source, with: key) && principal.mayDo(.write, with: destination)
         case .transaction(let inner):
-            // What cannot be read is refused where it would be served, too.
+            // The shard would refuse a malformed transaction too.
             guard let requests = try? Request.requests(ofTransaction: inner) else { return false }
             return requests.allSatisfy { $0.isAllowed(to: principal) }
         case .inSession(_, let inner), .once(_, _, let inner), .across(let inner), .claim(_, let inner):
             guard let request = try? Request(inner, from: .logged) else { return false }
             return request.isAllowed(to: principal)
         case .collection(let collection): return collection.isAllowed(to: principal)
-        // A long reply has a random number, and a program's requests are checked one by one as it makes them.
+        // `readOn` needs the unguessable number of a long reply. A program's requests are checked one by one.
         case .openSession, .keepSession, .endSession, .readOn, .program: return true
         case .clear, .advanceTime, .sweep, .sweepRecord, .shardOrder, .collect, .settle, .clearDatabases, .rows,
             .history, .runParts, .allowance:

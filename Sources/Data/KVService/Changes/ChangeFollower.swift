@@ -5,7 +5,7 @@ import Synchronization
 ///
 /// It reads only when it is asked for a page, so a slow client holds up nobody. Any thread, but one page at a time.
 package final class ChangeFollower: Sendable {
-    /// The time of an edge, in milliseconds.
+    /// The protocol server's clock and timer, in milliseconds.
     package struct Timer: Sendable {
         package var now: @Sendable () -> UInt64
         package var after: @Sendable (_ delay: UInt64, _ body: @escaping @Sendable () -> Void) -> Void
@@ -17,7 +17,7 @@ package final class ChangeFollower: Sendable {
             (self.now, self.after) = (now, after)
         }
 
-        /// For edges that run in tasks; code that the simulator runs must not use it.
+        /// For protocol servers that run in tasks; code that the simulator runs must not use it.
         package static let system = Timer(
             now: { [start = ContinuousClock.now] in UInt64(start.duration(to: .now) / .milliseconds(1)) },
             after: { delay, body in
@@ -30,13 +30,13 @@ package final class ChangeFollower: Sendable {
         )
     }
 
-    /// How long retryable errors may last before the client is told, so that it tries another node.
+    /// How long to retry before reporting the error, so that the client tries another node.
     package static let patienceMilliseconds: UInt64 = 15_000
     package static let retryMilliseconds: UInt64 = 200
 
     private struct State {
         var query: ChangeQuery
-        /// Whether the last page had more behind it; nil before the first page.
+        /// The last page's `hasMore`; nil before the first page.
         var hasMore: Bool?
         var isStopped = false
         /// Counts the queries, so that a late `ChangeWait` does not replace that of a newer query.
@@ -57,7 +57,7 @@ package final class ChangeFollower: Sendable {
     private let timer: Timer
     private let state: Mutex<State>
 
-    /// Starts where the query does, and ignores the query's wait.
+    /// Starts at the query's position; its `waitMilliseconds` is ignored.
     package init(_ service: any ChangeService, _ query: ChangeQuery, timer: Timer = .system) {
         self.service = service
         self.timer = timer
@@ -75,7 +75,7 @@ package final class ChangeFollower: Sendable {
         wait?.end()
     }
 
-    /// Reads a page for a client that waits up to so long for an event, or without a limit for nil.
+    /// Reads a page, waiting up to `wait` for an event; nil waits without a limit.
     package func poll(waitMilliseconds wait: UInt64?, completion: @escaping ChangeService.ChangeCompletion) {
         ask(Attempt(waitLeft: wait, patience: min(wait ?? .max, Self.patienceMilliseconds), completion: completion))
     }
@@ -84,13 +84,13 @@ package final class ChangeFollower: Sendable {
         try await page { poll(waitMilliseconds: wait, completion: $0) }
     }
 
-    /// Reads the next page of a stream; a page without events tells progress.
+    /// Reads the next page of a stream; an empty page reports progress.
     ///
-    /// The first page does not wait, so that the client has a position or an error immediately. Neither does a page after one with
-    /// `hasMore`, so that the client learns when it has caught up.
+    /// The first page does not wait, so the client gets a position or an error immediately. A page after one with
+    /// `hasMore` does not wait either, so the client learns when it has caught up.
     package func next() async throws(ChangeFailure) -> ChangePage {
         let hasMore = state.withLock { $0.hasMore }
-        // Idle streams wake together on whole seconds, because waking a thread costs more than telling progress.
+        // Idle streams wake together on whole seconds, because waking a thread costs more than reporting progress.
         let wait = hasMore == false ? ChangeLimits.progressMilliseconds - timer.now() % 1_000 : 0
         let patience = hasMore == nil ? 0 : Self.patienceMilliseconds
         return try await page { ask(Attempt(waitLeft: wait, patience: patience, completion: $0)) }

@@ -2,10 +2,10 @@ package import KVAdminModel
 package import KVRequests
 import Synchronization
 
-/// The change stream, as the edges use it; every `KeyValueService` is one. docs/design/changes.md
+/// The change stream's interface for protocol servers (docs/design/changes.md).
 ///
-/// A stream is a loop over `changes`, in which each query starts after the previous page's position. The service keeps nothing
-/// between two queries. Any thread; each `completion` is called once, on any thread.
+/// A stream is a loop over `changes`, in which each query starts at the previous page's position. The service keeps no
+/// state between queries. Thread-safe; each `completion` is called once, on any thread.
 package protocol ChangeService: AnyObject, Sendable {
     typealias ChangeCompletion = @Sendable (Result<ChangePage, ChangeFailure>) -> Void
     typealias ChangeStatusCompletion = @Sendable (Result<ChangeStatus, ServiceError>) -> Void
@@ -19,7 +19,7 @@ package protocol ChangeService: AnyObject, Sendable {
     /// Whether the stream is on, as far as this node knows; it costs no more than reading a flag.
     var keepsChanges: Bool { get }
 
-    /// Whether the node has been without its cluster for longer than a failover takes, so that waiting here is futile.
+    /// Whether the node has been partitioned from its cluster for longer than a failover takes, so waiting is futile.
     var isCutOff: Bool { get }
 
     /// Reads the retention and the extent of the history; it succeeds while the stream is off, too.
@@ -39,7 +39,7 @@ package struct ChangeWait: Sendable {
     package init(end: @escaping @Sendable () -> Void = {}) { self.end = end }
 }
 
-// A service without a change stream.
+// Defaults for a service without a change stream.
 extension ChangeService {
     @discardableResult
     package func changes(_ query: ChangeQuery, completion: @escaping ChangeCompletion) -> ChangeWait {
@@ -60,9 +60,9 @@ extension ChangeService {
 extension ChangeService {
     /// Takes the position for a listing; call it before the first page is read.
     ///
-    /// All pages that are read afterwards hold every change up to this position, so one position serves the whole listing. They may
-    /// also hold later changes, which the stream then repeats. The result is nil if the stream is off, and for a stale listing,
-    /// whose replica may be behind the position.
+    /// All pages that are read afterwards hold every change up to this position, so one position serves the whole
+    /// listing. They may also hold later changes, which the stream then repeats. The result is nil if the stream is
+    /// off, and for a stale listing, whose replica may be behind the position.
     package func listingPosition(
         _ consistency: Consistency,
         completion: @escaping @Sendable (Result<ChangePosition?, ServiceError>) -> Void

@@ -2,9 +2,9 @@ package import KVBase
 
 /// Describes the whole cluster cheaply enough to be asked every second.
 package protocol OverviewService: AnyObject, Sendable {
-    /// Asks the peers how they are, and answers within a second; any node answers, also without a majority.
+    /// Polls the peers and answers within a second, even without a majority.
     ///
-    /// The layout is left out if its tag is `knownLayout`. Any thread.
+    /// The layout is omitted if its tag is `knownLayout`. Thread-safe.
     func overview(knownLayout: String?, completion: @escaping @Sendable (ClusterOverview) -> Void)
 }
 
@@ -13,7 +13,7 @@ package struct ClusterOverview: Sendable, Equatable {
     /// Whether a member answers the node that describes the cluster.
     package enum Contact: String, Sendable {
         case up
-        /// Connected, but the last question timed out.
+        /// Connected, but the last poll timed out.
         case silent
         case down
     }

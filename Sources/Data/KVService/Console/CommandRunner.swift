@@ -27,7 +27,7 @@ package struct CommandSeries: Sendable {
     package var database = Database.first
     /// Counts as if WATCH had seen these versions.
     package var watched: [Watched] = []
-    /// The client's user; nil if the cluster asks nobody to log in.
+    /// The client's user; nil if authentication is off.
     package var user: Principal?
     /// The client's host and port, for CLIENT LIST and the audit log.
     package var address = "?"
@@ -41,7 +41,7 @@ package struct CommandResults: Sendable, Equatable {
     package var replies: [CommandReply]
     /// The keys that were still watched at the end.
     package var watched: [CommandSeries.Watched]
-    /// Count the replies against the node's memory while they live.
+    /// These count the replies against the node's memory budget until they are released.
     package var charges: [ReplyCharge]
 
     package init(replies: [CommandReply], watched: [CommandSeries.Watched], charges: [ReplyCharge] = []) {
@@ -61,6 +61,6 @@ package enum CommandReply: Sendable, Equatable {
     case number(String)
     case boolean(Bool)
     case array([CommandReply])
-    /// Keys and values in turn.
+    /// Alternating keys and values.
     case map([CommandReply])
 }

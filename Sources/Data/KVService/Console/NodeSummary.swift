@@ -1,6 +1,6 @@
 package import KVAdminModel
 
-/// One node's health and counters at one moment; rates are the differences between two pulses.
+/// One node's health and counters at one moment; rates are computed from two summaries.
 package struct NodeSummary: Sendable, Equatable {
     /// The numbers that only the host process knows; all count from its start.
     package struct Process: Sendable, Equatable {
@@ -9,9 +9,9 @@ package struct NodeSummary: Sendable, Equatable {
         package var residentBytes: UInt64 = 0
         /// The operations that this node's own clients sent, over all protocols.
         package var requests: UInt64 = 0
-        /// How many of them failed or have an unknown outcome.
+        /// How many of `requests` failed or have an unknown outcome.
         package var failures: UInt64 = 0
-        /// The operations that never wait on purpose, counted by `Distribution.latencyBounds`.
+        /// A histogram of the non-blocking operations, with the buckets of `Distribution.latencyBounds`.
         package var latencyCounts: [UInt64] = []
 
         package init() {}
@@ -50,7 +50,7 @@ package struct NodeSummary: Sendable, Equatable {
         }
     }
 
-    /// The most alarms, and the most snapshots, that a pulse lists.
+    /// The most alarms, and the most snapshots, that a summary lists.
     package static let listedMax = 16
     package static let slowMax = 5
 
@@ -64,7 +64,7 @@ package struct NodeSummary: Sendable, Equatable {
     package var diskFreeBytes: UInt64 = 0
     package var diskSizeBytes: UInt64 = 0
     package var alarms: [Alarm] = []
-    /// The snapshots that it sends.
+    /// The snapshots that the node is sending.
     package var snapshots: [NodeStatus.Snapshot] = []
     /// Newest first.
     package var slowRequests: [Slow] = []

@@ -3,7 +3,7 @@ import KVRequests
 
 /// The channels of keyspace notifications.
 package enum KeyspaceChannel {
-    /// The bytes with which all of them begin.
+    /// The common prefix of all notification channels.
     package static let stem = Array("__key".utf8)
     private static let keyspace = Array("__keyspace@".utf8)
     private static let keyevent = Array("__keyevent@".utf8)
@@ -17,7 +17,7 @@ package enum KeyspaceChannel {
         events[event] = (Array(event.name.utf8), flag)
     }
 
-    /// Visits the notifications that the flags ask for about one event.
+    /// Visits the notifications that the flags enable for one event.
     static func notifications(
         of event: KeyEvent,
         _ key: UnsafeRawBufferPointer,
@@ -31,9 +31,9 @@ package enum KeyspaceChannel {
         if flags.contains(.keyevent) { body(keyevent + middle + eventName, name) }
     }
 
-    /// The name that a user must be allowed to read to get a message: the key of a notification, otherwise the channel.
+    /// The name for which a receiver needs read permission: a notification's key, or otherwise the channel.
     ///
-    /// The result is nil if it depends on the message and there is none.
+    /// Nil if the name is in the message and no message is given.
     package static func subject(
         of channel: UnsafeRawBufferPointer,
         message: UnsafeRawBufferPointer?

@@ -14,7 +14,9 @@ package enum MessageRecord {
     /// Any key may have changed.
     case allChanged
     case setting(KeyspaceSetting)
-    /// Records were lost, so subscribers are disconnected; a peer's whole interest follows.
+    /// Records were lost, so subscribers are disconnected.
+    ///
+    /// From a peer, all its subscriptions follow.
     case restart
 
     private enum Tag: UInt8 {
@@ -88,7 +90,7 @@ package enum MessageRecord {
 /// A value of `notify-keyspace-events`; all nodes adopt the newest.
 package struct KeyspaceSetting: Sendable {
     var flags: KeyspaceFlags
-    /// When CONFIG SET made it, in milliseconds since 1970; 0 for the node's own configuration, which is never sent.
+    /// The time of the CONFIG SET in milliseconds since 1970; 0 for the node's own configuration, which is never sent.
     var stamp: UInt64
 
     func isNewer(than other: KeyspaceSetting) -> Bool { (stamp, flags.rawValue) > (other.stamp, other.flags.rawValue) }

@@ -2,7 +2,6 @@ package import KVBase
 package import KVRequests
 import Synchronization
 
-/// The numbers of one node's messaging.
 package struct MessageStatistics: Sendable {
     /// The subscriptions of this node's clients.
     package var subscriptions: [Subscription.Kind: Int] = [:]
@@ -44,7 +43,7 @@ package final class MessageHub: Sendable {
 
     /// Adds an outlet; after `wake` is called, its owner takes batches until there are none.
     ///
-    /// A peer that `hasMissed` messages is told so first.
+    /// If a peer `hasMissed` messages, it first gets a `restart` record.
     package func attach(isPeer: Bool, hasMissed: Bool = false, wake: @escaping @Sendable () -> Void) -> MessageOutlet {
         let outlet = MessageOutlet(isPeer: isPeer, wake: wake)
         change { $0.attach(outlet, hasMissed: hasMissed) }
@@ -67,7 +66,7 @@ package final class MessageHub: Sendable {
         change { $0.settle(outlet, through: position) }
     }
 
-    /// Starts anew with a peer that may have missed the batch before this position, unless that has happened since.
+    /// Restarts a peer that may have missed the batch ending at `position`, unless it was restarted since.
     package func restart(_ peer: MessageOutlet, afterLosing position: UInt64) {
         change { if position > peer.settled { $0.restart(peer) } }
     }
@@ -82,7 +81,7 @@ package final class MessageHub: Sendable {
         }.get()
     }
 
-    /// Whether a connected peer is too old to take part; the keys that it leads would change unnoticed.
+    /// Whether a connected peer's release lacks messaging, so that changes to the keys it leads are not reported.
     package var hasOlderPeer: Bool { olderPeerExists.load(ordering: .acquiring) }
 
     package func noteOlderPeers(exist: Bool) {
@@ -98,7 +97,7 @@ package final class MessageHub: Sendable {
 
     // MARK: Subscribers
 
-    /// Counts one subscriber for each of these different subscriptions, or for none if a limit is reached.
+    /// Adds one subscriber to each of these distinct subscriptions; adds none if a limit would be exceeded.
     package func subscribe(_ subscriptions: [Subscription], at outlet: MessageOutlet) throws(ServiceError) {
         try change { router in
             Result { () throws(ServiceError) in

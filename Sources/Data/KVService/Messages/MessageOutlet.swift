@@ -1,10 +1,10 @@
-/// A place where subscribers are, with the records that wait for it: a peer, or an event loop of this node.
+/// A queue of records for a destination with subscribers: a peer, or an event loop of this node.
 ///
 /// A *position* counts the bytes that were ever queued.
 ///
-/// SENDABLE: the lock of its hub guards all variables.
+/// SENDABLE: the hub's lock guards all variables.
 package final class MessageOutlet: @unchecked Sendable {
-    /// Whole records, and the position behind them.
+    /// Complete records, and the queue position after them.
     package struct Batch: Sendable {
         package fileprivate(set) var bytes: [UInt8]
         package fileprivate(set) var end: UInt64
@@ -13,9 +13,9 @@ package final class MessageOutlet: @unchecked Sendable {
     let isPeer: Bool
     /// Tells the owner to take batches; called without the lock.
     let wake: @Sendable () -> Void
-    /// The number of subscribers there.
+    /// The number of subscribers at the destination.
     var interest: [Subscription: Int] = [:]
-    /// The position from which a peer knows again that keys are tracked here.
+    /// Once this position is settled, the peer knows again that clients of this node track keys.
     var trackingKnownAt: UInt64?
     private(set) var written: UInt64 = 0
     /// The position up to which records were handled or given up.

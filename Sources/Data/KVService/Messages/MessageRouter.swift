@@ -25,9 +25,9 @@ struct MessageRouter {
     private var waiters: [Waiter] = []
     private var subscriptionBytes = 0
     private var localPatternCount = 0
-    /// The pairs of an outlet and a subscription that can hear a keyspace notification, and those that track keys.
+    /// Counts the (outlet, subscription) pairs that can receive keyspace notifications, and those that track keys.
     private var listeners = (notifications: 0, changes: 0)
-    /// Saves the search when messages come in runs on one channel; any change of interest clears it.
+    /// Caches the route for consecutive messages on one channel; any change of subscriptions clears it.
     private var lastRoute: Route?
 
     init(_ limits: MessageLimits, _ flags: KeyspaceFlags) {
@@ -55,7 +55,7 @@ struct MessageRouter {
         invalidateAll()
     }
 
-    /// Drops an outlet's queue, and tells it so.
+    /// Drops an outlet's queue, and sends it a `restart` record.
     mutating func restart(_ outlet: MessageOutlet) {
         statistics.restarts += 1
         outlet.dropQueue()
@@ -124,7 +124,7 @@ struct MessageRouter {
         )
     }
 
-    /// Counts one subscriber more or less at an event loop of this node.
+    /// Adds or removes one subscriber at an event loop of this node.
     mutating func count(_ subscription: Subscription, _ change: Int, at outlet: MessageOutlet) {
         let before = localCount(of: subscription)
         set(outlet.interest[subscription, default: 0] + change, of: outlet, for: subscription)
@@ -149,7 +149,7 @@ struct MessageRouter {
 
     // MARK: Messages and events
 
-    /// Queues a message once for each outlet that has subscribers, and returns their number on all nodes.
+    /// Queues a message once for each outlet that has subscribers; returns the number of subscribers on all nodes.
     @discardableResult
     mutating func publish(
         _ payload: UnsafeRawBufferPointer,
@@ -189,7 +189,7 @@ struct MessageRouter {
                 return
             }
             guard Database(of: key) != .system else { return }
-            // Another event always comes with "new".
+            // Skip `new`, because another event for the same key always follows.
             if event != .new {
                 let name = UnsafeRawBufferPointer(rebasing: Database.name(of: key))
                 for outlet in trackers { send(.changed(name), to: outlet) }

@@ -27,10 +27,10 @@ package struct Subscription: Hashable, Sendable {
         self.kind == kind && self.name.count == name.count && self.name.elementsEqual(name)
     }
 
-    /// The memory that it is charged with.
+    /// The bytes counted against `MessageLimits.subscriptionBytesMax`.
     var byteCount: Int { name.count + MessageLimits.subscriptionOverheadBytes }
 
-    /// Whether a keyspace notification could reach it.
+    /// Whether the subscription could match a keyspace notification.
     var mayHearNotifications: Bool {
         switch kind {
         case .channel: name.starts(with: KeyspaceChannel.stem)
@@ -41,7 +41,7 @@ package struct Subscription: Hashable, Sendable {
 }
 
 extension GlobPattern {
-    /// Whether the text before its first wildcard agrees with a prefix.
+    /// Whether the pattern's literal prefix allows matching a name that starts with `other`.
     package func mayMatch(prefix other: [UInt8]) -> Bool { prefix.starts(with: other) || other.starts(with: prefix) }
 }
 
@@ -55,14 +55,14 @@ package struct MessageLimits: Sendable {
     package var patternsMax = 10_000
     /// The size at which a queue starts a new batch.
     package var batchBytes = 256 << 10
-    /// The size of a queue from which publishers wait for it.
+    /// Publishers pause while a queue is larger than this.
     package var congestedBytes = 4 << 20
     /// The size at which a queue is dropped; it must hold all subscriptions.
     package var queueBytesMax = 96 << 20
 
     package init() {}
 
-    /// Throws if so many subscriptions would not fit even on an empty node.
+    /// Throws if `count` subscriptions would not fit even on an empty node.
     package func check(count: Int, of kind: Subscription.Kind) throws(ServiceError) {
         try check(bytes: count * Self.subscriptionOverheadBytes, patterns: kind == .pattern ? count : 0)
     }

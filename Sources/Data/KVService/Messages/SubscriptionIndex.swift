@@ -2,7 +2,7 @@ import KVRequests
 
 /// Finds the members that a message is for.
 package struct SubscriptionIndex<Member: AnyObject> {
-    /// A member, and how many subscribers it stands for.
+    /// A member, and its number of subscribers.
     package struct Share {
         package let member: Member
         package var count: Int

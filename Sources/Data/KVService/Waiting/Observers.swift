@@ -1,9 +1,9 @@
 import KVBase
 import Synchronization
 
-/// The callbacks that want to hear of a rare change.
+/// Callbacks to notify of a rare change.
 ///
-/// Any thread. A callback runs on the thread that made the change, and may run once more after its removal.
+/// Thread-safe. A callback runs on the thread that made the change, and may run once more after its removal.
 package final class Observers: Sendable {
     private struct State {
         var callbacks: [UInt64: @Sendable () -> Void] = [:]

@@ -14,48 +14,46 @@ package import KVStorage
 ///  └──────────────▶ applied ◀──────────────────────────┘
 /// ```
 ///
-/// No shard is written before every shard of the entry is prepared, so an entry is never half visible while a block is read. After
-/// `blocked` or `stalled` the same entry must be given again; the replies are there once it is `applied`.
+/// No shard is written before every shard of the entry is prepared, so an entry is never half visible while a block is
+/// read. After `blocked` or `stalled` the same entry must be given again; the replies are there once it is `applied`.
 ///
 // SENDABLE: owned by the group's home scheduler; nothing else touches it.
 package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
-    /// How far an entry came.
+    /// The result of one attempt to apply an entry.
     package enum Progress {
-        /// It is in, and its replies can be read.
+        /// The entry is applied, and its replies can be read.
         case applied
-        /// Rows must be read: run each `fetch` on a worker, `deliver` the result on the home scheduler, then apply again.
+        /// Rows must be read: run each `fetch` on a worker, `deliver` the results on the home scheduler, and retry.
         case blocked([MissingRows<Store>])
         /// Memtables are full: apply again once a flush made room.
         case stalled
     }
 
-    /// The highest time of an applied entry; what stale reads go by.
+    /// The highest time of any applied entry; stale reads use it to decide expiry.
     package private(set) var loggedTime: UInt64
-    /// How many bytes of rows the entry applied last has written, or has read for commands on collections.
+    /// The row bytes that the last entry wrote, or read for commands on collections.
     package private(set) var workBytes = 0
 
     /// Replaces the time of entries under `PlantedBugs.expiresByLocalClock`; nil otherwise.
     package var localClock: (any Clock)?
-    /// The events that the next entries shall record.
+    /// The keyspace events to record for the next entries.
     package var demand: EventDemand = []
-    /// How many expired keys the entry applied last has removed or replaced.
+    /// How many expired keys the last entry removed or replaced.
     package private(set) var expiredCount: UInt64 = 0
-    /// Whether a worker was asked to prepare the entry at hand, and that entry may write more than the fixed limits allow.
+    /// Whether a worker is preparing the current entry, and the entry may exceed the fixed write limits.
     package private(set) var mayBeLarge = false
 
-    /// By the shard's number; nil where the group does not have the shard.
+    /// Indexed by shard number; nil for shards that the group does not have.
     private var machines: [ShardStateMachine<Store>?]
-    /// The shards of the entry at hand, in the order of their first commands.
+    /// The shards of the current entry, in the order of their first commands.
     private var touched: [ShardStateMachine<Store>] = []
-    /// How many of `touched` are prepared and written; -1 where the entry is not prepared.
+    /// How many of `touched` are written; -1 if the entry is not prepared.
     private var writtenCount = -1
     private var preparedIndex: LogIndex = 0
     private var prefetch = WritePrefetch()
     /// Commands for shards that this group does not have.
     private var strays: [EntryCommand] = []
 
-    /// An applier over these shards.
-    ///
     /// - Precondition: no shard occurs twice.
     package init(_ machines: [ShardStateMachine<Store>]) {
         self.machines = []
@@ -68,7 +66,6 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
         loggedTime = machines.map(\.mark.loggedTime).max() ?? 0
     }
 
-    /// The state machine of a shard.
     package subscript(shard: ShardID) -> ShardStateMachine<Store>? {
         shard.rawValue < machines.count ? machines[Int(shard.rawValue)] : nil
     }
@@ -76,7 +73,9 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
     /// The shards, ascending.
     package var shards: [ShardStateMachine<Store>] { machines.compactMap { $0 } }
 
-    /// Puts a shard's state machine in the place of the one that was there, or adds it; between two entries.
+    /// Adds or replaces a shard's state machine.
+    ///
+    /// Call it only between entries.
     package func take(_ machine: ShardStateMachine<Store>) {
         precondition(writtenCount < 0, "a shard comes in the middle of an entry")
         let number = Int(machine.shard.rawValue)
@@ -87,15 +86,12 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
         loggedTime = max(loggedTime, machine.mark.loggedTime)
     }
 
-    /// Applies the next entry, or goes on with the one that was blocked or stalled.
+    /// Applies the next entry, or resumes one that was blocked or stalled.
     ///
-    /// Entries of other kinds than `commands` only pass their time on.
+    /// The entry must be committed, have a verified checksum, and not precede the previous entry. Kinds other than
+    /// `commands` only advance the time. `wantsReplies` must be the same in each attempt.
     ///
-    /// - Parameters:
-    ///   - entry: A committed entry whose checksum was verified, at or after the one before.
-    ///   - wantsReplies: Whether anybody waits for replies; the same for each attempt.
-    /// - Returns: How far it came.
-    /// - Throws: why the group must stop applying.
+    /// - Throws: an error after which the group must stop applying.
     package func apply(_ entry: Entry, wantsReplies: Bool) throws(ApplyError) -> Progress {
         if writtenCount < 0 || preparedIndex != entry.index {
             writtenCount = -1
@@ -138,9 +134,9 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
         self[shard]?.deliver(rows)
     }
 
-    /// Hands over the replies to the entry applied last, by the commands' ordinals, shard by shard.
+    /// Visits the replies to the last entry, shard by shard, each with its command's ordinal.
     ///
-    /// Entries that were in already have none. Valid until the next `apply`.
+    /// An entry that was skipped as already applied has none. The replies are valid until the next `apply`.
     package func forEachReply(_ body: (_ ordinal: UInt32, _ reply: borrowing Reply) -> Void) {
         for machine in touched { machine.forEachReply(body) }
         for stray in strays {
@@ -151,7 +147,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
         }
     }
 
-    /// Whether the entry applied last has refused a request for its size.
+    /// Whether the last entry refused a request as too large.
     package var hasRefusedForSize: Bool { touched.contains { $0.faults.contains(where: \.needsAllowance) } }
 
     /// Takes the events of the entry applied last.
@@ -235,21 +231,20 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
 
 /// Rows that must be read before an entry can be applied.
 package struct MissingRows<Store: RowStore>: Sendable {
-    /// The shard.
     package let shard: ShardID
     let store: Store
     /// The keys of the rows.
     package let keys: [[UInt8]]
-    /// Those of which the beginning is enough.
+    /// The keys for which the row header is enough.
     let heads: Set<[UInt8]>
-    /// Prepares the shard's whole part of the entry, if its commands find the rows that they need only as they go.
+    /// Prepares the shard's whole part of the entry; set if its commands discover their rows only while running.
     var prepare: (@Sendable () -> Result<PreparedEntry, ApplyError>)?
 
-    /// Reads the rows, from the disk where need be.
+    /// Reads the rows, from disk if necessary.
     ///
-    /// For a worker thread.
+    /// Runs on a worker thread.
     ///
-    /// - Throws: where stored bytes are damaged or a file cannot be read: the shard stops.
+    /// - Throws: if stored bytes are damaged or a file cannot be read; the shard then stops.
     package func fetch() throws(StorageError) -> FetchedRows {
         var fetched = FetchedRows()
         fetched.prepared = prepare?()

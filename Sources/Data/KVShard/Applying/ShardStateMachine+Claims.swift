@@ -1,9 +1,9 @@
 import KVBase
 import KVRequests
 
-// Claims let a blocked client find out, after any failure, whether an element was taken for it. docs/design/scripts.md
+// Claims let a blocked client find out after any failure whether an element was taken for it (docs/design/scripts.md).
 //
-// A client has one token row in a shard, which holds its latest attempt in the place of the request's hash.
+// A client has one token row in a shard. The row's hash field holds the number of the client's latest attempt.
 
 extension ShardStateMachine {
     /// Runs a request that takes an element, and keeps its reply if it took one; nil if rows must be read first.
@@ -34,7 +34,9 @@ extension ShardStateMachine {
         return try parsed(bytes) { bytes throws(DecodingError) in try self.reply(from: bytes) }
     }
 
-    /// Nil if the attempt may still run; an attempt that a later one has replaced finds nothing.
+    /// The stored reply; nil if the attempt may still run.
+    ///
+    /// A superseded attempt gets an empty result.
     private func keptReply(in row: [UInt8]?, to stamp: ClaimStamp) throws(ApplyError) -> StagedReply? {
         guard let row else { return nil }
         return try parsed(row) { bytes throws(DecodingError) -> StagedReply? in

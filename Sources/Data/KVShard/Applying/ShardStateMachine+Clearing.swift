@@ -32,7 +32,9 @@ extension ShardStateMachine {
         return StagedReply(outcome: .done)
     }
 
-    /// Pages do not say to which database they belong, so the collector removes those of single databases.
+    /// Pages do not record their database.
+    ///
+    /// If only some databases are cleared, the collector removes their pages later.
     private func rowRanges(of databases: DatabaseSet?) -> [(start: [UInt8], end: [UInt8])] {
         let (first, end) = ([TabletRows.userPrefix], [TabletRows.dataEnd(staged)])
         guard let databases else { return [(first, end)] }

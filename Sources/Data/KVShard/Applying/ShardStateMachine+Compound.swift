@@ -3,13 +3,13 @@ import KVCollections
 import KVRequests
 import KVStorage
 
-// Requests that are more than one decision: transactions, moves of a key, sessions and tokens.
+// Requests that take more than one `Decision`: transactions, renames, sessions and idempotency tokens.
 //
-// Each reads all rows that it needs before it stages anything, so that a blocked entry changed nothing; each that cannot be done
-// whole goes back to where it began.
+// Each request reads all its rows before it stages anything, so a blocked entry has changed nothing. A request that
+// cannot complete is rolled back.
 
 extension ShardStateMachine {
-    /// Where a compound request goes back to.
+    /// The state to which a compound request can roll back.
     struct Savepoint {
         var staged: TabletMark
         var batch: WriteBatch.Mark
@@ -49,7 +49,7 @@ extension ShardStateMachine {
         recordedChanges.removeLast(recordedChanges.count - savepoint.changeBytes)
     }
 
-    /// Notes the keys of a compound request, so that earlier commands of the entry leave there what they wrote.
+    /// Adds a compound request's keys to `known`, so that writes by earlier commands of the entry are tracked.
     func noteKeys(of request: Request) throws(DecodingError) {
         switch request.body {
         case .rename(let destination, _):
@@ -70,13 +70,12 @@ extension ShardStateMachine {
         }
     }
 
-    /// A row that is known already stays as it is: a program notes its keys as it goes.
+    /// Keeps a row that is already known, because a program notes its keys while it runs.
     private func note(_ key: UnsafeRawBufferPointer) {
         known[BorrowedKey(key), default: .unread].needsValue = true
     }
 
-    /// Does a compound request.
-    /// - Returns: its reply; nil where rows must be read first, and then nothing was staged.
+    /// Runs a compound request and returns its reply; nil, with nothing staged, if rows must be read first.
     func perform(_ request: Request) throws(ApplyError) -> StagedReply? {
         switch request.body {
         case .inSession(let stamp, let bytes): return try perform(decoded(bytes), in: stamp)
@@ -92,7 +91,7 @@ extension ShardStateMachine {
         case .runParts: return try leavePartsToWorker()
         case .history(let fields): return try obeyHistoryOrder(fields)
         case .claim(let stamp, let bytes):
-            // A claim stores its reply in one row, and sends it in one message.
+            // The fixed limits apply, because a claim's reply must fit into one row and one message.
             let granted = exchange(&allowance, with: Allowance())
             defer { allowance = granted }
             return try claim(decoded(bytes), stamp)
@@ -113,7 +112,7 @@ extension ShardStateMachine {
         for key in keys { _ = try present(key) }
     }
 
-    /// Whether every row that a request on keys needs is at hand; otherwise they are in `missing`.
+    /// Whether all rows that the request needs are in memory; any others are added to `missing`.
     func hasRows(for request: Request) throws(ApplyError) -> Bool {
         switch request.body {
         case .transaction(let bytes):
@@ -130,7 +129,7 @@ extension ShardStateMachine {
         return missing.isEmpty
     }
 
-    /// Does a request on keys whose rows are all at hand.
+    /// Runs a request on keys whose rows are all in memory.
     func performOnKeys(_ request: Request) throws(ApplyError) -> StagedReply {
         switch request.body {
         case .transaction(let bytes):
@@ -185,9 +184,9 @@ extension ShardStateMachine {
 
     // MARK: Transactions
 
-    /// Conditions first, all of them; then the requests in their order.
+    /// Checks all conditions, then runs the requests in order.
     ///
-    /// The reply's value is all their replies.
+    /// The reply's value holds all their replies.
     private func transact(_ requests: [Request], isAllOrNothing: Bool) throws(ApplyError) -> StagedReply {
         for (position, request) in requests.enumerated() where request.operation == .check {
             var answer = try performOnKeys(request)
@@ -328,13 +327,13 @@ extension ShardStateMachine {
         return answer
     }
 
-    /// The reply as it is kept: without its value where that is too long for a session.
+    /// The reply to store for retries; a reply that is too long is replaced by an error.
     private func keepable(_ answer: StagedReply) -> StagedReply {
         guard let value = answer.value, value.count > SessionLimits.resultBytesMax / 2 else { return answer }
         return failed(.replyNotKept(bytes: value.count))
     }
 
-    /// The reply that a request got when it was done; nil where its row must be read first.
+    /// The stored reply to a request that already ran; nil if its row must be read first.
     private func replay(_ stamp: SessionStamp) throws(ApplyError) -> StagedReply? {
         guard let row = try record(RecordRows.result(stamp.session, stamp.sequence)), missing.isEmpty else {
             return nil
@@ -364,7 +363,7 @@ extension ShardStateMachine {
     private func openSession(_ session: UInt64, _ life: UInt64) throws(ApplyError) -> StagedReply? {
         let key = RecordRows.session(session)
         guard let row = try record(key), missing.isEmpty else { return nil }
-        // One that is there stays as it is: a second opening must not forget results.
+        // Keep an existing session: opening it again must not discard its results.
         if let present = try self.session(in: row), !present.isExpired(at: staged.loggedTime) {
             return StagedReply(outcome: .done)
         }
@@ -453,7 +452,9 @@ extension ShardStateMachine {
 
     // MARK: Records
 
-    /// A record's row as the commands so far left it, nil inside where there is none; nil outside where it must be read first.
+    /// A session or token row, including this entry's changes.
+    ///
+    /// Returns `.some(nil)` if the row is absent, and nil if it must be read first.
     func record(_ key: [UInt8]) throws(ApplyError) -> [UInt8]?? {
         if let row = records[key] { return row }
         if !fetched.isEmpty, let row = fetched.rows[key] {
@@ -477,7 +478,7 @@ extension ShardStateMachine {
         return .some(row)
     }
 
-    /// Stages a record's row, or its removal; false where the entry is full.
+    /// Stages a session or token row, or its removal; false if the entry is full.
     func write(_ key: [UInt8], _ row: [UInt8]?) -> Bool {
         let size = key.count + (row?.count ?? 0) + 24
         guard
@@ -515,7 +516,7 @@ extension ShardStateMachine {
 }
 
 extension KnownRow {
-    /// The row as a condition looks at it.
+    /// The row's metadata, for evaluating a `Condition`.
     fileprivate func condition(isLive: Bool) -> StoredValue? {
         isLive ? StoredValue(version: version, expiresAt: expiresAt, bytes: .empty) : nil
     }

@@ -4,21 +4,21 @@ import KVRequests
 
 // The keyspace events of writes. Only a leader with listeners records them, so they must not affect any outcome.
 
-/// The events that a leader shall record while it applies entries.
+/// The keyspace events that a leader records while it applies entries.
 package struct EventDemand: OptionSet, Sendable {
     package let rawValue: UInt8
     package init(rawValue: UInt8) { self.rawValue = rawValue }
 
     /// All events, except that a plain SET does not tell whether its key is new.
     package static let changes = EventDemand(rawValue: 1)
-    /// A plain SET reads its key to find that out.
+    /// A plain SET reads its key, to report whether the key is new.
     package static let newKeys = EventDemand(rawValue: 2)
-    /// A plain SET reads its key if that may have expired, since the sweeper will not see it any more.
+    /// A plain SET reads a key that may have expired, because the sweeper cannot report an overwritten key.
     package static let expiries = EventDemand(rawValue: 4)
 }
 
 extension ShardStateMachine {
-    /// Whether a request reads its key's row for the sake of its events alone.
+    /// Whether a request must read its key's row only to report events.
     @inline(__always)
     func looksForNewKey(_ request: Request) -> Bool {
         guard demand.contains(.newKeys) || demand.contains(.expiries), request.operation == .put else { return false }

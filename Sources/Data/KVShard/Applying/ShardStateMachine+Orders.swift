@@ -2,21 +2,21 @@ package import KVBase
 package import KVRequests
 import KVStorage
 
-// What becomes of the shard itself. Each order names its epoch, and takes effect only on a tablet that is not as far: an order that comes
-// late, or twice, changes nothing.
+// The steps of moving a shard between groups. Each order has an epoch, and affects only a tablet that has not reached
+// this step. Late or duplicate orders therefore change nothing.
 //
 //     serving e ── freeze f > e ──▶ frozen f ── release f ──▶ released f (an empty tablet that remembers the epoch)
 //         ▲                            │                          │
 //         └──────── resume g > f ──────┘                          │
 //         └──────── adopt g > f, by another tablet in its place ──┘
 //
-// They are entries of their own, so no command of a client stands beside one.
+// An order never shares its entry with client commands.
 
 extension ShardStateMachine {
-    /// Whether the data was let go.
+    /// Whether the shard has moved away and its data was dropped.
     package var isReleased: Bool { mark.flags.contains(.released) }
 
-    /// Stages what an order changes: the mark, and for a release the rows.
+    /// Stages a shard order: updates the mark and, for a release, deletes the rows.
     func obey(_ order: ShardOrder, _ command: EntryCommand, wantsReply: Bool) throws(ApplyError) {
         let isFrozen = mark.flags.contains(.frozen)
         switch order {
@@ -31,7 +31,7 @@ extension ShardStateMachine {
             batch.deleteRange([TabletRows.internalPrefix], [TabletRows.dataEnd(mark)])
             staged.dropHistory(in: &batch)
         case .adopt(let source, _, _) where command.epoch > mark.epoch:
-            // The group's host puts another tablet in this one's place before it comes here; only a tool has none.
+            // A node replaces the tablet before it applies this order, so only offline tools get here.
             throw .arrival(shard, from: source)
         default: break
         }
@@ -42,22 +42,18 @@ extension ShardStateMachine {
     }
 }
 
-/// An order that an entry consists of.
+/// A log entry that consists of one `ShardOrder`.
 package struct ShardOrderEntry: Sendable, Equatable {
-    /// The shard.
     package let shard: ShardID
     /// The order's epoch.
     package let epoch: Epoch
-    /// What is to become of the shard.
     package let order: ShardOrder
 
-    /// The order in an entry's payload; nil where it has requests.
-    ///
-    /// - Complexity: O(1).
+    /// Decodes the order in constant time; nil if the payload holds other requests.
     package init?(_ payload: [UInt8]) {
         let found = payload.withUnsafeBytes { payload -> (EntryCommand, ShardOrder)? in
             var reader = EntryReader(payload)
-            // What cannot be read is found by whoever applies it.
+            // A malformed entry is reported when it is applied.
             guard let command = try? reader.next() else { return nil }
             let request = command.request(in: payload)
             guard request.first == Operation.shardOrder.rawValue,

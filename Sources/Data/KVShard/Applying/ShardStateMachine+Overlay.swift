@@ -2,19 +2,22 @@ import KVBase
 import KVCollections
 import KVRequests
 
-// A twin runs on a worker and never commits. The real machine adopts its work, or repeats it from the log.
+// An overlay is a copy of the state machine that runs on a worker and never commits. The real machine adopts its
+// results, or repeats the work from the log.
 
 extension ShardStateMachine {
-    /// Prepares an entry that is not applied yet, reading the disk where needed.
+    /// Prepares an entry that is not applied yet, reading the disk if necessary.
     func prepareOnWorker(_ entry: EntryStamp, payload: [UInt8], wantsReplies: Bool) -> Result<PreparedEntry, ApplyError>
     {
-        precondition(isOnWorker, "only a twin may block")
+        precondition(isOnWorker, "only an overlay may block")
         do throws(ApplyError) {
             let payload = try expandingParts(of: payload, at: entry.index)
             let preparation = try payload.withUnsafeBufferPointer { payload throws(ApplyError) in
                 try prepare(entry, payload: UnsafeRawBufferPointer(payload), wantsReplies: wantsReplies)
             }
-            guard case .ready = preparation else { preconditionFailure("a twin came to \(preparation)") }
+            guard case .ready = preparation else {
+                preconditionFailure("an overlay's preparation ended with \(preparation)")
+            }
             let pages = collections.pages
             return .success(
                 PreparedEntry(
@@ -36,13 +39,13 @@ extension ShardStateMachine {
 
     /// Starts an entry whose commands are not known yet.
     func beginTrials(_ entry: EntryStamp) {
-        precondition(isOnWorker, "only a twin may block")
+        precondition(isOnWorker, "only an overlay may block")
         begin(entry)
     }
 
-    /// Goes on to the next entry, and keeps the staged rows, because the store may not have them yet.
+    /// Starts the next entry, and keeps the staged rows because the store may not have them yet.
     ///
-    /// `mark` stays behind, so changes that depend on its hash are not those that the replicas will make.
+    /// `mark` is not advanced, so a change that depends on its hash would differ from the change on the replicas.
     func continueTrials(_ entry: EntryStamp) {
         (staged.appliedIndex, staged.loggedTime) = (entry.index, max(staged.loggedTime, entry.time))
         collections.hasUsedHash = false
@@ -57,17 +60,17 @@ extension ShardStateMachine {
     /// How many bytes the trials have read.
     var trialWork: Int { collections.workBytes + arena.count }
 
-    /// Stages a request on keys as the entry's next command, and hands over its reply; returns whether it changed anything.
+    /// Stages a request as the entry's next command, passes its reply to `body`, and returns whether anything changed.
     ///
-    /// If `trialWork` would pass `workEnd`, the result is nil, there is no reply, and the caller must go back to a savepoint.
+    /// If `trialWork` would exceed `workEnd`, it returns nil without a reply, and the caller must roll back.
     ///
-    /// SAFETY: the request's bytes must live as long as the twin.
+    /// SAFETY: the request's bytes must live as long as the overlay.
     func trial(_ request: Request, workEnd: Int, _ body: (borrowing Reply) -> Void) throws(ApplyError) -> Bool? {
         allowance.use = .unused
         collections.workBytesMax = workEnd - arena.count
         let before = (staged.revision, staged.chainedHash)
         do { try noteKeys(of: request) } catch { throw .unreadableEntry(index: staged.appliedIndex, error) }
-        guard let answer = try perform(request) else { preconditionFailure("a twin lacks a row") }
+        guard let answer = try perform(request) else { preconditionFailure("an overlay lacks a row") }
         guard !exchange(&collections.needsWorker, with: false), trialWork <= workEnd else { return nil }
         arena.withUnsafeBytes { body(reply(answer, in: $0)) }
         return (staged.revision, staged.chainedHash) != before

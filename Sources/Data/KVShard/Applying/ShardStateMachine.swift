@@ -5,88 +5,82 @@ package import KVStorage
 
 /// Applies the committed commands of one shard to its tablet.
 ///
-/// 1. `prepare` decides every command of an entry in order. Commands see the present rows and what earlier commands of the same
-///    entry did; rows are read only for commands whose result depends on them.
-/// 2. Where a row is not in memory it returns the keys that must be read, all of them, having changed nothing. They are fetched on a
-///    worker, handed over by `deliver`, and kept until the entry is applied: however often the cache evicts, each retry knows more.
-///    If a command on collections needs the disk or much work, a worker prepares the whole entry with a `overlay` instead.
-/// 3. `commit` writes everything in one batch together with the mark (index, term, revision, time, hash) that describes it.
-/// 4. The replies can be handed over once, until the next `prepare`.
+/// 1. `prepare` evaluates an entry's commands in order. Each sees the changes of the commands before it.
+///    Rows are read only for commands whose result depends on them.
+/// 2. If rows are not in memory, `prepare` changes nothing and returns their keys. A worker fetches them, and
+///    `deliver` keeps them until the entry is applied, so each retry makes progress despite cache evictions.
+///    If a command on collections needs the disk or much work, a worker prepares the whole entry on an `overlay`.
+/// 3. `commit` writes all changes in one batch with the new mark (index, term, revision, time, hash).
+/// 4. The replies can be read once, until the next `prepare`.
 ///
-/// An entry at or below the tablet's own applied index is skipped: what is in is decided by the tablet and by nothing newer. The
-/// outcome depends on the entry and the rows alone, so every replica and every replay ends in the same rows, replies and hash. Damaged
-/// rows and unreadable commands are thrown and never skipped.
-///
+/// An entry at or below the tablet's own applied index is skipped. The outcome depends only on the entry and the rows,
+/// so every replica and every replay produces the same rows, replies and hash. Damaged rows and unreadable commands
+/// throw; they are never skipped.
 // SENDABLE: owned by the group's home scheduler; nothing else touches it.
 package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
-    /// The shard.
     package let shard: ShardID
-    /// Its tablet.
     package let store: Store
-    /// How far it is: the tablet's own mark.
+    /// The tablet's applied state: index, term, revision, time and hash.
     package private(set) var mark: TabletMark
 
-    /// The commands of the entry at hand.
+    /// The commands of the current entry.
     var commands: [EntryCommand] = []
 
     /// The mark that `commit` will write.
     var staged: TabletMark
     var batch = WriteBatch()
-    /// How much is staged, counted by this file alone, so that versions of the engine cannot disagree about the limit.
+    /// Counted here instead of by the storage engine, so that all engine versions reach the limit at the same command.
     var stagedBytes = 0
     /// Rows read or rewritten in this entry, one after the other; only grows within an entry.
     var arena: [UInt8] = []
     /// Holds a new row until it can go into the arena, which holds the old one.
     var rowBuffer: [UInt8] = []
-    /// Holds the reply that goes with that row.
+    /// Holds the reply that belongs to `rowBuffer`.
     var tokenBuffer: [UInt8] = []
-    /// The commands' requests, decoded: views into the payload, gone when `prepare` returns.
-    private(set) var requests: [Request] = []
-    /// The rows that commands of this entry read, by user key, as they stand after the commands so far.
+    /// The decoded requests.
     ///
-    /// Writes to other keys are not tracked: nobody looks at them in this entry. Its keys are views into the payload as
-    /// well.
+    /// They are views into the payload, valid until `prepare` returns.
+    private(set) var requests: [Request] = []
+    /// The rows that this entry's commands read, by user key, including the changes so far.
+    ///
+    /// Writes to other keys are not tracked, because no command of the entry reads them. The keys are views into the
+    /// payload.
     var known: KnownRows = [:]
     /// The rows of sessions and tokens that this entry read or wrote, by row key; nil for one that is not there.
     var records: [[UInt8]: [UInt8]?] = [:]
     var missing: [[UInt8]] = []
-    /// Those of the missing rows of which the beginning is enough.
+    /// The missing rows for which the header is enough.
     private(set) var missingHeads: Set<[UInt8]> = []
     var fetched = FetchedRows()
     var collections = CollectionStage()
     package var longPages = LongPages()
-    /// That of the entry at hand, of the lane, or of a write in parts.
+    /// The raised limits that apply to the current entry, leader executor job or write in parts.
     var allowance = Allowance()
-    /// The chained hash that the lane saw, before the parts of its write were stored.
+    /// The chained hash that the leader executor saw, before the parts of its write were stored.
     var secretOfParts: UInt64?
     /// Whether the entry in `staged` is prepared, and waits only for other shards.
     private var isReady = false
-    /// Whether this is a twin on a worker, which may read the disk and take long.
+    /// Whether this is an overlay on a worker, which may read the disk and run for a long time.
     private(set) var isOnWorker = false
-    /// How large an arena is kept for the next entry.
+    /// A larger arena is freed instead of reused for the next entry.
     private static var arenaBytesKept: Int { 1 << 20 }
-    /// With fewer keys, too few searches overlap to pay for searching twice.
+    /// Prefetching searches for each key twice, which pays off only with at least this many keys.
     private static var announcedReadsMin: Int { 6 }
     package var plantedBugs: PlantedBugs = []
-    /// The events that this entry shall record, and those that it has recorded.
+    /// The kinds of events to collect in `events` for this entry.
     var demand: EventDemand = []
     var events = KeyEvents()
     /// How many expired keys this entry removes or replaces.
     var expiredCount: UInt64 = 0
-    /// The changes of this entry for the history, as its rows hold them.
+    /// This entry's changes, encoded for history rows.
     var recordedChanges: [UInt8] = []
     /// Holds the header of a row of the history.
     var historyHeader: [UInt8] = []
     var replies: [StagedReply] = []
-    /// Why replies of this entry failed.
+    /// The errors of this entry's failed replies, indexed by `StagedReply.fault`.
     var faults: [ServiceError] = []
 
-    /// A state machine over a tablet.
-    ///
-    /// - Parameters:
-    ///   - shard: The shard.
-    ///   - store: Its tablet.
-    ///   - epoch: The epoch that a tablet starts with which nothing was ever applied to.
+    /// `epoch` is used only if nothing was ever applied to the tablet.
     package init(shard: ShardID, store: Store, epoch: Epoch) {
         self.shard = shard
         self.store = store
@@ -95,7 +89,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         staged = mark
     }
 
-    /// The state from which a worker can make a twin.
+    /// The state from which a worker can make an overlay.
     package struct Seed: Sendable {
         package let shard: ShardID
         package let store: Store
@@ -106,26 +100,26 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     /// Home scheduler only.
     package var seed: Seed { Seed(shard: shard, store: store, mark: mark, plantedBugs: plantedBugs) }
 
-    /// Any thread.
+    /// Can be called on any thread.
     init(overlaying seed: Seed) {
         (shard, store, mark, staged) = (seed.shard, seed.store, seed.mark, seed.mark)
         (plantedBugs, isOnWorker) = (seed.plantedBugs, true)
     }
 
-    /// A machine in the same state for a worker, which can prepare an entry there while this one applies nothing.
+    /// A copy on which a worker can prepare an entry.
     ///
-    /// Home scheduler only.
+    /// This machine must apply nothing meanwhile. Home scheduler only.
     func overlay() -> ShardStateMachine {
         let overlay = ShardStateMachine(overlaying: seed)
         (overlay.commands, overlay.demand, overlay.allowance) = (commands, demand, allowance)
         return overlay
     }
 
-    /// What `prepare` came to.
+    /// The result of `prepare`.
     enum Preparation {
         /// `commit` may be called.
         case ready
-        /// The entry is in already.
+        /// The entry was applied before.
         case skipped
         /// These rows must be read first; nothing has changed.
         case blocked([[UInt8]])
@@ -133,14 +127,9 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         case needsWorker
     }
 
-    /// Decides the commands of an entry.
+    /// Evaluates `commands`, which were read from `payload`, and stages their changes.
     ///
-    /// - Parameters:
-    ///   - entry: The entry's index, term and time.
-    ///   - payload: The entry's payload, which `commands` were read from.
-    ///   - wantsReplies: Whether anybody waits.
-    /// - Returns: Whether it can be committed, and if not why.
-    /// - Throws: where a command or a row cannot be read.
+    /// - Throws: if a command or a row cannot be read.
     func prepare(
         _ entry: EntryStamp,
         payload: UnsafeRawBufferPointer,
@@ -183,7 +172,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         return .ready
     }
 
-    /// Forgets what was staged, and starts on an entry.
+    /// Discards all staged changes, and starts an entry.
     func begin(_ entry: EntryStamp) {
         collections = CollectionStage()
         if !events.isEmpty { events = KeyEvents() }
@@ -200,7 +189,8 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         staged = mark
         staged.appliedIndex = entry.index
         staged.appliedTerm = entry.term
-        // Time stands still for a frozen shard: its next group takes it over as it was, on some nodes later than on others.
+        // A frozen shard's time must not advance: nodes hand it to its next group at different times, and must agree on
+        // its state.
         if !mark.flags.contains(.frozen) { staged.loggedTime = max(mark.loggedTime, entry.time) }
     }
 
@@ -214,12 +204,12 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         return .ready
     }
 
-    /// Fetches, with what other shards announce, what the commit will look at.
+    /// Registers the memory that `commit` will touch, so that it is prefetched together with that of other shards.
     func announce(to prefetch: inout WritePrefetch) { store.announce(batch, to: &prefetch) }
 
-    /// Writes what was prepared.
+    /// Writes the prepared changes.
     ///
-    /// - Throws: what the store threw; after `memtablesFull` it may be called again.
+    /// - Throws: the store's error; after `memtablesFull`, the call can be retried.
     func commit() throws(StorageError) {
         try store.write(batch, mark: staged)
         mark = staged
@@ -227,7 +217,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         if !collections.pages.isEmpty { rememberPages() }
         if collections.hasLongRoot { longPages.hasLongRoot = true }
         fetched = FetchedRows()
-        // One large command must not keep its memory for good.
+        // Free the buffer after a large command.
         if batch.byteCount > Self.arenaBytesKept { batch = WriteBatch() }
     }
 
@@ -238,13 +228,15 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         isReady = false
     }
 
-    /// Takes rows that were read for the entry at hand.
+    /// Accepts rows that a worker read for the current entry.
     func deliver(_ rows: FetchedRows) {
         fetched.rows.merge(rows.rows) { _, new in new }
         fetched.prepared = rows.prepared
     }
 
-    /// Hands over the replies to the entry prepared last, in the order of its commands; once.
+    /// Visits the replies to the last prepared entry, in command order.
+    ///
+    /// Call it only once per entry.
     func forEachReply(_ body: (_ ordinal: UInt32, _ reply: borrowing Reply) -> Void) {
         arena.withUnsafeBytes { arena in
             for staged in replies {
@@ -254,7 +246,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         dropLargeArena()
     }
 
-    /// An entry may have read or answered many megabytes, and the next may be long in coming.
+    /// Frees an arena of many megabytes now, because the next entry may not come soon.
     func dropLargeArena() {
         if arena.capacity > Self.arenaBytesKept { (arena, replies) = ([], []) }
     }
@@ -286,7 +278,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         for position in commands.indices where isServed(commands[position]) {
             if Decision.readsRow(requests[position]) || looksForNewKey(requests[position]) {
                 let key = BorrowedKey(requests[position].key)
-                // A thousand long values that are only removed must not all come into memory.
+                // Read only the header if possible, so that deleting many long values does not load them all.
                 if Decision.readsValue(requests[position]) {
                     known[key] = .unread
                 } else if known[key] == nil {
@@ -323,7 +315,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
             } else if request.operation == .transaction || answer.outcome == .result, let value = answer.value,
                 value.upperBound == arena.count
             {
-                // Nobody reads what it would be answered, which can be long: a follower, and a node that begins again, keep none of it.
+                // No client waits for this reply on a follower or during replay, so drop its possibly long value.
                 arena.removeLast(value.count)
             }
             return
@@ -336,7 +328,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         } else if looksForNewKey(request) {
             _ = try present(request.key)
         }
-        // Rows are missing: the rest of the entry is only asked for what else it needs.
+        // If rows are missing, only collect the other rows that the entry needs.
         guard missing.isEmpty else { return }
         let isTracked = readsRow || known[BorrowedKey(request.key)] != nil
         var answer = stage(request, row, isTracked: isTracked)
@@ -344,13 +336,13 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         if wantsReply { replies.append(answer) }
     }
 
-    /// Whether a row is there and not expired at the entry's time.
+    /// Whether the row exists and is not expired at the entry's time.
     func isLive(_ row: KnownRow) -> Bool {
         row.state == .present && !(row.expiresAt != 0 && row.expiresAt <= staged.loggedTime)
             && !row.kind.hasEnded(at: staged.loggedTime)
     }
 
-    /// Decides one write and stages what it changes.
+    /// Evaluates one write and stages its change.
     func stage(_ request: Request, _ row: KnownRow, isTracked: Bool) -> StagedReply {
         let time = staged.loggedTime
         let isLive = isLive(row)
@@ -407,8 +399,8 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     ) -> Int {
         withUnsafeTemporaryAllocation(byteCount: NewRow.scratchBytes, alignment: 1) { scratch in
             let row = NewRow(change, version: staged.revision + 1, kind: kind, scratch)
-            // A batch has a limit, and rewriting long values outgrows any entry: the same commands fail on every replica. What was written out
-            // in the entry always fits, so that of writes that take effect together none fails alone.
+            // Rewriting long values can exceed the batch limit; the same commands then fail on every replica. Values
+            // that are contained in the entry always fit, so no put of an atomic group fails alone.
             let size = key.count + row.count + 24
             let bytesMax = operation == .put ? Limits.stagedBytesMax : Limits.batchBytesMax
             // Earlier commands may have used up the allowance, but a put must still fit.
@@ -500,7 +492,9 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
 
     // MARK: Present rows
 
-    /// The row of a key as the commands so far left it; nil where it must be read first (then it is in `missing`).
+    /// A key's row, including this entry's changes.
+    ///
+    /// If the row must be read first, adds it to `missing` and returns nil.
     func present(_ key: UnsafeRawBufferPointer) throws(ApplyError) -> KnownRow? {
         var needsValue = true
         if let row = known[BorrowedKey(key)] {

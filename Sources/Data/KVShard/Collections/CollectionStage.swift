@@ -7,9 +7,9 @@ import KVStorage
 ///
 /// Their rows enter the batch only at the end of the entry, so a row that many commands change is written once.
 struct CollectionStage {
-    /// How many bytes so many commands of one entry may read on the home scheduler.
+    /// How many bytes an entry with this many commands may read on the home scheduler.
     ///
-    /// A long pipeline of short commands gets more than a single command, because it would otherwise run twice.
+    /// A long pipeline of short commands gets more, because it would otherwise have to run again on a worker.
     static func homeWorkBytesMax(_ commandCount: Int) -> Int { min(12 << 20, 4 << 20 + commandCount * 8 << 10) }
 
     /// A larger page holds one long value, and would push many small pages out of the block cache.
@@ -18,13 +18,13 @@ struct CollectionStage {
     var pages = PageChanges()
     /// The size of the changed pages and of the deferred rows of keys.
     var byteCount = 0
-    /// The keys and pages that were removed together, so that the store's rows no longer count.
+    /// The databases and pages that this entry has cleared; their rows in the store must be ignored.
     var cleared = DatabaseSet.none
     var arePagesCleared = false
     /// Deferred rows from this offset of the arena on may be overwritten in place; a savepoint needs those before it.
     var arenaFloor = 0
     var workBytes = 0
-    /// A command is interrupted once `workBytes` would pass this; nil leaves it to the thread that the machine runs on.
+    /// A command is interrupted if `workBytes` would exceed this; nil uses the default for the current thread.
     var workBytesMax: Int?
     var needsWorker = false
     /// Whether the row of a spread collection is long enough for `LongPages`.
@@ -54,8 +54,9 @@ struct PreparedEntry: Sendable {
 }
 
 extension PageKey {
-    /// The page's name in the block cache.
+    /// The page's key in the block cache.
     ///
-    /// Heads have none. They are the only rows that are read after a range deletion has removed them, since ids are never reused.
+    /// Head rows are not cached, because they can be read after a range deletion has removed them. Other rows cannot,
+    /// since collection ids are never reused.
     var remembered: RememberedKey? { part == .head ? nil : RememberedKey(family: id, number: place) }
 }

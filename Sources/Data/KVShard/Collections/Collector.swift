@@ -3,21 +3,24 @@ package import KVCollections
 import KVRequests
 import KVStorage
 
-/// Looks for spread collections that no key names any more, a bounded piece at a time, so that the leader can log their removal.
+/// Incrementally finds the rows of deleted collections, so that the leader can log their removal.
 ///
-/// Deleting, overwriting or expiring a collection changes only its key's row. Each spread collection has a *head* row that names
-/// its key, and it is an orphan if that key's row does not carry its id. Ids are never used again, so an orphan stays one.
+/// Deleting, overwriting or expiring a collection changes only its key's row. Each spread collection has a *head* row
+/// that names its key. The collection is an orphan if that key's row does not carry its id. Ids are never reused, so an
+/// orphan stays an orphan.
 package struct Collector: Sendable {
     package struct Orphan: Sendable {
         package let head: PageKey
-        /// Its pages; nil if there are so many that a range deletion is cheaper.
+        /// Nil if there are so many pages that a range deletion is cheaper.
         package let pages: [PageKey]?
     }
 
     private static let headsMax = 4_096
     /// A larger collection is removed as a range.
     private static let singlePagesMax = 1_024
-    /// A round ends after this many pages, or ranges; a memtable is flushed after 128 ranges, and each one slows down scans.
+    /// The limits of one round.
+    ///
+    /// Range deletions are costly: each slows down scans, and 128 force a memtable flush.
     private static let pagesMax = 16_384
     private static let rangesMax = 4
 
@@ -27,7 +30,9 @@ package struct Collector: Sendable {
 
     package init() {}
 
-    /// Looks at the next heads of the shard; for a worker thread.
+    /// Checks the shard's next head rows for orphans.
+    ///
+    /// Runs on a worker thread.
     package mutating func round<Store: RowStore>(_ shard: PinnedShard<Store>) throws(ApplyError) -> [Orphan] {
         hasBacklog = false
         guard shard.mark.flags.contains(.holdsCollections) else { return [] }

@@ -7,7 +7,9 @@ import KVRequests
 package struct LongPages {
     static let countMax = 1_024
     static let hugeCountMax = 65_536
-    /// Longer pages are *huge*, and count only while they exist, because they slow every pop.
+    /// Longer pages are *huge*.
+    ///
+    /// They are tracked only while they exist, because a high estimate slows down every pop.
     static let lastingBytesMax = 128 << 10
 
     /// The estimate for all collections up to an id.

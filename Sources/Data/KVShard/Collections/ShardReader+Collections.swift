@@ -3,7 +3,7 @@ package import KVCollections
 package import KVRequests
 import KVStorage
 
-// Commands that read collections. They read several rows, which must be of one moment: a worker needs `readerOfNow`.
+// Commands that read collections. They need a consistent view of several rows, so a worker must use `readerOfNow`.
 
 extension ShardReader {
     /// How many bytes a read may touch on the home scheduler.
@@ -105,7 +105,7 @@ final class ReadRows<Store: RowStore>: CollectionRows {
     private let reader: ShardReader<Store>
     private let clocks: (logged: UInt64, wall: UInt64)
     private let memoryOnly: Bool
-    /// The reply's facts about the first key that was read.
+    /// The metadata of the first key that was read, for the reply.
     private var first: (version: UInt64, expiresAt: UInt64, type: ValueType)?
 
     init(_ reader: ShardReader<Store>, _ context: CommandContext, memoryOnly: Bool) {

@@ -91,7 +91,7 @@ extension ShardStateMachine: CollectionRows {
         try storedRow(of: key).flatMap { $0.isExpired(at: staged.loggedTime) ? nil : $0 }
     }
 
-    /// A key's row as the commands so far left it, even if it has expired.
+    /// A key's row including this entry's changes, even if it has expired.
     @_specialize(where Store == Tablet)
     func storedRow(of key: Bytes) throws -> KeyRow? {
         try key.withUnsafeBytes { key in
@@ -113,7 +113,7 @@ extension ShardStateMachine: CollectionRows {
 }
 
 extension ApplyError {
-    /// The error for what a command on collections threw.
+    /// Converts an error thrown by a command on collections.
     init(_ error: any Error, in shard: ShardID) {
         self =
             switch error {

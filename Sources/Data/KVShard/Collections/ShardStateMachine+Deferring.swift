@@ -84,7 +84,7 @@ extension ShardStateMachine {
         return size + keyCount + CollectionFormat.rowOverheadBytes + TabletRows.headerBytesMax
     }
 
-    /// Returns false if the entry has no room for so many more bytes.
+    /// Returns false if the entry has no room for `growth` more bytes.
     private func reserve(_ growth: Int) -> Bool {
         let total = collections.byteCount + growth
         guard total <= Limits.stagedCollectionBytesMax || allowance.admits(rowBytes: total) else { return false }

@@ -6,7 +6,7 @@ import KVStorage
 // Runs consecutive commands on one large collection together, as a pipeline or many clients of one key send them.
 
 extension ShardStateMachine {
-    /// The requests from `start` on that can form a series; fewer than two are none.
+    /// The requests from `start` on that can run as one `CommandSeries`, which needs at least two.
     @_specialize(where Store == Tablet)
     func series(from start: Int) throws(ApplyError) -> [CollectionRequest] {
         let key = BorrowedKey(requests[start].key)
@@ -72,7 +72,7 @@ private final class SeriesRows: CollectionRows {
     init(_ machine: ShardStateMachine<some RowStore>) {
         readRow = { try machine.row(of: $0) }
         readPage = { try machine.page($0) }
-        // An empty page keeps the place in the cache, and counts as not cached.
+        // An empty page keeps the cache slot, but reads as a miss.
         vacate = { if !machine.isOnWorker { machine.store.remember([], as: $0) } }
     }
 

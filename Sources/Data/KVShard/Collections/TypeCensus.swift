@@ -21,8 +21,8 @@ package struct KeyCounts: Sendable, Equatable {
 
 /// Counts the keys and bytes of a group by type, a bounded piece at a time.
 ///
-/// Writes continue during a pass, so the result is an estimate. A pass skips shards that have not changed, and a group that never
-/// stored a collection is not read at all.
+/// Writes continue during a pass, so the result is an estimate. A pass skips shards that have not changed, and a group
+/// that never stored a collection is not read at all.
 package struct TypeCensus: Sendable {
     /// The remaining work of a round.
     package struct Budget {
@@ -34,7 +34,7 @@ package struct TypeCensus: Sendable {
         var isSpent: Bool { rows <= 0 || bytes <= 0 }
     }
 
-    /// How many rounds do nothing after a pass.
+    /// How many rounds are skipped after a complete pass.
     static let restingRounds = 10
 
     /// The result of the last complete pass.
@@ -102,7 +102,7 @@ private struct ShardCount: Sendable {
 
     init(shard: ShardID, index: LogIndex) { (self.shard, self.index) = (shard, index) }
 
-    /// Returns whether it reached the shard's end.
+    /// Returns whether the count has reached the end of the shard.
     mutating func advance<Store: RowStore>(
         _ pinned: PinnedShard<Store>,
         _ budget: inout TypeCensus.Budget

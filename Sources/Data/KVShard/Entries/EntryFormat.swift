@@ -7,34 +7,30 @@ package import KVRequests
 //
 // The requests of one entry take effect together: in memory in one step, and on disk entries are whole or absent.
 
-/// The bounds of the format.
 package enum EntryFormat {
     /// The longest payload that is proposed, in bytes.
     package static let payloadBytesMax = Limits.entryBytesMax
-    /// What surrounds a request at most: three varints.
+    /// The longest framing of a request: three varints.
     package static let overheadBytesMax = 5 + 10 + 5
 }
 
 /// Builds the payload of one entry.
 ///
-/// Reuse it by `take`, which hands the bytes out.
+/// The builder can be reused after `take`.
 package struct EntryBuilder: Sendable {
-    /// The payload so far.
     package private(set) var payload: [UInt8] = []
-    /// How many commands are in it; the next one's ordinal.
+    /// The number of commands, which is also the next command's ordinal.
     package private(set) var count = 0
 
-    /// A builder of an empty payload.
     package init() {}
 
-    /// Whether nothing is in it.
     package var isEmpty: Bool { count == 0 }
     /// The payload's size in bytes.
     package var size: Int { payload.count }
 
     package mutating func reserveCapacity(_ bytes: Int) { payload.reserveCapacity(bytes) }
 
-    /// Adds a request as its maker encoded it; returns its ordinal in the entry.
+    /// Adds an encoded request; returns its ordinal in the entry.
     @discardableResult
     package mutating func append(_ request: UnsafeRawBufferPointer, shard: ShardID, epoch: Epoch) -> Int {
         payload.append(varint: UInt64(shard.rawValue))
@@ -58,7 +54,7 @@ package struct EntryBuilder: Sendable {
         }
     }
 
-    /// Adds "time passes": once applied, the shard's logged time is at least the entry's.
+    /// Adds a command that only advances the shard's logged time to the entry's time.
     @discardableResult
     package mutating func appendAdvanceTime(shard: ShardID, epoch: Epoch) -> Int {
         var request: [UInt8] = [Operation.advanceTime.rawValue, 0]
@@ -112,7 +108,7 @@ package struct EntryBuilder: Sendable {
         return request.withUnsafeBytes { append($0, shard: shard, epoch: epoch) }
     }
 
-    /// Hands the payload out and starts over.
+    /// Returns the payload and resets the builder.
     package mutating func take() -> [UInt8] {
         defer {
             payload = []
@@ -122,42 +118,35 @@ package struct EntryBuilder: Sendable {
     }
 }
 
-/// One command of an entry: where its request is and whom it is for.
+/// One command of an entry: its target shard, and the position of its request.
 package struct EntryCommand: Sendable, Equatable {
-    /// Its place among the entry's commands, from 0.
+    /// The zero-based position among the entry's commands.
     package var ordinal: UInt32
-    /// The shard.
     package var shard: ShardID
-    /// The epoch it was routed by.
+    /// The shard's epoch when the request was routed.
     package var epoch: Epoch
     /// Where the request starts in the payload.
     package var offset: Int
-    /// How many bytes it has.
     package var length: Int
 
-    /// The request's bytes.
-    ///
-    /// - Precondition: `payload` is what the command was read from.
+    /// - Precondition: the command was read from `payload`.
     package func request(in payload: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(rebasing: payload[offset..<offset + length])
     }
 }
 
-/// Walks the commands of a payload.
+/// Iterates over the commands of a payload.
 ///
-/// SAFETY: it holds a view; whoever makes one keeps the payload alive.
+/// SAFETY: it holds a view; the caller keeps the payload alive.
 package struct EntryReader {
     private var reader: ByteReader
     private var ordinal: UInt32 = 0
 
-    /// Reads from the start of `payload`.
     package init(_ payload: UnsafeRawBufferPointer) { reader = ByteReader(payload) }
 
-    /// The next command; nil at the end.
+    /// The next command, without decoding its request; nil at the end.
     ///
-    /// The request itself is not looked into.
-    ///
-    /// - Throws: `truncated`, `badVarint`, or `invalid` for a shard that no cluster has.
+    /// - Throws: `truncated`, `badVarint`, or `invalid` for a shard number that is out of range.
     package mutating func next() throws(DecodingError) -> EntryCommand? {
         guard !reader.isAtEnd else { return nil }
         let start = reader.offset

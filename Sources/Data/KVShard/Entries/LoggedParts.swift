@@ -8,8 +8,8 @@ import KVRequests
 
 /// One shard's commands of a write that is too large for one entry.
 ///
-/// Earlier entries have stored them as the pages of a collection that no key names. So they are in snapshots and backups like any
-/// rows, and the collector removes them if their leader never finishes.
+/// Earlier entries have stored them as the pages of a collection that no key names. So they are in snapshots and
+/// backups like any rows, and the collector removes them if their leader never finishes.
 package struct LoggedParts {
     /// Ids of real collections are revisions, which never get this high.
     static let idMark: UInt64 = 1 << 63
@@ -71,7 +71,9 @@ extension LoggedParts {
 }
 
 extension ShardStateMachine {
-    /// A worker replaces the request before it prepares the entry, so it meets only one that is malformed or repeated.
+    /// Defers the entry to a worker.
+    ///
+    /// A worker expands the parts beforehand, so it gets here only for a malformed or repeated request.
     func leavePartsToWorker() throws(ApplyError) -> StagedReply? {
         guard !isOnWorker else {
             throw .unreadableEntry(index: staged.appliedIndex, .invalid(offset: 0, what: "parts that cannot run"))

@@ -10,10 +10,10 @@ import KVRequests
 //          2 a page is removed    u64 id · u8 part · varint number
 //          3 a page is written    u64 id · u8 part · varint number · varint length · page
 
-/// The changes that a command over several slots made to one of them.
+/// The changes that a multi-slot command made to one slot.
 ///
-/// Tablets recover one by one, so no shard's part of an entry may depend on another shard. The leader therefore logs the outcome of
-/// such a command instead of the command.
+/// Tablets recover independently, so no shard's part of an entry may depend on another shard. The leader therefore logs
+/// the outcome of such a command instead of the command.
 package struct LoggedRows {
     private enum Kind: UInt8 { case keyRemoved, keyWritten, pageRemoved, pageWritten }
 

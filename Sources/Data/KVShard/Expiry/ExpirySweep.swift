@@ -4,12 +4,12 @@ package import KVStorage
 
 /// Paces a leader's removal of expired rows, within one term.
 ///
-/// A worker finds removals in *rounds*. They wait here until they are proposed, and count until they are applied. A leader
-/// loses no entry of its own term, so each row needs to be found only once.
+/// A worker finds removals in *rounds*. They wait here until they are proposed, and count until they are applied. A
+/// leader loses no entry of its own term, so each row needs to be found only once.
 package struct ExpirySweep {
     /// One piece of the search, for a worker.
     package struct Round: Sendable {
-        /// The budget of each direction, in look-ups of one row.
+        /// The budget for the forward search, and again for the backward search, in row look-ups.
         package static let workMax = 8_192
 
         var sweepers: [Sweeper]
@@ -30,10 +30,12 @@ package struct ExpirySweep {
         }
     }
 
-    /// Clients wait behind the removals in the log, so only this much is on its way while they write little.
+    /// The bytes of removals in flight while clients write little.
+    ///
+    /// It is small because client writes queue behind them.
     static let windowMin = 256 << 10
     static let windowMax = 8 << 20
-    /// A search that cannot go on for this long starts over, because it keeps memtables and files from being freed.
+    /// A search that stalls for this long restarts, because it keeps memtables and files from being freed.
     private static let stallMillisecondsMax: UInt64 = 5_000
 
     /// The term in which this replica leads; nil if it does not.
@@ -42,7 +44,7 @@ package struct ExpirySweep {
     ///
     /// It advances only with ticks, so that rounds come to an end.
     package private(set) var time: UInt64 = 0
-    /// Tells the running round from one that started before a reset.
+    /// Distinguishes the running round from one that started before a reset.
     package private(set) var roundNumber = 0
     private var isRunning = false
     private var isRoundDue = false
@@ -54,7 +56,7 @@ package struct ExpirySweep {
     private var purged: [Removals.Hash] = []
     /// The cost of `waiting` and `logged`.
     private var cost = 0
-    /// The most bytes that clients recently had on their way.
+    /// The recent peak of client bytes in flight.
     private var clientBytes = 0
 
     package init() {}

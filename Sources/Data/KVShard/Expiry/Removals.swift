@@ -1,6 +1,6 @@
 package import KVBase
 
-/// The commands that remove expired rows, cut into entries that are quick to apply.
+/// The commands that remove expired rows, split into entries that are quick to apply.
 ///
 /// A *cost* estimates the work of applying, in bytes of ordinary commands.
 package struct Removals: Sendable {
@@ -20,7 +20,7 @@ package struct Removals: Sendable {
     }
 
     package static let batchCostMax = 32 << 10
-    /// This much cost counts like one look-up in the budget of a search, which thereby also bounds long keys.
+    /// The cost that equals one look-up in a search's budget, so that the budget also limits long keys.
     static let costPerWork = 64
     static let purgeCost = 128
     /// A hash gets this many purges together if one was not enough.

@@ -2,13 +2,13 @@ import KVBase
 import KVRequests
 import KVStorage
 
-/// Follows one tablet's expiry index, so that the leader can log the removal of each row that has expired.
+/// Scans one tablet's expiry index, so that the leader can log the removal of expired rows.
 ///
-/// It moves forward in time from its first round. It also goes back once through all earlier time, for the rows that the
-/// previous leader left. The index still lists many rows there that are long removed, so that search starts with the
-/// latest moments and has its own budget.
+/// One search moves forward in time from the first round. A second search goes backward once, for rows that the
+/// previous leader left. It has its own budget and starts with the latest times, because older index entries are mostly
+/// stale.
 ///
-/// Every replica decides again from the row when it applies a removal: a key that was written meanwhile stays.
+/// Every replica checks the row again when it applies a removal, so a key that was rewritten meanwhile is kept.
 struct Sweeper: Sendable {
     /// The first period that the search of the past covers; each further one is four times as long.
     private static let firstPeriodMilliseconds: UInt64 = 500
@@ -33,7 +33,7 @@ struct Sweeper: Sendable {
     /// Whether a scan has missed rows, so that the past must be searched again.
     private var hasGaps = false
     private var retryAt: UInt64 = 0
-    /// The row keys of the hashes whose purge is on its way, until `recheck`.
+    /// The row keys of the hashes with a purge in flight; `recheck` removes them.
     private var purging: Set<[UInt8]> = []
 
     init(_ tablet: Tablet, shard: ShardID, epoch: Epoch, time: UInt64) {
@@ -42,7 +42,7 @@ struct Sweeper: Sendable {
         past = .searching(nil, end: time, period: Self.firstPeriodMilliseconds)
     }
 
-    /// Finds rows that have expired since the last call, until `work` is used up; returns whether it has reached `time`.
+    /// Finds rows that expired since the last call, within the `work` budget; returns whether it reached `time`.
     mutating func advance(to time: UInt64, work: inout Int, into removals: inout Removals) -> Bool {
         while work > 0 {
             let query = ExpiryQuery(after: sweptThrough, through: time, seenSequence: seenSequence)
@@ -83,7 +83,7 @@ struct Sweeper: Sendable {
         return false
     }
 
-    /// Looks at a hash whose purge was applied; a purge removes only so many fields, and fails if its entry is full.
+    /// Checks a hash again after its purge, which removes a limited number of fields and fails if its entry is full.
     mutating func recheck(_ hash: Removals.Hash, at time: UInt64, into removals: inout Removals) {
         purging.remove(hash.rowKey)
         do throws(StorageError) {
@@ -118,7 +118,7 @@ struct Sweeper: Sendable {
         _ removals: inout Removals
     ) {
         guard rowKey.first == TabletRows.userPrefix else {
-            // A session's row lists the results that go with it.
+            // Removing a session also removes the results that its row lists.
             let extra = RecordRows.isSession(rowKey) ? row.count : 0
             return removals.add(extraCost: extra) { $0.appendSweep(record: Array(rowKey), shard: shard, epoch: epoch) }
         }

@@ -24,7 +24,7 @@ package enum HistoryFormat {
         [prefix] + withUnsafeBytes(of: revision.bigEndian, Array.init)
     }
 
-    /// The last revision of a row; nil if the key is not one of the history.
+    /// The last revision of a history row; nil for the key of any other row.
     package static func revision(ofKey key: UnsafeRawBufferPointer) -> UInt64? {
         guard key.count == keyBytes, key[0] == prefix else { return nil }
         return UInt64(bigEndian: key.loadUnaligned(fromByteOffset: 1, as: UInt64.self))
@@ -87,9 +87,9 @@ package struct RecordedChange {
     }
 }
 
-/// A row of the history, whose changes are read one after the other.
+/// Decodes the changes in one history row.
 ///
-/// SAFETY: it holds a view; whoever makes one keeps the row's value alive.
+/// SAFETY: it holds a view; the caller keeps the row's value alive.
 package struct HistoryRow {
     /// No change of the row has a higher revision, and every change of a later row does.
     package let lastRevision: UInt64

@@ -6,10 +6,12 @@ import KVRequests
 //   u8 kind · varint generation · fields
 //   kind   0 stop · 1 keep · 2 trim, then varint revision · varint trimmed bytes · varint oldest time
 
-/// A leader's order about a shard's history; one that comes late, or twice, changes nothing.
+/// A leader's command to start, trim or stop a shard's history.
+///
+/// Late or duplicate orders have no effect.
 package struct HistoryOrder: Sendable, Equatable {
     package enum Action: Sendable, Equatable {
-        /// Removes the history, and records no more.
+        /// Removes the history and stops recording.
         case stop
         /// Starts the history, unless it is on already.
         case keep

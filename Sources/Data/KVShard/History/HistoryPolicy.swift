@@ -1,9 +1,9 @@
 package import KVRequests
 package import KVStorage
 
-/// The cluster's retention as it applies to one shard; it decides which order the shard's leader logs.
+/// Applies the cluster's retention setting to one shard, and decides which `HistoryOrder` its leader logs.
 ///
-/// A trim is a range deletion, which brings a compaction with it. So trims are rare: each frees an eighth of the limit.
+/// A trim is a range deletion, which causes a compaction. To keep trims rare, each frees an eighth of the limit.
 package struct HistoryPolicy: Sendable, Equatable {
     private static let stepsOfLimit: UInt64 = 8
 
@@ -45,7 +45,7 @@ package struct HistoryPolicy: Sendable, Equatable {
         let offsetMin = isOver ? extent.addedBytes - (retention.bytes - retention.bytes / Self.stepsOfLimit) : 0
         let timeMin = time - min(time, retention.milliseconds)
         var walk = try HistoryWalk(shard)
-        // The rows through `low` go, and those after `high` stay.
+        // Invariant: rows up to `low` are trimmed, and rows after `high` are kept.
         var (low, high) = (extent.start, shard.mark.revision)
         // Rows that are added before the order is applied are not older than the shard's logged time.
         var firstKept = (offset: extent.addedBytes, time: shard.mark.loggedTime)

@@ -8,9 +8,11 @@ import KVStorage
 package struct HistoryBudget: Sendable, Equatable {
     /// Events to return.
     package var events: Int
-    /// The sum of their `pageBytes`.
+    /// The sum of the events' `pageBytes`.
     package var bytes: Int
-    /// Bytes of history to look at, whether they match or not; a change has about 3 bytes beside its key.
+    /// Bytes of history to examine, matching or not.
+    ///
+    /// A change takes its key plus about 3 bytes.
     package var examinedBytes: Int
 
     package init(events: Int, bytes: Int = ChangeLimits.pageBytesMax, examinedBytes: Int = 4 << 20) {
@@ -29,9 +31,9 @@ package enum HistoryRead: Sendable, Equatable {
     case notApplied
 }
 
-/// One shard's history and rows at one moment.
+/// A snapshot of one shard's history and rows.
 ///
-/// Made on the home scheduler, read on a worker. Let go of it soon, because the tablet keeps what it has replaced since.
+/// Create it on the home scheduler and read it on a worker. Release it soon, because it keeps overwritten data alive.
 package struct PinnedHistory<Store: RowStore>: Sendable {
     let pinned: PinnedShard<Store>
     private let plantedBugs: PlantedBugs
@@ -44,16 +46,16 @@ package struct PinnedHistory<Store: RowStore>: Sendable {
 
     /// Reads the changes after a revision; it may read the disk.
     ///
-    /// The kinds are `set` (for every type), `expire`, `persist`, `del`, `expired` and `flush`. A flush yields one event for each
-    /// database, all with one revision.
+    /// The kinds are `set` (for every type), `expire`, `persist`, `del`, `expired` and `flush`. A flush yields one
+    /// event for each database, all with one revision.
     ///
     /// - Parameters:
-    ///   - position: The revision through which the caller knows everything.
-    ///   - filter: The keys to tell.
+    ///   - position: The last revision that the caller has seen.
+    ///   - filter: The keys to report.
     ///   - wantsValues: Whether to look up each key's present row, for `value`, `expiresAt` and `isSuperseded`.
     ///   - slots: The shard's slots, for events of the kind `flush`.
     ///   - budget: Is reduced by the work that was done.
-    /// - Returns: The events, and how far it looked; or why it cannot tell them.
+    /// - Returns: The events and the last revision examined, or the reason why they are unavailable.
     /// - Throws: if a row is damaged or a file cannot be read.
     @_specialize(where Store == Tablet)
     package func changes(
@@ -112,7 +114,7 @@ package struct PinnedHistory<Store: RowStore>: Sendable {
         )
     }
 
-    /// A value that has expired but is not swept yet is still told, because its removal follows as an event.
+    /// Reports a value even if it has expired, because the sweeper's removal follows as a separate event.
     private func addValue(of key: UnsafeRawBufferPointer, to event: inout ChangeEvent) throws(ApplyError) {
         var reader = pinned.reader
         reader.moment = pinned.snapshot
@@ -153,7 +155,7 @@ struct HistoryWalk<Store: RowStore> {
         do { try cursor.next() } catch { throw .storage(shard, error) }
     }
 
-    /// The row on which it stands, valid until it moves; nil after the last one.
+    /// The current row, valid until the cursor moves; nil at the end.
     func row() throws(ApplyError) -> HistoryRow? {
         guard cursor.isValid, let revision = HistoryFormat.revision(ofKey: cursor.key) else { return nil }
         do { return try HistoryRow(lastRevision: revision, cursor.value) } catch { throw .damagedRow(shard, error) }

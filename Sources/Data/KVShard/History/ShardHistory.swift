@@ -1,22 +1,23 @@
 package import KVBase
 package import KVStorage
 
-/// How far one replica's history of a shard reaches; making one reads nothing.
+/// The extent of one replica's history of a shard, computed without I/O.
 ///
-/// Every change has a revision of its own, and revisions may skip numbers. So "all changes through revision r" is exact.
+/// Every change has its own revision, so "all changes through revision r" is exact. Revisions may skip numbers.
 package struct ShardHistory: Sendable, Equatable {
-    /// Whether this replica can tell the changes after a revision.
+    /// Whether this replica has the changes after a given revision.
     package enum Coverage: Sendable, Equatable {
-        /// It has them all, through its `revision`.
+        /// The replica has all changes up to its `revision`.
         case covered
-        /// Some are no longer kept; reading can start after `oldest` at the earliest.
+        /// Some changes were trimmed; reading can start after `oldest` at the earliest.
         case compacted(oldest: UInt64)
-        /// It has not applied that revision, or not the order that starts the history; wait, or ask another replica.
+        /// The replica has not yet applied the revision, or started its history.
+        ///
+        /// Wait, or ask another replica.
         case notApplied
     }
 
     package let shard: ShardID
-    /// The present revision.
     package let revision: UInt64
     /// Whether changes are recorded; each shard follows the cluster's setting a moment after group 0 has stored it.
     package let isOn: Bool

@@ -2,10 +2,10 @@ import KVBase
 import KVRequests
 package import KVStorage
 
-// Every replica records the changes of an entry while it stages them, and adds them to the same batch as rows of the history.
+// Every replica records an entry's changes while staging them, and writes them as history rows in the same batch.
 
 extension ShardStateMachine {
-    /// Records the change to which the staged revision was just given.
+    /// Records a change under the current staged revision.
     @inline(__always)
     func recordChange(_ kind: RecordedChange.Kind, _ key: UnsafeRawBufferPointer, type: ValueType = .string) {
         guard staged.flags.contains(.keepsHistory), Database(of: key) != .system else { return }
@@ -78,7 +78,7 @@ extension TabletMark {
         history = HistoryMark()
     }
 
-    /// Starts the history anew at the present revision, so that every earlier position counts as compacted.
+    /// Restarts the history at the current revision, so that every earlier position counts as compacted.
     package mutating func restartHistory(in batch: inout WriteBatch) {
         guard flags.contains(.keepsHistory) else { return }
         batch.deleteRange([HistoryFormat.prefix], [HistoryFormat.end])

@@ -2,7 +2,9 @@ import KVBase
 package import KVCollections
 package import KVRequests
 
-/// The limits of one command, transaction or script; for writes, only the leader's count.
+/// The limits of one command, transaction or script.
+///
+/// For writes, only the leader's settings apply.
 package struct AtomicLimits: Sendable {
     /// `limits.atomic_bytes`.
     package var bytesMax = Limits.valueBytesMax
@@ -16,7 +18,7 @@ package struct AtomicLimits: Sendable {
 
     package init() {}
 
-    /// For commands outside the lane, which keep their fixed limits if those are higher.
+    /// The limits for commands outside the leader executor; their fixed limits still apply if those are higher.
     package var allowance: Allowance { Allowance(bytes: bytesMax, readBytes: readBytesMax) }
     /// Whether the allowance makes any difference.
     package var raisesFixedLimits: Bool {
@@ -26,7 +28,7 @@ package struct AtomicLimits: Sendable {
 
     /// A value of `bytesMax` still fits with its key.
     var writtenBytesMax: Int { bytesMax + Limits.batchBytesMax - Limits.valueBytesMax }
-    /// The values and replies that were read, and the rows that were changed.
+    /// The memory limit for a job's read values, replies and changed rows.
     var heldBytesMax: Int { min(256 << 20, working.bytesMax / 2) + 2 * bytesMax }
 
     package var tooLarge: ServiceError {

@@ -2,7 +2,7 @@ import KVBase
 package import KVRequests
 import KVStorage
 
-/// One client's request in the lane: a program, a request whose keys are in several slots, or one that is too long for an entry.
+/// One client request in the leader executor: a program, a multi-slot request, or a request too long for one entry.
 package final class ExecutorJob<Store: RowStore>: ProgramKeys {
     /// To be run once the job's writes are applied.
     package private(set) var afterCommit: [@Sendable () -> Void] = []
@@ -66,7 +66,7 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
         }
     }
 
-    /// Moves the moments of a request into the log's time, and those of its reply back.
+    /// Shifts a request's absolute times into log time, and the times in its reply back.
     private func inLoggedTime(
         _ bytes: UnsafeRawBufferPointer,
         isTransaction: Bool,
@@ -74,7 +74,7 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
         _ run: (UnsafeRawBufferPointer, (borrowing Reply) -> Void) -> Void
     ) {
         guard millisecondsAhead > 0 else {
-            // A closure that is a parameter cannot be passed to another one as it is.
+            // Swift does not allow passing one non-escaping closure parameter to another.
             return withoutActuallyEscaping(body) { run(bytes, $0) }
         }
         let moved = Request.movingMoments(of: bytes, by: Int64(millisecondsAhead)) ?? Array(bytes)
@@ -113,7 +113,7 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
         answer.withUnsafeBytes { body(Reply(.done, value: $0)) }
     }
 
-    /// Answers as `ShardStateMachine` answers a transaction of one slot: conditions first, then the requests in order.
+    /// Checks all conditions, then runs the requests in order, as `ShardStateMachine` does for a single slot.
     private func transact(_ encoded: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) {
         var (reader, parts) = (ByteReader(encoded), [(request: Request, bytes: UnsafeRawBufferPointer)]())
         while !reader.isAtEnd {

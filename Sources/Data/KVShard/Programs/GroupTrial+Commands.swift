@@ -3,7 +3,7 @@ import KVCollections
 import KVRequests
 import KVStorage
 
-// Single commands whose keys are in several slots. They run on the rows of the whole group, and their changes are logged as rows.
+// Single commands with keys in several slots. They see the whole group, and their changes are logged as rows.
 
 extension GroupTrial: CollectionRows {
     @_specialize(where Store == Tablet)

@@ -8,7 +8,7 @@ extension GroupTrial {
     /// Passing a row counts as reading this many bytes.
     private static var rowWorkBytes: Int { 256 }
 
-    /// Visits the keys in a range in ascending order, with the running round's changes, until `body` declines one.
+    /// Visits the keys in a range in ascending order, including this round's changes, until `body` returns false.
     func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType) -> Bool) throws(ServiceError) {
         do {
             // A script that reads page after page opens the shards only once.

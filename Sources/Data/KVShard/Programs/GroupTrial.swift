@@ -2,12 +2,13 @@ package import KVBase
 import KVCollections
 import KVRequests
 
-/// The shards of a group as a round of the lane sees them: requests take effect on twins, and those that change something are noted.
+/// Runs a round of the leader executor speculatively on overlays of a group's shards, and collects its writes.
 ///
-/// A trial can continue in the next round, before its entry is applied. The twins then cover all rows that this entry changes, so it
-/// does not matter when the stores take them. But no twin can be made again, and so no job can be undone.
+/// A trial can continue into the next round before its entry is applied. The overlays cover all rows that the entry
+/// changes, so it does not matter when the stores apply it. However, a continued trial cannot rebuild an overlay, and
+/// so cannot undo a job.
 ///
-/// SAFETY: the twins keep views into `copies`, which are freed only with the trial.
+/// SAFETY: the overlays keep views into `copies`, which are freed only with the trial.
 package final class GroupTrial<Store: RowStore> {
     /// A request for the round's entry.
     package struct Write {
@@ -23,7 +24,7 @@ package final class GroupTrial<Store: RowStore> {
     package private(set) var stamp: EntryStamp
     /// Whether the running round began before the last round's entry was applied.
     private(set) var isContinued = false
-    /// Whether a job was undone, so that twins may be missing.
+    /// Whether a job was undone, so that overlays may be missing.
     private(set) var hasUndone = false
     package private(set) var writes: [Write] = []
     package private(set) var writtenBytes = 0
@@ -46,7 +47,7 @@ package final class GroupTrial<Store: RowStore> {
     /// `writtenBytes` before the running job.
     private var jobStart = 0
     private var heldBytes = 0
-    /// The running job's first key, for the message about keys that are apart.
+    /// The running job's first key, for the error about keys in different groups.
     private var first: (slot: Slot, key: [UInt8])?
 
     package init(
@@ -71,7 +72,10 @@ package final class GroupTrial<Store: RowStore> {
 
     /// Starts another round, whose entry will directly follow that of the last one.
     package func continueRound(_ next: EntryStamp) {
-        precondition(!hasUndone && next.index == stamp.index + 1, "the twins do not have the state before this entry")
+        precondition(
+            !hasUndone && next.index == stamp.index + 1,
+            "the overlays do not have the state before this entry"
+        )
         (stamp, isContinued, writtenBytes) = (next, true, 0)
         writes.removeAll(keepingCapacity: true)
         for overlay in overlays.values { overlay.continueTrials(next) }
@@ -84,7 +88,9 @@ package final class GroupTrial<Store: RowStore> {
         ServiceError(.unavailable, "the request must wait for earlier writes; try again")
     }
 
-    /// Ends the trial, and turns its writes into parts; the worker frees their memory, so that the home scheduler need not.
+    /// Ends the trial and turns its writes into parts.
+    ///
+    /// This frees the trial's memory on the worker instead of the home scheduler.
     package func takeParts() -> PartedWrite {
         let stagedBytes = overlays.mapValues(\.trialHeldBytes)
         overlays = [:]
@@ -106,12 +112,12 @@ package final class GroupTrial<Store: RowStore> {
         (failure, spansSlots, first) = (nil, false, nil)
     }
 
-    /// Ends the running job; the first reason counts.
+    /// Fails the running job; only the first error is kept.
     func fail(_ error: ServiceError) { if failure == nil { failure = error } }
 
     /// Undoes the requests of `body` if it returns false, or if the job fails.
     ///
-    /// Failures are rare, so nothing is saved for them. The twins are made again from the writes that remain.
+    /// Failures are rare, so there is no undo log. The overlays are rebuilt from the remaining writes.
     func attempt(_ body: () -> Bool) {
         let before = (count: writes.count, bytes: writtenBytes, needsParts: needsParts)
         defer { pausedListing = nil }
@@ -131,14 +137,14 @@ package final class GroupTrial<Store: RowStore> {
         if workBytesLeft < 0 { fail(limits.tooMuchWork) }
     }
 
-    /// Throws if the running job may not write so many more bytes.
+    /// Throws if `bytes` more would exceed the running job's write limit.
     func requireRoom(for bytes: Int) throws(ServiceError) {
         if writtenBytes + bytes - jobStart > limits.writtenBytesMax { throw failing(with: limits.tooLarge) }
     }
 
     // MARK: Shards
 
-    /// The twin that has a slot; if this group does not serve the slot, the job fails.
+    /// The overlay of a slot's shard; if this group does not serve the slot, the job fails.
     func overlay(for slot: Slot, key: UnsafeRawBufferPointer) throws(ServiceError) -> ShardStateMachine<Store> {
         if let failure { throw failure }
         if first == nil || (first?.key.isEmpty == true && first?.slot == slot) { first = (slot, Array(key)) }
@@ -186,7 +192,9 @@ package final class GroupTrial<Store: RowStore> {
 
     // MARK: Requests
 
-    /// Runs a request on keys of one slot, and returns whether it changed anything; unless `isKept`, that change is undone.
+    /// Runs a single-slot request, and returns whether it changed anything.
+    ///
+    /// Unless `isKept`, the change is undone.
     @discardableResult
     func run(_ encoded: UnsafeRawBufferPointer, isKept: Bool = true, _ body: (borrowing Reply) -> Void) -> Bool {
         let bytes = keep(encoded)
@@ -234,5 +242,7 @@ package final class GroupTrial<Store: RowStore> {
     }
 }
 
-/// Finds the shard of a slot and its owner, by one state of the shard map; for any thread.
+/// Finds a slot's shard and group in one version of the shard map.
+///
+/// Thread-safe.
 package typealias ShardLocator = @Sendable (Slot) -> (shard: ShardID, group: GroupID, epoch: Epoch)

@@ -1,7 +1,7 @@
 import KVBase
 import KVRequests
 
-/// The keys of several twins in ascending order: those in their stores, and those that were staged before the merge began.
+/// Merges the keys of several overlays in ascending order: stored keys, and keys staged before the merge began.
 struct KeyMerge<Store: RowStore> {
     private struct Source {
         let overlay: ShardStateMachine<Store>

@@ -3,9 +3,9 @@ package import KVBase
 import KVCollections
 import KVStorage
 
-/// The entries of a round whose writes exceed the limits of one entry: many that store a part, and one that runs them all.
+/// A write that is too large for one entry: several entries store its parts, and a final entry runs them.
 package struct PartedWrite {
-    /// Heartbeats travel behind the parts, so only this many are in the log and not yet applied.
+    /// Limits the unapplied parts in the log, because heartbeats queue behind them.
     private static let partsInFlightMax: LogIndex = 16
 
     private let term: Term
@@ -21,7 +21,7 @@ package struct PartedWrite {
 
     package var hasParts: Bool { !payloads.isEmpty }
 
-    /// Adds all requests for one shard, which has this slot.
+    /// Adds all requests for one shard; `slot` is any slot of that shard.
     mutating func add(
         _ requests: [UnsafeRawBufferPointer],
         in slot: Slot,

@@ -3,30 +3,25 @@ package import KVCollections
 package import KVRequests
 package import KVStorage
 
-/// Reads one shard's rows.
-///
-/// Any thread: it holds nothing but the shard's number, its tablet and perhaps a moment.
+/// Reads one shard's rows, on any thread.
 package struct ShardReader<Store: RowStore>: Sendable {
-    /// The shard.
     package let shard: ShardID
-    /// Its tablet.
     package let store: Store
-    /// The moment as of which it reads; nil for now.
+    /// The snapshot to read from; nil reads the latest state.
     package var moment: Store.Snapshot?
     /// A command that would gather more bytes in memory ends with `needsDisk`, even on a worker.
     package var heldBytesMax = Int.max
     /// Reads are not logged, so they follow the settings of the node that serves them.
     package var allowance = Allowance()
 
-    /// A reader of a shard's tablet.
     package init(shard: ShardID, store: Store) {
         self.shard = shard
         self.store = store
     }
 
-    /// How far a read came.
+    /// The result of one attempt to read.
     package enum Progress: Sendable, Equatable {
-        /// The reply was handed over.
+        /// The reply was delivered.
         case answered
         /// A block must be read: try again on a worker without `memoryOnly`.
         case needsDisk
@@ -34,18 +29,19 @@ package struct ShardReader<Store: RowStore>: Sendable {
         case needsTime
     }
 
-    /// Answers a get, a head, a command that reads collections, or a view.
+    /// Answers a get, a head, a collection read or a read-only transaction; other requests get an error reply.
     ///
-    /// The rows of a view are of one moment: without `moment` it may be read on the home scheduler only, where nothing is applied meanwhile.
+    /// A transaction needs consistent rows. Without `moment`, it must run on the home scheduler, so that no entry is
+    /// applied meanwhile.
     ///
     /// - Parameters:
-    ///   - request: The request; another operation is answered with an error.
-    ///   - loggedTime: The time of the last applied entry: what it calls expired is expired for everybody, for ever.
+    ///   - request: The read.
+    ///   - loggedTime: The time of the last applied entry. Expiry by this time is final on all replicas.
     ///   - wallTime: The leader's clock; a stale read passes `loggedTime`.
-    ///   - memoryOnly: Whether to give up where a block would have to be read.
-    ///   - body: Called with the reply, whose value is valid during the call only; once where the result is `answered`, else never.
-    /// - Returns: Whether it was answered, and if not what is needed.
-    /// - Throws: where a row is damaged or a file cannot be read.
+    ///   - memoryOnly: Whether to give up instead of reading the disk.
+    ///   - body: Called once if the result is `answered`. The reply's value is valid only during the call.
+    /// - Returns: `answered`, or the reason to retry.
+    /// - Throws: if a row is damaged or a file cannot be read.
     package func read(
         _ request: Request,
         loggedTime: UInt64,
@@ -66,7 +62,7 @@ package struct ShardReader<Store: RowStore>: Sendable {
         }
     }
 
-    /// Answers with what is known of one key, by the logged time and by the leader's clock.
+    /// Reads one key, checking its expiry against both the logged time and the leader's clock.
     func look(
         at key: UnsafeRawBufferPointer,
         wantsValue: Bool,
@@ -130,20 +126,19 @@ package struct ShardReader<Store: RowStore>: Sendable {
     }
 }
 
-/// One shard's rows at one applied index.
+/// A snapshot of one shard's rows at one applied index.
 ///
-/// Made on the home scheduler, read on any thread; let go of it soon: the tablet keeps what it replaced since.
+/// Create it on the home scheduler and read it on any thread. Release it soon, because it keeps overwritten data alive.
 package struct PinnedShard<Store: RowStore>: Sendable {
     let reader: ShardReader<Store>
-    /// How far the shard was.
+    /// The shard's applied state at the snapshot.
     package let mark: TabletMark
     let snapshot: Store.Snapshot
-    /// The time that its group had logged: what is expired by then is gone for good.
+    /// The group's logged time; expiry by this time is final.
     package var loggedTime: UInt64 = 0
-    /// How far that is ahead of real time, in milliseconds.
+    /// How far `loggedTime` is ahead of real time.
     package var millisecondsAhead: UInt64 = 0
 
-    /// The shard.
     package var shard: ShardID { reader.shard }
 }
 
@@ -151,14 +146,16 @@ extension ShardStateMachine {
     /// A reader of this shard, for any thread.
     package var reader: ShardReader<Store> { ShardReader(shard: shard, store: store) }
 
-    /// A reader of this shard as it is now, for any thread; the tablet keeps what it replaced since, as long as it is held.
+    /// A reader of a snapshot of this shard, for any thread.
+    ///
+    /// Holding it keeps overwritten data alive.
     package var readerOfNow: ShardReader<Store> {
         var reader = reader
         reader.moment = store.snapshot()
         return reader
     }
 
-    /// This shard as it is now, held for reading: its rows and the mark that they are at.
+    /// Takes a snapshot of this shard's rows and mark.
     ///
     /// Home scheduler only.
     package func pin() -> PinnedShard<Store> {

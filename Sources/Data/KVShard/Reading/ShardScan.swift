@@ -11,7 +11,7 @@ extension ScanRequest {
     /// How many rows a page holds at most.
     package static let limitMax = 10_000
 
-    /// The rows' keys from which on and before which to read.
+    /// The row keys to scan: `lower` is inclusive and `upper` exclusive.
     fileprivate var rowBounds: (lower: [UInt8], upper: [UInt8]) {
         let lower = start.lexicographicallyPrecedes(prefix) ? prefix : start
         var upper = end.map { [TabletRows.userPrefix] + $0 } ?? [TabletRows.userEnd]
@@ -46,20 +46,19 @@ extension PinnedShard {
     }
 }
 
-/// The clock of who scans, which may be ahead of the time that groups logged.
+/// The scanning node's clock, which may be ahead of the groups' logged times.
 ///
-/// What only the clock calls expired is not hidden, since another replica might show it a moment later. It is noted: who scans has its
-/// group log the time, by reading the key, and scans again.
+/// A key that has expired only by this clock is not hidden, because another replica might still show it. It is recorded
+/// in `overdue`. The caller reads that key, which makes its group log the time, and scans again.
 package struct ScanClock: Sendable {
-    /// Milliseconds since 1970; with 0 nothing is noted.
+    /// Milliseconds since 1970; with 0, no key is overdue.
     package let now: UInt64
-    /// Of each shard that has any the first such key that the scan met.
+    /// For each shard, the first key found that has expired by `now` but not by the logged time.
     package private(set) var overdue: [ShardID: [UInt8]] = [:]
 
-    /// A clock that stands at `now`.
     package init(now: UInt64) { self.now = now }
 
-    /// Whether a row that the scan stands on is expired by the logged time of its group.
+    /// Whether the current row is expired by its group's logged time.
     fileprivate mutating func hides<Store: RowStore>(
         _ stored: StoredValue,
         at walk: ShardWalk<Store>,
@@ -76,16 +75,12 @@ package struct ScanClock: Sendable {
 
 /// Reads ranges of several shards as if they were one.
 package enum ShardScan {
-    /// Reads a page, merged over the shards in key order.
+    /// Reads a page, merging the shards' snapshots in key order.
     ///
-    /// For a worker thread.
+    /// Runs on a worker thread. The request's limit is clamped to 1 … `ScanRequest.limitMax`. Keys that have expired by
+    /// the logged time are omitted; `clock` records those that have expired only by its own time.
     ///
-    /// - Parameters:
-    ///   - request: Which keys. Its limit counts as at least 1 and at most `ScanRequest.limitMax`.
-    ///   - shards: The shards to merge; each is read at one moment of its own.
-    ///   - clock: Notes what its group has yet to log as expired; what is expired by the logged time is left out.
-    /// - Returns: The page.
-    /// - Throws: where a row is damaged or a file cannot be read.
+    /// - Throws: if a row is damaged or a file cannot be read.
     package static func page<Store: RowStore>(
         _ request: ScanRequest,
         over shards: [PinnedShard<Store>],
@@ -132,12 +127,12 @@ package enum ShardScan {
         return page
     }
 
-    /// Counts by database the keys with a prefix that are not expired by the time that their shard's group had logged.
+    /// Counts the keys with a prefix in each database, omitting those that have expired by the logged time.
     ///
-    /// For a worker thread.
+    /// Runs on a worker thread.
     ///
     /// - Complexity: O(rows).
-    /// - Throws: where a row is damaged or a file cannot be read.
+    /// - Throws: if a row is damaged or a file cannot be read.
     package static func census<Store: RowStore>(
         prefix: [UInt8] = [],
         over shards: [PinnedShard<Store>],
@@ -159,13 +154,12 @@ package enum ShardScan {
         return census
     }
 
-    /// Counts and hashes the rows of a shard, expired ones that are not swept included: what replicas at one applied
-    /// index have in common.
+    /// Counts and hashes a shard's rows, including expired rows that are not swept yet.
     ///
-    /// For a worker thread.
+    /// Replicas at the same applied index get the same digest. Runs on a worker thread.
     ///
     /// - Complexity: O(bytes).
-    /// - Throws: where a row is damaged or a file cannot be read.
+    /// - Throws: if a row is damaged or a file cannot be read.
     package static func digest<Store: RowStore>(
         of shard: PinnedShard<Store>,
         group: GroupID
@@ -203,7 +197,7 @@ package enum ShardScan {
         )
     }
 
-    /// The walk that stands on the next row of all; nil where all have ended.
+    /// The index of the walk with the next row in scan order; nil if all walks have ended.
     private static func nearest<Store: RowStore>(_ walks: [ShardWalk<Store>], _ isReversed: Bool) -> Int? {
         var best: Int?
         for position in walks.indices where walks[position].isInside {
@@ -219,9 +213,9 @@ package enum ShardScan {
     }
 }
 
-/// A walk over the users' rows of one shard, between two row keys, one way.
+/// Iterates in one direction over a shard's user rows between two row keys.
 struct ShardWalk<Store: RowStore> {
-    /// Whether it stands on a row between the bounds.
+    /// Whether the cursor is at a row within the bounds.
     private(set) var isInside = false
     private let shard: ShardID
     private var cursor: Store.Cursor

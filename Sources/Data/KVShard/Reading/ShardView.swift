@@ -2,10 +2,10 @@ import KVBase
 import KVCollections
 import KVRequests
 
-// Views: transactions that only read, under conditions or none (`Request.isView`). They are answered as `ShardStateMachine` answers a
-// transaction of the log, without one.
+// A view is a read-only transaction, possibly with conditions (`Request.isView`). It gets the same reply as a logged
+// transaction, but needs no log entry.
 
-/// What a view may cost the home scheduler; a longer one is for a worker.
+/// The limits of a view on the home scheduler; a larger view runs on a worker.
 private enum HomeBounds {
     static let requestBytesMax = 16 << 10
     static let replyBytesMax = 64 << 10
@@ -13,9 +13,10 @@ private enum HomeBounds {
 }
 
 extension ShardReader {
-    /// Conditions first, all of them; then the requests in their order.
+    /// Checks all conditions, then runs the requests in order.
     ///
-    /// The reply's value is all their replies. `needsDisk` where a block must be read, or where `memoryOnly` and it is too long for the home scheduler.
+    /// The reply's value holds all their replies. With `memoryOnly`, it returns `needsDisk` if a block must be read or
+    /// the view exceeds `HomeBounds`.
     func view(
         _ bytes: UnsafeRawBufferPointer,
         _ clocks: (logged: UInt64, wall: UInt64),
@@ -65,7 +66,7 @@ extension ShardReader {
                     memoryOnly: memoryOnly
                 ) {
                     row in
-                    // Told before it is copied.
+                    // Check the size before copying the value.
                     isTooLong = memoryOnly && replies.count + (row.value?.count ?? 0) > HomeBounds.replyBytesMax
                     if !isTooLong { ReplyFormat.append(row, tag: tag, to: &replies) }
                 }
@@ -87,7 +88,7 @@ extension ShardReader {
 }
 
 extension Reply {
-    /// What a condition looks at.
+    /// The key's metadata, for evaluating a `Condition`.
     fileprivate var condition: StoredValue? {
         outcome == .found ? StoredValue(version: version, expiresAt: expiresAt, bytes: .empty) : nil
     }

@@ -1,25 +1,19 @@
-/// A 64-bit hash of rows, chained in their order: what replicas compare.
+/// An order-dependent 64-bit hash of rows, which replicas compare to detect divergence.
 ///
-/// It finds accidents, not attacks.
-///
-/// Sixteen bytes at a time are mixed in by a full 64 × 64 bit multiplication whose halves are folded together (the step of wyhash and
-/// of folded multiplication in general); the length goes in with the last bytes. The result depends on nothing but the bytes.
+/// It is deterministic and not cryptographic. Each step mixes in 16 bytes with a folded 64 × 64 bit multiplication, as
+/// in wyhash. The length is mixed in with the last bytes.
 package struct ContentHash: Sendable, Equatable {
-    /// The hash of what was added so far.
     package private(set) var value: UInt64
 
-    /// Goes on from `value`; 0 to start.
+    /// Continues from an earlier hash value.
     package init(_ value: UInt64 = 0) { self.value = value }
 
-    /// Adds a number.
     @inline(__always)
     package mutating func add(_ number: UInt64) {
         value = Self.mix(value ^ 0x9e37_79b9_7f4a_7c15, number ^ 0xd6e8_feb8_6659_fd93)
     }
 
-    /// Adds bytes and how many they are.
-    ///
-    /// - Complexity: O(bytes), about two nanoseconds for sixteen.
+    /// Adds bytes and their length, in about two nanoseconds per 16 bytes.
     package mutating func add(_ bytes: UnsafeRawBufferPointer) {
         var offset = 0
         while bytes.count - offset >= 16 {
@@ -49,7 +43,7 @@ package struct ContentHash: Sendable, Equatable {
     @inline(__always)
     private static func mix(_ a: UInt64, _ b: UInt64) -> UInt64 {
         let product = a.multipliedFullWidth(by: b)
-        // The sum keeps a factor of zero from wiping out what came before.
+        // The sum prevents a zero factor from erasing the earlier state.
         return (product.high ^ product.low) &+ (a.multipliedReportingOverflow(by: 0xff51_afd7_ed55_8ccd).partialValue)
     }
 }

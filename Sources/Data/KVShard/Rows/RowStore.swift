@@ -1,28 +1,26 @@
 package import KVBase
 package import KVStorage
 
-/// What the state machine needs of a tablet.
+/// The tablet interface that the state machine uses.
 ///
-/// Generic code over it is specialized for `Tablet`; tests put a dictionary in its place that says "needs the disk"
-/// when the test wants it to.
+/// Generic code is specialized for `Tablet`. Tests substitute a dictionary that can simulate cache misses.
 package protocol RowStore: AnyObject, Sendable {
     /// A point-in-time view to read in key order.
     associatedtype Cursor: RowCursor
-    /// A moment that a cursor can go back to, while it lives.
+    /// A point in time that stays readable while the value lives.
     associatedtype Snapshot: Sendable
 
-    /// How far it is, with the data it holds. Changed by `write` alone; home scheduler only.
+    /// The applied state that matches the stored rows.
+    ///
+    /// Only `write` changes it. Home scheduler only.
     var mark: TabletMark { get }
 
-    /// Hands the value of a row to `body`, which copies what it needs. Any thread.
+    /// Synchronously passes a row's value to `body`, if the row exists.
     ///
-    /// - Parameters:
-    ///   - key: The row's key, prefix included.
-    ///   - moment: As of when; nil for now.
-    ///   - memoryOnly: Whether to give up where a block would have to be read.
-    ///   - body: Called with a view, at most once, before this returns.
-    /// - Returns: Whether `body` was called, or why not.
-    /// - Throws: where stored bytes are damaged or a file cannot be read.
+    /// The value is valid only during the call. `key` includes the prefix. A nil `moment` reads the latest state. With
+    /// `memoryOnly`, the result is `needsDisk` if a block must be read. Thread-safe.
+    ///
+    /// - Throws: if stored bytes are damaged or a file cannot be read.
     func withRow(
         _ key: UnsafeRawBufferPointer,
         at moment: Snapshot?,
@@ -30,18 +28,20 @@ package protocol RowStore: AnyObject, Sendable {
         _ body: (UnsafeRawBufferPointer) -> Void
     ) throws(StorageError) -> RowPresence
 
-    /// Makes a batch take effect at once, with the mark that describes it.
+    /// Writes a batch and its mark atomically.
     ///
-    /// - Throws: `memtablesFull` where it can be tried again; anything else is final.
+    /// - Throws: `memtablesFull` if the write can be retried; any other error is final.
     func write(_ batch: borrowing WriteBatch, mark: TabletMark) throws(StorageError)
 
     /// Makes room for a batch; returns false if `write` would throw `memtablesFull`.
     func makeRoom(for batch: borrowing WriteBatch) -> Bool
 
-    /// Says that `batch` will be written next, so that `prefetch` can bring what that looks at into the cache.
+    /// Hints that `batch` is written next, so that `prefetch` can load the affected memory into the CPU cache.
     func announce(_ batch: borrowing WriteBatch, to prefetch: inout WritePrefetch)
 
-    /// Says that these keys, each behind `prefix`, will be read next. Home scheduler only.
+    /// Hints that these keys, each prefixed with `prefix`, are read next.
+    ///
+    /// Home scheduler only.
     func announceReads(_ prefix: UInt8, _ keys: [UnsafeRawBufferPointer])
 
     /// Keeps a copy of a value in memory while there is room; nil forgets the copy. Home scheduler only.
@@ -50,24 +50,26 @@ package protocol RowStore: AnyObject, Sendable {
     /// The value that was last remembered; nil if it is no longer kept. Any thread.
     func recall(_ key: RememberedKey) -> [UInt8]?
 
-    /// Now, as a moment to go back to. Any thread.
+    /// Thread-safe.
     func snapshot() -> Snapshot
 
-    /// A cursor over the rows as they were at `snapshot`, or are now. Any thread; the cursor is for one thread at a time.
+    /// A cursor over the rows at `snapshot`, or over the latest rows if it is nil.
     ///
-    /// - Throws: where the store is closed or a file cannot be read.
+    /// Thread-safe, but the cursor is for one thread at a time.
+    ///
+    /// - Throws: if the store is closed or a file cannot be read.
     func makeCursor(at snapshot: Snapshot?) throws(StorageError) -> Cursor
 }
 
 extension RowStore {
-    /// The same, as it is now.
+    /// Reads the latest state of a row.
     func withRow(
         _ key: UnsafeRawBufferPointer,
         memoryOnly: Bool,
         _ body: (UnsafeRawBufferPointer) -> Void
     ) throws(StorageError) -> RowPresence { try withRow(key, at: nil, memoryOnly: memoryOnly, body) }
 
-    /// Nothing to fetch.
+    /// By default, a store neither prefetches nor caches.
     package func announce(_ batch: borrowing WriteBatch, to prefetch: inout WritePrefetch) {}
 
     package func announceReads(_ prefix: UInt8, _ keys: [UnsafeRawBufferPointer]) {}
@@ -77,7 +79,6 @@ extension RowStore {
     package func recall(_ key: RememberedKey) -> [UInt8]? { nil }
 }
 
-/// Whether a row is there.
 package enum RowPresence: Sendable, Equatable {
     case found
     case absent
@@ -89,7 +90,7 @@ package enum RowPresence: Sendable, Equatable {
 ///
 /// For one thread at a time; may read from the disk.
 package protocol RowCursor {
-    /// Whether it stands on a row.
+    /// Whether the cursor is at a row.
     var isValid: Bool { get }
     /// The row's key, prefix included; valid until the cursor moves.
     var key: UnsafeRawBufferPointer { get }
@@ -99,9 +100,7 @@ package protocol RowCursor {
     mutating func seek(to key: [UInt8]) throws(StorageError)
     /// Goes to the last row before `key`.
     mutating func seek(before key: [UInt8]) throws(StorageError)
-    /// Goes to the next row.
     mutating func next() throws(StorageError)
-    /// Goes to the row before.
     mutating func previous() throws(StorageError)
 }
 
@@ -109,20 +108,17 @@ package protocol RowCursor {
 ///
 /// The tablet stops; no entry is skipped.
 package enum ApplyError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// The payload is not what any version writes, or a newer version wrote it.
+    /// The payload is corrupt, or a newer version wrote it.
     case unreadableEntry(index: LogIndex, DecodingError)
-    /// A command is not what any version writes, or a newer version wrote it.
+    /// A command is corrupt, or a newer version wrote it.
     case unreadableCommand(index: LogIndex, ordinal: UInt32, DecodingError)
-    /// A row of the shard is damaged.
     case damagedRow(ShardID, DecodingError)
-    /// The storage failed.
     case storage(ShardID, StorageError)
     /// The shard came from another group with this entry: its data is in that group's tablets.
     case arrival(ShardID, from: GroupID)
-    /// The cluster uses what this program does not know yet.
+    /// The cluster's feature level is higher than this release supports.
     case newerFeatureLevel(UInt32, supported: UInt32)
 
-    /// One line for a person.
     package var description: String {
         switch self {
         case .unreadableEntry(let index, let error):

@@ -1,14 +1,15 @@
 import KVBase
 import KVRequests
 
-// The rows that remember what was done for whom, so that a retry takes effect once. docs/formats/tablet-rows.md
+// The rows that record completed requests, so that a retry takes effect only once. docs/formats/tablet-rows.md
 //
-//   session   u8 1 · varint life · varint last used · varint lowest · varint forgotten · repeated: varint sequence · varint bytes
+//   session   u8 1 · varint life · varint last used · varint lowest · varint forgotten ·
+//             repeated: varint sequence · varint bytes
 //   token     u8 1 · varint expires at · u64 hash of the request · reply
 //
 // Times are logged times in milliseconds since 1970.
 
-/// Where the rows are.
+/// The row keys of sessions, their results and idempotency tokens.
 package enum RecordRows {
     static let sessionPrefix: [UInt8] = [TabletRows.internalPrefix, UInt8(ascii: "s")]
     package static let resultPrefix: [UInt8] = [TabletRows.internalPrefix, UInt8(ascii: "r")]
@@ -28,7 +29,7 @@ package enum RecordRows {
         bigEndian(client, after: tokenPrefix + [0xff, UInt8(ascii: "c")])
     }
 
-    /// The session of a session's row key.
+    /// The session id in a row key; nil for any other row.
     static func session(of key: [UInt8]) -> UInt64? {
         guard key.starts(with: sessionPrefix), key.count == sessionKeyBytes else { return nil }
         return key[2...].reduce(0) { $0 << 8 | UInt64($1) }
@@ -60,7 +61,7 @@ package enum RecordRows {
     }
 }
 
-/// What a shard knows of a session.
+/// A session's state in one shard.
 ///
 /// | sequence                            | a request with it                                     |
 /// |-------------------------------------|-------------------------------------------------------|
@@ -70,9 +71,9 @@ package enum RecordRows {
 /// | any other                           | is done, and its result kept                          |
 struct SessionRecord: Equatable {
     var lifeMilliseconds: UInt64
-    /// The logged time of its last request here.
+    /// The logged time of the session's last request to this shard.
     var lastUsed: UInt64
-    /// Every lower sequence is over for the client.
+    /// The client no longer waits for any lower sequence number.
     var lowest: UInt64 = 0
     /// Results up to this one were dropped because there were too many; 0 for none.
     var forgotten: UInt64 = 0
@@ -131,8 +132,7 @@ struct SessionRecord: Equatable {
 
     func hasResult(_ sequence: UInt64) -> Bool { results.contains { $0.sequence == sequence } }
 
-    /// Takes a result in.
-    /// - Returns: the sequences whose results are to be dropped.
+    /// Records a result, and returns the sequence numbers whose results must be dropped.
     mutating func keep(_ sequence: UInt64, bytes: Int, lowestOutstanding: UInt64) -> [UInt64] {
         let position = results.firstIndex { $0.sequence > sequence } ?? results.count
         results.insert((sequence, bytes), at: position)
@@ -154,12 +154,12 @@ struct SessionRecord: Equatable {
     static func == (a: Self, b: Self) -> Bool { a.encoded == b.encoded }
 }
 
-/// What a shard knows of a token.
+/// The stored outcome of a request with an idempotency token.
 ///
 /// SAFETY: `reply` is a view into the row.
 struct TokenRecord {
     var expiresAt: UInt64
-    /// Which request it was for.
+    /// The hash of the request that used the token.
     var hash: UInt64
     var reply: UnsafeRawBufferPointer
 

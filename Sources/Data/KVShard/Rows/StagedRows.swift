@@ -3,7 +3,7 @@ import KVRequests
 
 // The rows and replies of the entry that a `ShardStateMachine` is preparing.
 
-/// Where and when an entry stands.
+/// An entry's log position and time.
 package struct EntryStamp {
     package var index: LogIndex
     package var term: Term
@@ -12,13 +12,12 @@ package struct EntryStamp {
     package init(index: LogIndex, term: Term, time: UInt64) { (self.index, self.term, self.time) = (index, term, time) }
 }
 
-/// Rows that were read from the disk for an entry that waits; nil for a row that is not there.
+/// Rows that were read from disk for a blocked entry; nil marks an absent row.
 package struct FetchedRows: Sendable {
     var rows: [[UInt8]: [UInt8]?] = [:]
     /// The outcome, if a worker has prepared the shard's whole part of the entry.
     var prepared: Result<PreparedEntry, ApplyError>?
 
-    /// No rows.
     init() {}
 
     var isEmpty: Bool { rows.isEmpty }
@@ -33,7 +32,7 @@ struct StagedReply {
     var integer: Int64 = 0
     var value: Range<Int>?
     var type = ValueType.string
-    /// Which of the faults says why it failed; -1 for none.
+    /// The index of the error in `faults`; -1 for none.
     var fault = -1
     /// Whether the row was written or removed.
     var changed = false
@@ -41,19 +40,21 @@ struct StagedReply {
     init(outcome: Reply.Outcome) { self.outcome = outcome }
 }
 
-/// The row that a change makes, in parts: a header, then the user's bytes; of a removal nothing.
+/// The row that a change writes, as a header and two parts of the value.
 ///
-/// SAFETY: holds views into the payload, the arena and the scratch it was made with.
+/// All are empty for a removal.
+///
+/// SAFETY: holds views into the payload, the arena and the scratch buffer.
 struct NewRow {
     var header = UnsafeRawBufferPointer.empty
     var first = UnsafeRawBufferPointer.empty
     var second = UnsafeRawBufferPointer.empty
-    /// When it expires, 0 for never; nil where the row goes.
+    /// 0 if the row never expires; nil for a removal.
     var expiresAt: UInt64?
 
     var count: Int { header.count + first.count + second.count }
 
-    /// How much room the header needs at most, a number included.
+    /// Room for the longest header, plus a number as text.
     static let scratchBytes = TabletRows.headerBytesMax + 48
 
     init(_ change: Decision.Change, version: UInt64, kind: ValueKind, _ scratch: UnsafeMutableRawBufferPointer) {
@@ -88,7 +89,7 @@ struct NewRow {
 
 typealias KnownRows = [BorrowedKey: KnownRow]
 
-/// A row of the entry at hand; its bytes are in the arena.
+/// A row that the current entry uses; its bytes are in the arena.
 struct KnownRow {
     var version: UInt64
     var expiresAt: UInt64
@@ -97,13 +98,13 @@ struct KnownRow {
     var state = State.present
     /// If not nil, the row is not in the batch yet, and this many bytes of the arena are reserved for it.
     var deferredCapacity: Int?
-    /// Of one that is unread: whether more than its version and expiry is needed.
+    /// For an unread row: whether its value is needed, and not only its version and expiry.
     var needsValue = true
 
     enum State {
-        /// Nobody asked for it yet.
+        /// Not looked up yet.
         case unread
-        /// It must be read from the disk.
+        /// Must be read from disk.
         case missing
         case absent
         case present
@@ -131,7 +132,7 @@ struct KnownRow {
     static let absent = KnownRow(.absent)
 }
 
-/// Bytes with others in the middle, zeros before those where they are too few.
+/// A copy of `present` with `bytes` written at `offset`; any gap is filled with zeros.
 func splice(_ present: UnsafeRawBufferPointer, _ bytes: UnsafeRawBufferPointer, at offset: Int) -> [UInt8] {
     var value = [UInt8](present)
     if value.count < offset + bytes.count {

@@ -1,7 +1,5 @@
 package import KVStorage
 
-// The storage engine's tablet as what the state machine needs.
-
 extension Tablet: RowStore {
     /// Looks a row up without a copy.
     package func withRow(
@@ -30,10 +28,8 @@ extension Tablet: RowStore {
 }
 
 extension TabletIterator: RowCursor {
-    /// Goes to the first row at or after `key`.
     package func seek(to key: [UInt8]) throws(StorageError) { try seek(key) }
 
-    /// Goes to the last row before `key`.
     package func seek(before key: [UInt8]) throws(StorageError) {
         try seekForPrevious(key)
         if isValid, self.key.elementsEqual(key) { try previous() }

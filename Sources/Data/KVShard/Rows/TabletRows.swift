@@ -3,7 +3,7 @@ import KVCollections
 package import KVRequests
 package import KVStorage
 
-// What a tablet's rows look like. docs/formats/tablet-rows.md
+// The layout of a tablet's rows. docs/formats/tablet-rows.md
 //
 //   key     0x01 · user key                              a user's row
 //           0x00 · name                                  a row of the system's own
@@ -13,20 +13,21 @@ package import KVStorage
 //           0x02, 0x03 · …                               the rows of spread collections (CollectionFormat)
 //           0x04 · u64 revision                          the history of changes (HistoryFormat)
 //   value   u8 flags · varint version [· varint expiry] [· u8 type] [· varint first · varint last field expiry] · bytes
-//   flags   1 the expiry is there · 2 the type is there, and the bytes are a collection · 4 the field expiries are there
+//   flags   1 the expiry is there · 2 the type is there, and the bytes are a collection ·
+//           4 the field expiries are there
 //   type    a ValueType other than string; plus 128 if the collection is spread
 
-/// The numbers of the rows.
+/// The constants and encoding of a tablet's rows.
 package enum TabletRows {
     /// The first byte of the system's own rows.
     package static let internalPrefix: UInt8 = 0
     /// The first byte of users' rows.
     package static let userPrefix: UInt8 = 1
-    /// The first byte behind all users' rows.
+    /// The exclusive upper bound of user rows.
     package static let userEnd: UInt8 = 2
     /// The first byte of the rows that a memtable may overwrite in place.
     ///
-    /// Pages change often, and their readers need several rows of one moment anyway.
+    /// Pages change often, and their readers need a consistent view of several rows anyway.
     package static let rewrittenPrefix = CollectionFormat.pagePrefix
 
     static let hasExpiry: UInt8 = 1
@@ -34,7 +35,7 @@ package enum TabletRows {
     static let hasFieldExpiries: UInt8 = 4
     static let knownFlags: UInt8 = 7
     static let isSpread: UInt8 = 128
-    /// The longest key's row: prefix and key.
+    /// The longest row key, including its prefix.
     static let keyBytesMax = 1 + Limits.keyBytesMax
 
     /// The row key of a user's key.
@@ -59,7 +60,6 @@ package enum TabletRows {
     /// The row key of one of the system's own rows.
     package static func internalKey(_ name: String) -> [UInt8] { [internalPrefix] + Array(name.utf8) }
 
-    /// The most bytes before the user's own in a row.
     static let headerBytesMax = 1 + 10 + 10 + 1 + 10 + 10
 
     /// Writes the start of a user's row, which the user's bytes follow; returns its length.
@@ -158,6 +158,8 @@ extension TabletMark.Flags {
     package static let holdsExpiries = TabletMark.Flags(rawValue: 2)
     /// A session or a token was recorded at some time: without this flag there is none to sweep.
     package static let holdsRecords = TabletMark.Flags(rawValue: 4)
-    /// A collection was stored at some time: without this flag all keys are strings, and no rows follow theirs.
+    /// Set once a collection was stored.
+    ///
+    /// Without this flag, all keys are strings and there are no page rows.
     package static let holdsCollections = TabletMark.Flags(rawValue: 16)
 }

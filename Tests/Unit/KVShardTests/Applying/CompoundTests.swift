@@ -4,7 +4,7 @@ import KVStorage
 import Testing
 
 extension RequestBatch {
-    /// Adds a transaction of what `fill` adds.
+    /// Adds the requests from `fill` as one transaction.
     mutating func transaction(_ flags: RequestFlags = [], _ fill: (inout RequestBatch) -> Void) {
         let first = items.count
         fill(&self)
@@ -31,7 +31,7 @@ extension RequestBatch {
 }
 
 extension Answer {
-    /// The replies inside a transaction's.
+    /// The replies nested in a transaction's reply.
     var parts: [Answer] {
         var parts: [Answer] = []
         reply.value?.withUnsafeBytes { bytes in
@@ -91,7 +91,7 @@ private func value(_ bench: ApplyBench<MemoryRowStore>, _ key: String) throws ->
         #expect(try value(bench, "{k}c") == "3")
     }
 
-    @Test func `all or nothing takes back what came before the failure`() throws {
+    @Test func `all or nothing rolls back the requests before the failure`() throws {
         let bench = ApplyBench([MemoryRowStore()])
         try bench.run { $0.put("{k}text", "x") }
         let before = bench.applier[ShardID(0)]?.mark.revision

@@ -3,7 +3,6 @@ import KVRequests
 import KVShard
 import Testing
 
-/// A row as a test writes it.
 private struct Row {
     var value: String
     var version: UInt64 = 5
@@ -17,7 +16,7 @@ private struct Row {
     }
 }
 
-/// What a decision says, with bytes copied.
+/// An owned copy of a `Decision`.
 private struct Said: Equatable, CustomStringConvertible {
     var outcome: Reply.Outcome
     var integer: Int64 = 0
@@ -121,7 +120,7 @@ private let failed = Said(outcome: .conditionFailed)
     #expect(try put(live, .none, .at(milliseconds: UInt64(Int64.max))).outcome == .done)
 }
 
-@Test func `a delete tells what was there, a blind one removes without looking`() throws {
+@Test func `a delete reports the old state, and a blind delete does not read it`() throws {
     let gone = Said(outcome: .done, change: "remove")
     let absent = Said(outcome: .absent)
     #expect(try rows.map { try delete($0) } == [absent, gone, gone, absent])
@@ -179,7 +178,7 @@ private let failed = Said(outcome: .conditionFailed)
     "", "-", "+1", " 1", "1 ", "01", "-0", "00", "1.0", "abc", "9223372036854775808", "-9223372036854775809",
     "99999999999999999999", "-99999999999999999999999", "1\u{0}", "0x1", "٣",
 ])
-func `what is no plain decimal of 64 bits is no integer`(text: String) throws {
+func `only a plain 64-bit decimal is an integer`(text: String) throws {
     #expect(try increment(Row(value: text), 1) == Said(outcome: .failed, code: .notAnInteger))
 }
 

@@ -94,7 +94,7 @@ func `a replay after a crash at any point ends where the others are`(seed: UInt6
             let stores = (0..<2).map { _ in MemoryRowStore() }
             let bench = ApplyBench(stores)
             _ = try apply(log[..<flush], to: bench)
-            // Tablets flush on their own: one holds more than the other, and the log is replayed from the older.
+            // Tablets flush independently, so the log is replayed from the one that is further behind.
             stores[0].flush()
             _ = try apply(log[flush..<crash], to: bench)
             stores[1].flush()

@@ -200,7 +200,7 @@ extension RequestBatch {
             $0.increment("n")
             $0.inSession(1, 2)
         }
-        // What was not flushed is gone from data and session alike: the second request is new again.
+        // The crash lost the unflushed data and session state together, so the second request runs again.
         let again = ApplyBench([store.reopened()])
         #expect(try again.run(first) == [.number(0, 1, 1)])
         #expect(
@@ -211,7 +211,7 @@ extension RequestBatch {
         )
     }
 
-    @Test func `rows of sessions are waited for where they are on the disk`() throws {
+    @Test func `rows of sessions are waited for if they are on the disk`() throws {
         let store = MemoryRowStore()
         let bench = ApplyBench([store])
         try bench.run { $0.open(1) }
@@ -231,7 +231,7 @@ extension RequestBatch {
         )
     }
 
-    @Test func `a sweep removes what is expired by the log and nothing else`() throws {
+    @Test func `a sweep removes only records that have expired by the logged time`() throws {
         let store = MemoryRowStore()
         let bench = ApplyBench([store])
         try bench.run {

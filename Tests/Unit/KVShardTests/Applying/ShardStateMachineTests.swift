@@ -65,7 +65,7 @@ import Testing
     )
 }
 
-@Test func `expiry goes by the entry's time, which never runs backwards`() throws {
+@Test func `expiry follows the entry's time, which never runs backwards`() throws {
     let bench = ApplyBench([MemoryRowStore()])
     try bench.run { $0.put("k", "v", .none, .after(milliseconds: 100)) }
     bench.time = 1099
@@ -89,7 +89,7 @@ import Testing
     let frozen = ApplyBench([store])
     #expect(try frozen.run { $0.put("k", "v") } == [.failed(0, .moving)])
     #expect(store.rows.isEmpty)
-    // Its next group takes it over as it was frozen, on one node sooner than on another.
+    // A frozen shard must not change, because nodes hand it to its next group at different times.
     let time = frozen.applier[ShardID(0)]?.mark.loggedTime
     frozen.time += 1_000
     #expect(try frozen.run { $0.put("k", "v") } == [.failed(0, .moving)])
@@ -108,7 +108,7 @@ import Testing
     #expect(store.state.withLock { $0.diskReads } == 0)
 }
 
-@Test func `an entry that needs the disk asks for all its rows at once and changes nothing before`() throws {
+@Test func `an entry that needs the disk asks for all its rows together before it changes anything`() throws {
     let store = MemoryRowStore()
     let bench = ApplyBench([store])
     try bench.run {
@@ -134,7 +134,7 @@ import Testing
     #expect(missing[0].keys.map { String(decoding: $0.dropFirst(), as: UTF8.self) } == ["a", "b", "nothing"])
     #expect(store.rows == before)
     #expect(bench.answers().isEmpty)
-    // The rows were fetched once and nothing is warm: the retry succeeds all the same.
+    // The retry succeeds with a cold cache, because the fetched rows are kept.
     #expect(
         try bench.apply(payload, at: 2) == [
             .done(0, 3), .number(1, 2, 4), .number(2, 3, 5), .number(3, 3, 6), .number(4, 4, 7), .number(5, 1, 8),
@@ -215,7 +215,7 @@ import Testing
     #expect(stores[1].rows.count == 1)
 }
 
-@Test func `full memtables stall an entry, which then goes on and answers all`() throws {
+@Test func `full memtables stall an entry, which then resumes and answers all commands`() throws {
     let stores = [MemoryRowStore(), MemoryRowStore()]
     let bench = ApplyBench(stores)
     stores[1].change { $0.writeFailure = .memtablesFull }
@@ -271,7 +271,7 @@ import Testing
     #expect(try bench.run { $0.put("big", String(repeating: "y", count: Limits.valueBytesMax)) } == [.done(0, 7)])
 }
 
-@Test func `what is written out in an entry fits behind what short commands made of long values`() throws {
+@Test func `a put still fits after short commands have rewritten long values`() throws {
     let bench = ApplyBench([MemoryRowStore()])
     let long = String(repeating: "x", count: 6 << 20)
     for key in ["a", "b"] { try bench.run { $0.put(key, long) } }
@@ -305,7 +305,7 @@ import Testing
     #expect(try bench.get("b")?.value == Array("again".utf8))
 }
 
-@Test func `no garbage in an entry traps, and what cannot be read is not applied`() throws {
+@Test func `no garbage in an entry traps, and an unreadable entry is not applied`() throws {
     var numbers = Numbers(seed: 77)
     let store = MemoryRowStore()
     let bench = ApplyBench([store])

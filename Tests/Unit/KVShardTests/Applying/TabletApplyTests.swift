@@ -7,7 +7,9 @@ import KVStorage
 import KVTestSupport
 import Testing
 
-/// Real tablets on a simulated disk, with memtables and a cache so small that everything flushes and nothing stays in memory.
+/// Real tablets on a simulated disk.
+///
+/// Tiny memtables and a tiny cache force all rows to disk.
 private final class TabletNode {
     let disk: SimulatedFileSystem
     let shards: Int
@@ -49,7 +51,7 @@ private final class TabletNode {
 
     func run() { _ = world.runUntilIdle() }
 
-    /// The machine stops and comes back with what was flushed.
+    /// Crashes the node and reopens its tablets from the flushed data.
     func crash(_ survival: CrashSurvival) throws {
         domain.kill()
         disk.crash(survival)

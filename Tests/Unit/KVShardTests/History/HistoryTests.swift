@@ -30,7 +30,7 @@ import Testing
 
     // MARK: Recording
 
-    @Test func `each outcome is told, and a write without one is not`() throws {
+    @Test func `each change is reported, but not a write without effect`() throws {
         #expect(try told { $0.put("k", "1") } == "set k 1")
         #expect(try told { $0.put("k", "2", .absent) } == "")
         #expect(try told { $0.increment("k") } == "set k 2")
@@ -54,7 +54,7 @@ import Testing
         #expect(store.rows[[4, 0, 0, 0, 0, 0, 0, 0, 2]] == [0xe8, 7, 0, 2, 0x10, 1, 1, 0x68, 3, 2, 1, 0x6b])
     }
 
-    @Test func `only the current value is told, and a sweep is an expiry`() throws {
+    @Test func `only the current value is reported, and a sweep is an expiry`() throws {
         try bench.run { batch in
             batch.put("k", "1")
             batch.put("k", "2", .none, .after(milliseconds: 5))
@@ -87,7 +87,7 @@ import Testing
         }
     }
 
-    @Test func `a flush is told for each watched database, and spares the history`() throws {
+    @Test func `a flush is reported for each watched database, and spares the history`() throws {
         let third = try #require(Database(3))
         try bench.run { batch in
             third.stored([7]).withUnsafeBytes { batch.put($0, $0, tag: 0) }
@@ -173,7 +173,7 @@ import Testing
         #expect((675...700).contains(kept) && store.mark.history.keptBytes == kept)
     }
 
-    @Test func `with the planted bug, a reader behind the trim is not told`() throws {
+    @Test func `with the planted bug, a reader behind the trim gets no error`() throws {
         try writeEverySecond(10)
         try bench.trim(milliseconds: 500)
         let read = try bench.read(after: 0, bugs: .trimOvertakesReader)
@@ -298,7 +298,7 @@ private struct Copy {
         return rows
     }
 
-    /// Reads one page, or lists anew; a copy that has caught up must equal the shard.
+    /// Reads one page of changes, or lists all keys again; a copy that has caught up must equal the shard.
     mutating func follow(_ replica: ApplyBench<MemoryRowStore>, limit: Int) throws {
         let pinned = try replica.pinned()
         guard

@@ -20,7 +20,9 @@ extension GroupTrial {
     }
 }
 
-/// Two shards of group 1 with the slots below 8,192 and from there on; the tags `b` and `a` are in them, in that order.
+/// Two shards of group 1.
+///
+/// The first has the slots below 8,192, including tag `{b}`; the second has tag `{a}`.
 private final class ExecutorBench {
     let stores = [MemoryRowStore(), MemoryRowStore()]
     let bench: ApplyBench<MemoryRowStore>
@@ -47,7 +49,7 @@ private final class ExecutorBench {
         )
     }
 
-    /// Runs one request in the lane; returns its answer and the payload of its writes, which is not applied yet.
+    /// Runs one request in the leader executor; returns its reply and the unapplied payload of its writes.
     func decide(
         on given: GroupTrial<MemoryRowStore>? = nil,
         _ fill: (inout RequestBatch) -> Void
@@ -67,7 +69,7 @@ private final class ExecutorBench {
         return try answer.get()
     }
 
-    /// Runs a request that needs parts and applies those; returns its answer and the last entry, which is not applied yet.
+    /// Runs a request that is logged in parts, and applies the parts; returns its reply and the unapplied last entry.
     func storeParts(_ fill: (inout RequestBatch) -> Void) throws -> (answer: OwnedReply, payload: [UInt8]) {
         let trial = makeTrial()
         let answer = try decide(on: trial, fill).answer.get()
@@ -87,7 +89,7 @@ private final class ExecutorBench {
     }
 }
 
-@Suite struct `the lane` {
+@Suite struct `the leader executor` {
     private let executor = ExecutorBench()
     private let many = (0..<300).map { "m\($0)" }.joined(separator: " ")
 
@@ -286,7 +288,7 @@ private final class ExecutorBench {
     }
 }
 
-@Suite struct `large writes in the lane` {
+@Suite struct `large writes in the leader executor` {
     private let executor = ExecutorBench()
     private let many = (0..<300).map { "m\($0)" }.joined(separator: " ")
 
@@ -318,7 +320,7 @@ private final class ExecutorBench {
         #expect(try collector.round(executor.bench.applier.shards[0].pin()).map(\.pages?.count) == [1])
     }
 
-    @Test func `replicas pop the members that the lane has answered with`() throws {
+    @Test func `replicas pop the members that the leader executor returned`() throws {
         try executor.call(.sadd, "{a}key \(many)")
         executor.limits.entryBytesMax = 0
         let (answer, last) = try executor.storeParts { $0.collection(.spop, words("{a}key 20"), tag: 0) }

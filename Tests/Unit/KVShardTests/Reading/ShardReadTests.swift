@@ -4,7 +4,7 @@ import KVShard
 import KVStorage
 import Testing
 
-/// Three shards with keys dealt out in turn, and internal rows that nobody may see.
+/// Three shards with keys assigned round-robin, and internal rows that scans must hide.
 private func benchWithKeys(_ keys: [String]) throws -> (ApplyBench<MemoryRowStore>, [PinnedShard<MemoryRowStore>]) {
     let stores = (0..<3).map { _ in MemoryRowStore() }
     for store in stores {
@@ -26,7 +26,7 @@ private func benchWithKeys(_ keys: [String]) throws -> (ApplyBench<MemoryRowStor
 }
 
 extension ShardScan {
-    /// The page where the shards' group had logged `time`.
+    /// Reads a page as if the shards' group had logged `time`.
     static func page<Store: RowStore>(
         _ request: ScanRequest,
         over shards: [PinnedShard<Store>],
@@ -49,7 +49,7 @@ private func text(_ page: ScanPage) -> [String] { page.rows.map { String(decodin
 
 private let keys = (0..<20).map { "k" + String($0 + 10) } + ["a", "mortal1", "mortal2", "z", "", "k"]
 
-@Test func `a scan merges shards in key order, either way, and hides what is not the users'`() throws {
+@Test func `a scan merges shards in key order, either way, and hides internal rows`() throws {
     let (_, shards) = try benchWithKeys(keys)
     let forward = try ShardScan.page(ScanRequest(limit: 1000), over: shards, time: 0)
     #expect(text(forward) == keys.sorted { $0.utf8.lexicographicallyPrecedes($1.utf8) })
@@ -115,7 +115,7 @@ private let keys = (0..<20).map { "k" + String($0 + 10) } + ["a", "mortal1", "mo
     #expect(try shards.reduce(0) { $0 + (try ShardScan.digest(of: $1, group: GroupID(1)).keys) } == 26)
 }
 
-@Test func `what only the clock of a scan calls expired is shown, and noted`() throws {
+@Test func `a key that has expired only by the scan's clock is shown and noted as overdue`() throws {
     let (_, shards) = try benchWithKeys(keys)
     var early = ScanClock(now: 4999)
     var late = ScanClock(now: 5000)
@@ -126,7 +126,7 @@ private let keys = (0..<20).map { "k" + String($0 + 10) } + ["a", "mortal1", "mo
     var counting = ScanClock(now: 5000)
     #expect(try ShardScan.census(over: shards, clock: &counting).total == 26)
     #expect(counting.overdue == late.overdue)
-    // Where the time is logged there is nothing to note.
+    // Once the time is logged, no key is overdue.
     var after = ScanClock(now: 5001)
     #expect(try ShardScan.census(over: shards.map { $0.logged(5000) }, clock: &after).total == 24)
     #expect(after.overdue.isEmpty)

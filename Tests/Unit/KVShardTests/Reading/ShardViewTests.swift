@@ -4,7 +4,7 @@ import KVShard
 import Testing
 
 extension ApplyBench {
-    /// Answers a view as the leader would; nil where it said what it needs.
+    /// Answers a view as the leader would; nil if the read needs the disk or a logged time.
     fileprivate func view(
         wallTime: UInt64? = nil,
         memoryOnly: Bool = false,
@@ -58,13 +58,13 @@ extension ApplyBench {
             }
             var logged = try #require(try bench.run { $0.transaction(.allOrNothing, fill) }.first)
             let (viewed, _) = try bench.view(fill)
-            // Of the transaction itself, the version is how far the shard was.
+            // A logged transaction reports the shard's revision as its version, but a view reports 0.
             if logged.reply.outcome == .done { logged.reply.version = 0 }
             #expect(viewed == logged, "\(steps)")
         }
     }
 
-    @Test func `what is on the disk or long is for a worker, which reads one moment`() throws {
+    @Test func `a view that is long or needs the disk reads a snapshot on a worker`() throws {
         let store = MemoryRowStore()
         let bench = ApplyBench([store])
         let long = String(repeating: "x", count: 40_000)

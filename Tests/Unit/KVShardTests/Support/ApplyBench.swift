@@ -4,7 +4,7 @@ import KVShard
 import KVStorage
 import Testing
 
-/// A reply with its givenIndex, copied.
+/// An owned reply, with its command's ordinal.
 struct Answer: Equatable, CustomStringConvertible {
     var ordinal: UInt32
     var reply: OwnedReply
@@ -16,7 +16,7 @@ struct Answer: Equatable, CustomStringConvertible {
     }
 }
 
-/// A group's applier over dictionaries, and the entries that were put to it.
+/// Builds entries and applies them to a group's shards.
 final class ApplyBench<Store: RowStore> {
     let epoch = Epoch(1)
     private(set) var applier: EntryApplier<Store>
@@ -42,7 +42,7 @@ final class ApplyBench<Store: RowStore> {
         return builder.take()
     }
 
-    /// Applies an entry to its end, fetching what it needs.
+    /// Applies an entry completely, fetching any missing rows.
     @discardableResult
     func apply(_ payload: [UInt8], at givenIndex: LogIndex? = nil, roundsMax: Int = 10) throws -> [Answer] {
         if givenIndex == nil { index += 1 }

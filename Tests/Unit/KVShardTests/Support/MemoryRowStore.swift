@@ -6,8 +6,7 @@ import Synchronization
 
 /// A tablet in a dictionary.
 ///
-/// What "is not in memory" is up to the test: `coldKeys` need the disk, and reading one from the disk does not make it
-/// warm unless `warmsOnRead`.
+/// The test controls cache misses: `coldKeys` need the disk, and stay cold after a read unless `warmsOnRead`.
 final class MemoryRowStore: RowStore {
     struct State {
         var rows: [[UInt8]: [UInt8]] = [:]
@@ -23,7 +22,7 @@ final class MemoryRowStore: RowStore {
         var diskReads = 0
         /// Nil for a store whose cache keeps nothing.
         var remembered: [RememberedKey: [UInt8]]?
-        /// What is on the disk: a crash goes back to it.
+        /// The state that survives a crash.
         var flushed: (rows: [[UInt8]: [UInt8]], mark: TabletMark) = ([:], TabletMark())
     }
 
@@ -103,10 +102,9 @@ final class MemoryRowStore: RowStore {
         MemoryRowCursor(snapshot ?? rows)
     }
 
-    /// Puts what is there on the disk.
     func flush() { state.withLock { $0.flushed = ($0.rows, $0.mark) } }
 
-    /// A store as it is after a crash: what was flushed, exactly.
+    /// The store after a crash, with exactly the flushed state.
     func reopened() -> MemoryRowStore {
         let store = MemoryRowStore()
         let flushed = state.withLock { $0.flushed }
@@ -123,7 +121,7 @@ final class MemoryRowStore: RowStore {
 struct MemoryRowCursor: RowCursor {
     private let rows: [(key: [UInt8], value: [UInt8])]
     private var place = -1
-    /// Where the views point: one allocation for the whole copy would move; a row's own array does not.
+    /// Stable copies of the current row, into which `key` and `value` point.
     private var held: (key: HeldBytes, value: HeldBytes)?
 
     init(_ rows: [[UInt8]: [UInt8]]) {
@@ -156,7 +154,7 @@ struct MemoryRowCursor: RowCursor {
     }
 }
 
-/// Bytes that stay where they are while this lives.
+/// Bytes at a stable address.
 private final class HeldBytes {
     let view: UnsafeRawBufferPointer
     init(_ bytes: [UInt8]) {
