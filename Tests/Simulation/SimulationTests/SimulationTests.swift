@@ -453,21 +453,7 @@ struct SimulationTests {
         #expect(one.table == two.table)
     }
 
-    @Test(
-        .thorough,
-        arguments: [
-            PlantedBug.acknowledgeBeforeSync, .appliedAheadOfOwnLog, .wipedVoter, .skipsJoint, .readsWithoutRound,
-            .appliedIndexApart, .snapshotDropsSessions, .losesAnEntry, .leaseFromReceiveTime, .expiresByLocalClock,
-            .removedStillCounted, .writesFrozenShard, .skipsMoveCheck, .moveLosesLastWrites,
-        ]
-    )
-    func `a planted bug is found`(bug: PlantedBug) throws {
-        var options = Self.keptOptions
-        bug.plant(in: &options)
-        // Bugs that are slow to find start at a seed near a known failure.
-        let first = [.skipsJoint: 2_000, .leaseFromReceiveTime: 20][bug] ?? 1
-        let found = (first..<(first + 300)).contains { seed in (try? Simulation.run(seed: UInt64(seed), options)) == nil
-        }
-        #expect(found, "\(bug.rawValue) went unnoticed in 300 seeds")
+    @Test(.thorough) func `each planted bug breaks its invariant in a seed that passes without the bug`() throws {
+        try RecordedBug.checkAll(in: "replication-bugs.txt", Self.keptOptions)
     }
 }

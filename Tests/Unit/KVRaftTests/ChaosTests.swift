@@ -51,34 +51,44 @@ struct ChaosTests {
         #expect(counts["rebuilds", default: 0] > 5, "\(counts)")
     }
 
-    /// Each error that is planted on purpose is seen by these tests, from any of three starts.
-    @Test(arguments: [
-        ("applied ahead of the own log", PlantedBugs.appliedAheadOfOwnLog), ("vote not synced", .voteNotSynced),
-        ("old term committed by counting", .commitOldTermByCounting),
-        ("previous entry not checked", .skipPreviousEntryCheck),
-        ("stale report of durability accepted", .stalePersistedAckAccepted),
-        ("acknowledged before the sync", .acknowledgeBeforeSync),
-        ("a leader's reads without a round", .readsWithoutRound),
-        ("a follower's reads without the leader's index", .followerReadsWithoutIndex),
-    ])
-    func `a planted bug is found`(_ name: String, _ bug: PlantedBugs) throws {
+    private static let brokenInvariants: [(PlantedBugs, ChaosViolation.Invariant)] = [
+        (.appliedAheadOfOwnLog, .contiguousLog), (.voteNotSynced, .syncBeforeReply),
+        (.commitOldTermByCounting, .commitRule), (.skipPreviousEntryCheck, .stateMachineSafety),
+        (.stalePersistedAckAccepted, .durability), (.acknowledgeBeforeSync, .syncBeforeReply),
+        (.readsWithoutRound, .freshReads), (.followerReadsWithoutIndex, .freshReads),
+    ]
+
+    @Test(arguments: brokenInvariants)
+    func `a planted bug is found by its invariant`(_ bug: PlantedBugs, _ invariant: ChaosViolation.Invariant) throws {
         for start: UInt64 in [0, 10_000, 20_000] {
-            var found: (seed: UInt64, failure: any Error)?
-            for seed in start..<(start + 3_000) where found == nil {
-                do {
+            let violation = #expect(throws: ChaosViolation.self, "from seed \(start)") {
+                for seed in start..<(start + 3_000) {
                     var chaos = try Chaos(seed: seed, changesMembership: false, plantedBugs: bug)
                     try chaos.run(steps: 2_000)
-                } catch {
-                    found = (seed, error)
                 }
             }
-            #expect(found != nil, "\(name) from seed \(start)")
+            #expect(violation?.invariant == invariant, "from seed \(start)")
         }
     }
 }
 
 struct ChaosFailure: Error, CustomStringConvertible {
     let description: String
+}
+
+/// A run broke one of Raft's guarantees.
+struct ChaosViolation: Error, CustomStringConvertible {
+    enum Invariant {
+        case electionSafety, leaderCompleteness, stateMachineSafety, commitRule, freshReads, progress
+        case durability, syncBeforeReply, contiguousLog
+    }
+
+    let invariant: Invariant
+    let description: String
+
+    init(_ invariant: Invariant, _ detail: String) {
+        (self.invariant, description) = (invariant, "\(invariant): \(detail)")
+    }
 }
 
 struct Chaos {
@@ -320,7 +330,7 @@ struct Chaos {
             if core.configuration.isJoint { count("joint") }
             if core.role == .leader {
                 if let other = leaders[core.term], other != host.replica {
-                    throw ChaosFailure(description: "\(other) and \(host.replica) lead term \(core.term)")
+                    throw ChaosViolation(.electionSafety, "\(other) and \(host.replica) lead term \(core.term)")
                 }
                 if leaders.updateValue(host.replica, forKey: core.term) == nil {
                     count("elections")
@@ -330,14 +340,16 @@ struct Chaos {
                     where leaders.keys.max() == core.term && entry.index > core.commit
                         && core.term(at: entry.index) != entry.term
                     {
-                        throw ChaosFailure(
-                            description: "\(host.replica) leads without committed \(entry.term)/\(entry.index)"
+                        throw ChaosViolation(
+                            .leaderCompleteness,
+                            "\(host.replica) leads without committed \(entry.term)/\(entry.index)"
                         )
                     }
                 }
                 if core.commit > firstCommits[core.term, default: 0], core.term(at: core.commit) != core.term {
-                    throw ChaosFailure(
-                        description: "term \(core.term) committed an older one's \(core.commit) by counting"
+                    throw ChaosViolation(
+                        .commitRule,
+                        "term \(core.term) committed an older one's \(core.commit) by counting"
                     )
                 }
             }
@@ -346,12 +358,16 @@ struct Chaos {
             guard durable <= host.disk.lastIndex,
                 durable <= host.disk.truncatedIndex || host.disk.entry(at: durable)?.term == core.term(at: durable)
             else {
-                throw ChaosFailure(description: "\(host.replica) takes \(durable) for durable, the disk holds another")
+                throw ChaosViolation(
+                    .durability,
+                    "\(host.replica) takes \(durable) for durable, the disk holds another"
+                )
             }
             for read in host.ready {
                 if let needed = reads[read.context], read.index < needed {
-                    throw ChaosFailure(
-                        description: "\(host.replica) may read at \(read.index) what \(needed) was applied before"
+                    throw ChaosViolation(
+                        .freshReads,
+                        "\(host.replica) may read at \(read.index) what \(needed) was applied before"
                     )
                 }
                 count("reads")
@@ -368,9 +384,9 @@ struct Chaos {
             if place == committed.count {
                 committed.append(entry)
             } else if committed[place] != entry {
-                throw ChaosFailure(
-                    description:
-                        "\(host.replica) applied \(entry.term)/\(entry.index), others term \(committed[place].term)"
+                throw ChaosViolation(
+                    .stateMachineSafety,
+                    "\(host.replica) applied \(entry.term)/\(entry.index), others term \(committed[place].term)"
                 )
             }
         }
@@ -399,15 +415,15 @@ struct Chaos {
             try check()
         }
         guard let leader = cluster.leader else {
-            throw ChaosFailure(description: "nobody leads after all is repaired: \(summary)")
+            throw ChaosViolation(.progress, "nobody leads after all is repaired: \(summary)")
         }
         guard leader.texts.last == "last" else {
-            throw ChaosFailure(description: "nothing is committed after all is repaired: \(summary)")
+            throw ChaosViolation(.progress, "nothing is committed after all is repaired: \(summary)")
         }
         for member in leader.core.configuration.replicas where cluster[member.rawValue].state != leader.state {
-            throw ChaosFailure(
-                description:
-                    "\(member) applied \(cluster[member.rawValue].core.applied), the leader \(leader.core.applied): \(leader.core.progress)"
+            throw ChaosViolation(
+                .progress,
+                "\(member) applied \(cluster[member.rawValue].core.applied), the leader \(leader.core.applied): \(leader.core.progress)"
             )
         }
     }

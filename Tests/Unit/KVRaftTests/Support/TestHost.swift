@@ -19,7 +19,10 @@ struct TestDisk {
         if let hardState { self.hardState = hardState }
         guard let first = new.first?.index else { return }
         guard first > truncatedIndex, first <= lastIndex + 1 else {
-            throw ChaosFailure(description: "writing \(first), the log on disk is \(truncatedIndex + 1)…\(lastIndex)")
+            throw ChaosViolation(
+                .contiguousLog,
+                "writing \(first), the log on disk is \(truncatedIndex + 1)…\(lastIndex)"
+            )
         }
         entries.removeLast(Int(lastIndex + 1 - first))
         entries += new
@@ -58,7 +61,7 @@ struct TestDisk {
             return
         }
         guard isKept else {
-            throw ChaosFailure(description: "\(message.from) promised what is not durable: \(message.kind)")
+            throw ChaosViolation(.syncBeforeReply, "\(message.from) promised what is not durable: \(message.kind)")
         }
     }
 
