@@ -70,7 +70,6 @@ let libraries = [
     Library("apple/swift-collections", "1.6.0", ["DequeModule"]),
     Library("apple/swift-http-types", "1.8.0", ["HTTPTypes"]),
     Library("apple/swift-log", "1.16.2", ["Logging"]),
-    Library("apple/swift-metrics", "2.13.0", ["CoreMetrics", "Metrics"]),
     Library(
         "apple/swift-nio",
         "2.101.2",
@@ -119,7 +118,7 @@ let tree: [[Module]] = [
         Module("KVDigest", .library, ["CDigest"]),
         Module("KVEnvironment", .library),
         Module("KVPosix", .library, ["CMemory", "KVBase", "KVEnvironment"]),
-        Module("KVTelemetry", .library, ["KVBase", "CoreMetrics", "Logging"]),
+        Module("KVTelemetry", .library, ["KVBase", "Logging"]),
         Module("KVListening", .library, ["KVTelemetry", "Logging", "NIOCore", "NIOPosix"])
     ),
     folder(
@@ -394,7 +393,7 @@ let tree: [[Module]] = [
             ]
         ),
         Module("KVTLSTests", .test, ["KVTLS", "KVTestSupport", "Logging", "NIOCore", "NIOPosix", "NIOSSL"]),
-        Module("KVTelemetryTests", .test, ["KVBase", "KVTelemetry", "KVTestSupport", "Logging", "Metrics"]),
+        Module("KVTelemetryTests", .test, ["KVBase", "KVTelemetry", "KVTestSupport", "Logging"]),
         Module("LayeringTests", .test, ["KVTestSupport"])
     ),
     folder(

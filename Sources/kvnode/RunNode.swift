@@ -47,7 +47,6 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
         .plan(asking: join)
     let node = try Node.open(settings, environment: machine.environment, log: log)
     let metrics = MetricRegistry(countsRequests: configuration.metrics.countsRequests)
-    metrics.takeLibraries()
     let watch = HostWatch(configuration, node, workers: machine.environment.background, log: log)
     let memory = MemoryKeeper(configuration.memoryPlan, node, workers: machine.environment.errands)
     machine.home.scheduleRepeatedTask(initialDelay: .zero, delay: MemoryKeeper.interval) { _ in memory.look() }

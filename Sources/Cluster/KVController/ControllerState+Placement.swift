@@ -31,11 +31,6 @@ extension ControllerState {
         placements(of: group).contains { $0.isArriving || $0.isLeaving }
     }
 
-    /// Whether two groups are on the same nodes and stay there, so that shards can move between them by links.
-    package func areTwins(_ one: GroupID, _ other: GroupID) -> Bool {
-        groups[one] != nil && groups[other] != nil && refusalOfColocation(one, other) == nil
-    }
-
     /// The data groups, in sets of groups on the same nodes, ordered by their lowest group.
     package var groupsByNodes: [Set<GroupID>] {
         Dictionary(grouping: dataGroups) { nodes(of: $0) }.values.ordered { $0[0] < $1[0] }.map { Set($0) }
